@@ -29,5 +29,5 @@ function work(client: Client, id: number): Promise<void> {
 if (values.help) console.log(help);
 else {
   await using client = new Client({ endpoints: values.endpoints.split(',') });
-  await Promise.all(Array.from({ length: Number(values.workers) }, (_, at) => work(client, at + 1)));
+  await Promise.all(Array.from({ length: Number(values.workers) }, (_, index) => work(client, index + 1)));
 }

@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { clients } from './compat/clients/all.ts';
 import { gaps } from './compat/gaps.ts';
 import { type Result, runClient } from './compat/run.ts';
-import { formatResults, newFailures, type OutputFormat, outputFormats } from './compat/table.ts';
+import { countNewFailures, formatResults, type OutputFormat, outputFormats } from './compat/table.ts';
 import { cacheDir, EtcdUnavailableError, findEtcd } from './etcd/program.ts';
 import { root } from './steps.ts';
 
@@ -34,10 +34,10 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => 
 process.exitCode = await main(process.argv.slice(2));
 
 async function main(args: readonly string[]): Promise<number> {
-  if (args[0] === 'requests') return await requests(args.slice(1));
+  if (args[0] === 'requests') return await compareRequests(args.slice(1));
   const options = parseOptions(args);
-  if ('mistake' in options) {
-    process.stderr.write(`compat: ${options.mistake}; see --help\n`);
+  if ('error' in options) {
+    process.stderr.write(`compat: ${options.error}; see --help\n`);
     return 2;
   }
   if ('help' in options) {
@@ -53,7 +53,7 @@ async function main(args: readonly string[]): Promise<number> {
     const results: Result[] = [];
     for (const client of options.clients) results.push(await runClient(client, sides, gaps, options.outputs));
     process.stdout.write(formatResults(results, options.format));
-    return newFailures(results) === 0 ? 0 : 1;
+    return countNewFailures(results) === 0 ? 0 : 1;
   } catch (error) {
     if (!(error instanceof EtcdUnavailableError)) throw error;
     process.stderr.write(`compat: ${error.message}\n`);
@@ -61,7 +61,7 @@ async function main(args: readonly string[]): Promise<number> {
   }
 }
 
-async function requests(args: readonly string[]): Promise<number> {
+async function compareRequests(args: readonly string[]): Promise<number> {
   try {
     findEtcd({ ...process.env, BENCH_ETCD: '' }, cacheDir);
   } catch (error) {
@@ -80,7 +80,7 @@ interface Options {
   readonly outputs: string;
 }
 
-function parseOptions(args: readonly string[]): Options | { readonly help: true } | { readonly mistake: string } {
+function parseOptions(args: readonly string[]): Options | { readonly help: true } | { readonly error: string } {
   try {
     const { values, positionals } = parseArgs({
       args: [...args],
@@ -93,14 +93,14 @@ function parseOptions(args: readonly string[]): Options | { readonly help: true 
     });
     if (values.help) return { help: true };
     const format = outputFormats.find((each) => each === values['write-out']);
-    if (format === undefined) return { mistake: `-w must be ${outputFormats.join(', ')}` };
+    if (format === undefined) return { error: `-w must be ${outputFormats.join(', ')}` };
     const unknownName = positionals.find((word) => !clients.some(({ name }) => name.startsWith(word)));
-    if (unknownName !== undefined) return { mistake: `unknown client ${unknownName}` };
+    if (unknownName !== undefined) return { error: `unknown client ${unknownName}` };
     const chosen = clients.filter(
       ({ name }) => positionals.length === 0 || positionals.some((word) => name.startsWith(word)),
     );
     return { clients: chosen, format, outputs: values.outputs ?? mkdtempSync(join(tmpdir(), 'compat-outputs-')) };
   } catch (error) {
-    return { mistake: error instanceof Error ? error.message : String(error) };
+    return { error: error instanceof Error ? error.message : String(error) };
   }
 }

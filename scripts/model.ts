@@ -65,13 +65,13 @@ async function runAll(program: string): Promise<number> {
   ].filter(({ short }) => short || !flags.has('short'));
   let failures = 0;
   process.stdout.write('| run | result | states | steps | seconds |\n|---|---|---:|---:|---:|\n');
-  for (const { words, expected } of selected) {
-    const verdict = await search(program, `bits=27 seconds=${seconds} ${words}`);
+  for (const { args, expected } of selected) {
+    const verdict = await search(program, `bits=27 seconds=${seconds} ${args}`);
     const isExpected = verdict.outcome === expected;
     if (!isExpected) failures++;
     const result = isExpected ? expected : `**${verdict.outcome}**, not ${expected}`;
     const { states, depth } = verdict;
-    process.stdout.write(`| \`${words}\` | ${result} | ${states} | ${depth} | ${verdict.seconds} |\n`);
+    process.stdout.write(`| \`${args}\` | ${result} | ${states} | ${depth} | ${verdict.seconds} |\n`);
     if (flags.has('trace') && verdict.outcome !== 'holds') process.stdout.write(verdict.output);
   }
   process.stdout.write(`\n${selected.length - failures} of ${selected.length} searches had the expected result\n`);

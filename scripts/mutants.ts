@@ -61,7 +61,7 @@ async function runMutants(): Promise<number> {
   printLine(formatRow('mutant', 'verdict', 'by', 'seeds', 'seconds', 'search', 'description'));
   try {
     for (const mutant of selected) {
-      const verdict = await runner.hunt(mutant, limits);
+      const verdict = await runner.test(mutant, limits);
       if (!verdict.good) failures++;
       if (format === 'json') process.stdout.write(`${JSON.stringify(verdict)}\n`);
       else if (format === 'markdown') process.stdout.write(`${formatMarkdown(mutant, verdict)}\n`);

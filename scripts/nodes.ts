@@ -16,7 +16,7 @@ function installNode(release: string): string {
   const { status, error } = spawnSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] });
   if (status === 0) return program;
   process.stderr.write(
-    `nodes: micromamba has no Node ${release} (${error?.message ?? `exit ${status}`}); name its path\n`,
+    `nodes: micromamba has no Node ${release} (${error?.message ?? `exit ${status}`}); pass the path of an executable\n`,
   );
   process.exit(1);
 }

@@ -119,7 +119,7 @@ function protoTexts() {
         return {
           contents: `const texts = ${JSON.stringify(texts)};
             const known = {};
-            export const declared = (part) => (known[part] ??= JSON.parse(texts[part]));`,
+            export const loadProtos = (part) => (known[part] ??= JSON.parse(texts[part]));`,
         };
       });
     },

@@ -63,7 +63,7 @@ function skipReason(test: TestCase): string {
   return (
     note ??
     unmet?.description ??
-    (test.options.mode === 'todo' ? 'not written yet' : 'no reason given (say it with ctx.skip("why"))')
+    (test.options.mode === 'todo' ? 'not written yet' : 'no reason given (use ctx.skip("reason"))')
   );
 }
 

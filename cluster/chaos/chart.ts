@@ -14,8 +14,8 @@ const tickSeconds = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200
 
 interface Axis {
   readonly ticks: readonly { readonly value: number; readonly text: string }[];
-  /** Where a value is between bottom (0) and top (1). */
-  readonly share: (value: number) => number;
+  /** Maps a value to a position between the bottom (0) and the top (1). */
+  readonly scale: (value: number) => number;
 }
 
 const roleTexts: Readonly<Record<Role, string>> = {
@@ -46,7 +46,7 @@ export function renderChart(timeline: Timeline, width: number): string {
   const faults = [...new Set(timeline.strikes.map(({ fault }) => fault))].sort();
   for (const fault of faults) {
     parts.push(text(0, y + 14, fault));
-    for (const { fromMs, toMs, hurt, awayMs } of timeline.strikes.filter((strike) => strike.fault === fault))
+    for (const { fromMs, toMs, hurt, awayMs } of timeline.strikes.filter((event) => event.fault === fault))
       bar(
         y,
         'fault',
@@ -65,21 +65,21 @@ export function renderChart(timeline: Timeline, width: number): string {
     y += rowHeight;
   }
 
-  const plot = (content: string, steps: readonly Sample[], axis: Axis): void => {
+  const plot = (content: string, samples: readonly Sample[], axis: Axis): void => {
     heading(content);
     const bottom = y + plotHeight;
-    const at = (value: number): number => round(bottom - Math.min(1, Math.max(0, axis.share(value))) * plotHeight);
+    const toY = (value: number): number => round(bottom - Math.min(1, Math.max(0, axis.scale(value))) * plotHeight);
     for (const { value, text: label } of axis.ticks) {
-      parts.push(`<path class="rule" d="M${gutter} ${at(value)}H${width - 8}"/>`);
-      parts.push(text(gutter - 8, at(value) + 4, label, 'end'));
+      parts.push(`<path class="rule" d="M${gutter} ${toY(value)}H${width - 8}"/>`);
+      parts.push(text(gutter - 8, toY(value) + 4, label, 'end'));
     }
-    const points = downsample(steps);
+    const points = downsample(samples);
     for (const kind of ['most', 'median'] as const)
       parts.push(
-        `<path class="${kind}" d="${line(
+        `<path class="${kind}" d="${linePath(
           points,
-          (step) => x(step.atMs + 500),
-          (step) => at(step[kind]),
+          (sample) => x(sample.atMs + 500),
+          (sample) => toY(sample[kind]),
         )}"/>`,
       );
     y = bottom + 8;
@@ -106,7 +106,7 @@ export function renderChart(timeline: Timeline, width: number): string {
 }
 
 export function escapeHtml(content: string): string {
-  return content.replace(/[&<>"']/g, (sign) => `&#${sign.charCodeAt(0)};`);
+  return content.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
 /** `35 ms`, `1.2 s`. */
@@ -119,25 +119,25 @@ function text(x: number, y: number, content: string, kind = 'label'): string {
 }
 
 /** Returns SVG path data, with gaps where samples are missing. */
-function line(steps: readonly Sample[], x: (step: Sample) => number, y: (step: Sample) => number): string {
-  const intervalMs = Math.min(...steps.slice(1).map((step, i) => step.atMs - (steps[i]?.atMs ?? 0)));
-  return steps
-    .map((step, i) => {
-      const near = step.atMs - (steps[i - 1]?.atMs ?? Number.NEGATIVE_INFINITY) <= 1.5 * intervalMs;
+function linePath(samples: readonly Sample[], x: (sample: Sample) => number, y: (sample: Sample) => number): string {
+  const intervalMs = Math.min(...samples.slice(1).map((sample, i) => sample.atMs - (samples[i]?.atMs ?? 0)));
+  return samples
+    .map((sample, i) => {
+      const isAdjacent = sample.atMs - (samples[i - 1]?.atMs ?? Number.NEGATIVE_INFINITY) <= 1.5 * intervalMs;
       // A point without neighbours is a short dash.
-      return `${near ? 'L' : `M${round(x(step) - 3)} ${y(step)}L`}${x(step)} ${y(step)}`;
+      return `${isAdjacent ? 'L' : `M${round(x(sample) - 3)} ${y(sample)}L`}${x(sample)} ${y(sample)}`;
     })
     .join('');
 }
 
-function downsample(steps: readonly Sample[]): readonly Sample[] {
-  const size = Math.ceil(steps.length / pointsMax);
-  return Array.from({ length: Math.ceil(steps.length / Math.max(1, size)) }, (_, i) => {
-    const group = steps.slice(i * size, (i + 1) * size);
+function downsample(samples: readonly Sample[]): readonly Sample[] {
+  const size = Math.ceil(samples.length / pointsMax);
+  return Array.from({ length: Math.ceil(samples.length / Math.max(1, size)) }, (_, i) => {
+    const group = samples.slice(i * size, (i + 1) * size);
     return {
       atMs: group[0]?.atMs ?? 0,
       count: group.reduce((sum, { count }) => sum + count, 0),
-      median: median(group.map((step) => step.median)),
+      median: median(group.map((sample) => sample.median)),
       most: Math.max(...group.map(({ most }) => most)),
     };
   });
@@ -158,21 +158,21 @@ function mergeSpans(spans: readonly Span[], lengthMsMin: number): readonly Span[
   return visible;
 }
 
-function logarithmicAxis(steps: readonly Sample[]): Axis {
-  const powers = Math.max(2, Math.ceil(Math.log10(Math.max(1, ...steps.map(({ most }) => most)))));
+function logarithmicAxis(samples: readonly Sample[]): Axis {
+  const powers = Math.max(2, Math.ceil(Math.log10(Math.max(1, ...samples.map(({ most }) => most)))));
   const ticks = Array.from({ length: powers + 1 }, (_, power) => ({
     value: 10 ** power,
     text: power < 3 ? `${10 ** power} ms` : `${10 ** (power - 3)} s`,
   }));
-  return { ticks, share: (value) => Math.log10(Math.max(1, value)) / powers };
+  return { ticks, scale: (value) => Math.log10(Math.max(1, value)) / powers };
 }
 
-function linearAxis(steps: readonly Sample[]): Axis {
-  const most = Math.max(500, ...steps.map((step) => step.most));
-  const tick = [250, 500, 1_000, 2_000, 5_000, 10_000, 20_000].find((each) => most / each <= 4) ?? 60_000;
-  const count = Math.ceil(most / tick);
+function linearAxis(samples: readonly Sample[]): Axis {
+  const max = Math.max(500, ...samples.map((sample) => sample.most));
+  const tick = [250, 500, 1_000, 2_000, 5_000, 10_000, 20_000].find((each) => max / each <= 4) ?? 60_000;
+  const count = Math.ceil(max / tick);
   const ticks = Array.from({ length: count + 1 }, (_, i) => ({ value: i * tick, text: `${(i * tick) / 1_000} s` }));
-  return { ticks, share: (value) => value / (count * tick) };
+  return { ticks, scale: (value) => value / (count * tick) };
 }
 
 function round(value: number): number {

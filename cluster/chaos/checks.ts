@@ -27,7 +27,7 @@ export function checkLeasedKeys(
 ): void {
   for (const key of renewed.keys)
     if (!keys.has(key)) violations.push(`S1/L1: ${key} is gone, its lease was kept alive`);
-  for (const lease of expiring.open) {
+  for (const lease of expiring.live) {
     if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
     lease.expiredMs = receivedMs;
     if (receivedMs < lease.earliestExpiryMs)
@@ -66,17 +66,20 @@ export async function checkStates(members: readonly MemberProcess[], violations:
   }
 }
 
-/** The latest allowed expiry: TTL·1.002 + 2 s + Σ over leader changes (leaderless + election timeout + min(TTL, θ or spacing)). */
+/**
+ * Returns the latest allowed expiry: 1.002 × TTL + 2 s after the last renewal. Each leader change adds the time without a leader, one
+ * election timeout, and the age that a checkpoint may have (at most the TTL).
+ */
 export function deadlineMs(lease: ExpiringLease, changes: readonly LeaderChange[]): number {
   const ttlMs = 1_000 * lease.ttlSeconds;
-  const thetaMs = Math.max(5_000, ttlMs / 2);
+  const thresholdMs = Math.max(5_000, ttlMs / 2);
   const spacingMs = Math.max(5_000, ttlMs / 20);
   let boundMs = lease.renewedMs + ttlMs * 1.002 + 2_000;
-  let first = true;
+  let isFirst = true;
   for (const { atMs, leaderlessMs, electionMs } of changes) {
     if (atMs + leaderlessMs < lease.sentMs || atMs > boundMs) continue;
-    boundMs += leaderlessMs + electionMs + Math.min(ttlMs, first ? Math.max(thetaMs, spacingMs) : spacingMs);
-    first = false;
+    boundMs += leaderlessMs + electionMs + Math.min(ttlMs, isFirst ? Math.max(thresholdMs, spacingMs) : spacingMs);
+    isFirst = false;
   }
   return boundMs;
 }

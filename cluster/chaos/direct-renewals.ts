@@ -10,15 +10,15 @@ import { nowMs } from './workload.ts';
 
 const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes);
 
-/** Renews each of `ids` every 200 ms for `forMs`. Calls `acknowledged` for each success, with the time its request was sent. */
+/** Renews each of `ids` every 200 ms for `durationMs`. Calls `onRenewed` for each success, with the time its request was sent. */
 export async function renewDirectly(
   endpoint: string,
   ids: readonly string[],
-  forMs: number,
-  acknowledged: (id: string, sentMs: number, ttlSeconds: number) => void,
+  durationMs: number,
+  onRenewed: (id: string, sentMs: number, ttlSeconds: number) => void,
 ): Promise<void> {
   const client = new grpc.Client(endpoint, grpc.credentials.createInsecure());
-  const endMs = nowMs() + forMs;
+  const endMs = nowMs() + durationMs;
   try {
     while (nowMs() < endMs) {
       const sent = new Map<string, number[]>(ids.map((id) => [id, []]));
@@ -35,7 +35,7 @@ export async function renewDirectly(
         const response = wire.LeaseKeepAliveResponse.decode(bytes);
         const id = toBigInt(response.ID).toString();
         const sentMs = sent.get(id)?.shift();
-        if (sentMs !== undefined && Number(response.TTL) > 0) acknowledged(id, sentMs, Number(response.TTL));
+        if (sentMs !== undefined && Number(response.TTL) > 0) onRenewed(id, sentMs, Number(response.TTL));
       });
       while (!broken && nowMs() < endMs) {
         for (const id of ids) {

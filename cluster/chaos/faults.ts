@@ -3,7 +3,7 @@ import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Prng } from '../../src/base/prng.ts';
-import { allReady } from '../launcher/cluster.ts';
+import { waitUntilAllReady } from '../launcher/cluster.ts';
 import type { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
 import { type BlockedDirection, cutOff } from '../launcher/namespaces.ts';
@@ -36,7 +36,7 @@ const stoppedMs = 5_000;
 const cutOffMs = 5_000;
 const cuts: readonly (readonly BlockedDirection[])[] = [['hear'], ['speak'], ['hear', 'speak']];
 const slowMs = 5_000;
-const readyMsMax = 30_000;
+const readyTimeoutMs = 30_000;
 
 /** The cluster and workloads that faults act on. */
 export interface FaultContext {
@@ -97,7 +97,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
           await member.stop('SIGTERM');
           member.start(slowDiskEnv);
         });
-        await allReady(members, readyMsMax);
+        await waitUntilAllReady(members, readyTimeoutMs);
       }
       return 'all';
     case 'replace': {
@@ -114,7 +114,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
       cluster.initial.addPeerLatency(() => prng.between(20, 100));
       await pause(2_000);
       await context.disrupt(async () => killAndRestart(await waitForLeader(members), puts));
-      await allReady(members, readyMsMax);
+      await waitUntilAllReady(members, readyTimeoutMs);
       await pause(2_000);
       cluster.initial.heal();
       return 'all';
@@ -152,10 +152,10 @@ async function slowDisk(member: MemberProcess, mode: string): Promise<void> {
 async function renewThrough(
   member: MemberProcess,
   { expiring, electionMs }: FaultContext,
-  forMs: number,
+  durationMs: number,
 ): Promise<void> {
-  const leases = new Map(expiring.open.slice(0, 20).map((lease) => [lease.id, lease]));
-  await renewDirectly(member.endpoint, [...leases.keys()], forMs, (id, sentMs, ttlSeconds) => {
+  const leases = new Map(expiring.live.slice(0, 20).map((lease) => [lease.id, lease]));
+  await renewDirectly(member.endpoint, [...leases.keys()], durationMs, (id, sentMs, ttlSeconds) => {
     const lease = leases.get(id);
     if (lease === undefined) return;
     expiring.renewals++;

@@ -38,11 +38,11 @@ others must expire in time, every acknowledged put must exist, and all members m
 `;
 
 function flag(name: string, fallback: string): string {
-  const found = process.argv.find((arg) => arg.startsWith(`--${name}=`));
-  return found === undefined ? fallback : found.slice(name.length + 3);
+  const match = process.argv.find((arg) => arg.startsWith(`--${name}=`));
+  return match === undefined ? fallback : match.slice(name.length + 3);
 }
 
-function positive(name: string, fallback: string): number {
+function positiveFlag(name: string, fallback: string): number {
   const number = Number(flag(name, fallback));
   return Number.isInteger(number) && number > 0
     ? number
@@ -67,12 +67,12 @@ for (const arg of args) {
     exitWithUsageError(`${arg} is not a flag; --help lists all`);
 }
 const minutes = Number(flag('minutes', '0'));
-const timed = args.some((arg) => arg.startsWith('--minutes='));
-if (timed && !(minutes > 0 && minutes <= 1_440))
+const isTimed = args.some((arg) => arg.startsWith('--minutes='));
+if (isTimed && !(minutes > 0 && minutes <= 1_440))
   exitWithUsageError('--minutes must be a number above 0, and 1440 at most');
-if (timed && args.some((arg) => arg.startsWith('--rounds=')))
+if (isTimed && args.some((arg) => arg.startsWith('--rounds=')))
   exitWithUsageError('--minutes and --rounds exclude each other');
-const selectedFaults = flag('fault', timed ? chaosFaults.join(',') : 'kill,stop,cut,drop').split(',') as ChaosFault[];
+const selectedFaults = flag('fault', isTimed ? chaosFaults.join(',') : 'kill,stop,cut,drop').split(',') as ChaosFault[];
 const unknownFault = selectedFaults.find((fault) => !chaosFaults.includes(fault));
 if (unknownFault !== undefined) exitWithUsageError(`--fault=${unknownFault} is not one of ${chaosFaults.join(', ')}`);
 const seedText = flag('seed', `0x${randomBytes(6).toString('hex')}`);
@@ -80,17 +80,17 @@ const seed = BigInt(seedText);
 const log = (line: string): void => {
   if (!json) process.stdout.write(`${line}\n`);
 };
-const leases = positive('leases', '1000');
-const options: Omit<ChaosOptions, 'faults' | 'lasts'> = {
+const leases = positiveFlag('leases', '1000');
+const options: Omit<ChaosOptions, 'faults' | 'duration'> = {
   seed,
   log,
-  keptLeases: leases,
-  silentLeases: leases,
-  keptTtlSeconds: positive('ttl', '15'),
-  heartbeatMs: positive('heartbeat-interval', '100'),
-  electionMs: positive('election-timeout', '1000'),
-  silentTtlSecondsMin: 5,
-  silentTtlSecondsMax: 60,
+  renewedLeases: leases,
+  expiringLeases: leases,
+  renewedTtlSeconds: positiveFlag('ttl', '15'),
+  heartbeatMs: positiveFlag('heartbeat-interval', '100'),
+  electionMs: positiveFlag('election-timeout', '1000'),
+  expiringTtlSecondsMin: 5,
+  expiringTtlSecondsMax: 60,
 };
 
 if (selectedFaults.includes('machine') && !usesNamespaces) {
@@ -103,20 +103,20 @@ if (selectedFaults.includes('machine') && !usesNamespaces) {
 
 // Exit normally, so that cleanup such as unmounting the small disk runs.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
-const failed = timed ? await runTimed() : await runRounds();
-log(`seed ${seedText}: ${failed === 0 ? 'no violations' : `${failed} violations`}`);
-process.exit(failed === 0 ? 0 : 1);
+const violationCount = isTimed ? await runTimed() : await runRounds();
+log(`seed ${seedText}: ${violationCount === 0 ? 'no violations' : `${violationCount} violations`}`);
+process.exit(violationCount === 0 ? 0 : 1);
 
 async function runRounds(): Promise<number> {
-  let found = 0;
+  let count = 0;
   for (const fault of selectedFaults) {
     log(`chaos ${fault}, seed ${seedText}`);
-    const report = await runChaos({ ...options, faults: [fault], lasts: { rounds: positive('rounds', '20') } });
-    found += report.violations.length;
+    const report = await runChaos({ ...options, faults: [fault], duration: { rounds: positiveFlag('rounds', '20') } });
+    count += report.violations.length;
     if (json) process.stdout.write(`${JSON.stringify(report)}\n`);
     else print(report);
   }
-  return found;
+  return count;
 }
 
 async function runTimed(): Promise<number> {
@@ -125,9 +125,15 @@ async function runTimed(): Promise<number> {
   const lasts = { seconds: 60 * minutes };
   // The run waits for the last leases to expire, so a short run uses short TTLs.
   const silentTtlSecondsMax = Math.max(6, Math.min(30, Math.round(20 * minutes)));
-  const report = await runChaos({ ...options, faults: selectedFaults, lasts, silentTtlSecondsMax, logsTo: folder });
-  const given = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
-  const repeat = `npm run chaos -- ${[...given, `--seed=${seedText}`].join(' ')}`;
+  const report = await runChaos({
+    ...options,
+    faults: selectedFaults,
+    duration: lasts,
+    expiringTtlSecondsMax: silentTtlSecondsMax,
+    logDirectory: folder,
+  });
+  const flags = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
+  const repeat = `npm run chaos -- ${[...flags, `--seed=${seedText}`].join(' ')}`;
   const page = join(folder, 'report.html');
   mkdirSync(folder, { recursive: true });
   writeFileSync(page, renderReport(report, repeat));

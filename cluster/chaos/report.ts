@@ -15,7 +15,7 @@ export function renderReport(report: ChaosReport, repeat: string): string {
       ? '<p class="verdict good">0 violations</p>'
       : `<div class="verdict bad"><p>${count} violation${count === 1 ? '' : 's'}</p>
 <p class="first">First, at ${formatClock(first.atMs)}: ${escapeHtml(first.text)}</p></div>`;
-  const facts: readonly (readonly [label: string, value: string])[] = [
+  const figures: readonly (readonly [label: string, value: string])[] = [
     ['time', formatClock(1_000 * seconds)],
     ['faults', String(report.rounds)],
     ['longest until a put succeeded', formatDuration(report.unavailableMs.max)],
@@ -33,7 +33,7 @@ export function renderReport(report: ChaosReport, repeat: string): string {
 ${verdict}
 <p>Repeat it:</p>
 <pre>${escapeHtml(repeat)}</pre>
-<dl>${facts.map(([label, value]) => `<div><dt>${label}</dt><dd>${escapeHtml(value)}</dd></div>`).join('')}</dl>
+<dl>${figures.map(([label, value]) => `<div><dt>${label}</dt><dd>${escapeHtml(value)}</dd></div>`).join('')}</dl>
 <p class="key">Members: <span><i class="leads"></i>leads</span> <span><i class="follows"></i>follows</span>
 <span><i class="leaderless"></i>knows no leader</span> <span><i class="silent"></i>no answer</span></p>
 <p class="key">Lines: <span><i class="median"></i>median</span> <span><i class="most"></i>longest</span></p>
@@ -55,7 +55,7 @@ ${
 function renderTable({ timeline: { strikes } }: ChaosReport): string {
   const faults = [...new Set(strikes.map(({ fault }) => fault))].sort();
   const rows = faults.map((fault) => {
-    const outagesMs = strikes.filter((strike) => strike.fault === fault).map(({ awayMs }) => awayMs);
+    const outagesMs = strikes.filter((event) => event.fault === fault).map(({ awayMs }) => awayMs);
     const cells = [String(outagesMs.length), formatDuration(median(outagesMs)), formatDuration(quantile(outagesMs, 1))];
     return `<tr><th>${escapeHtml(fault)}</th>${cells.map((cell) => `<td>${cell}</td>`).join('')}</tr>`;
   });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Prng } from '../../src/base/prng.ts';
-import { allReady } from '../launcher/cluster.ts';
+import { waitUntilAllReady } from '../launcher/cluster.ts';
 import { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs, type LeaderChange } from './checks.ts';
 import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
@@ -27,19 +27,19 @@ import {
 export interface ChaosOptions {
   readonly faults: readonly ChaosFault[];
   /** The number of rounds per fault, or the total duration. */
-  readonly lasts: { readonly rounds: number } | { readonly seconds: number };
-  readonly keptLeases: number;
-  readonly silentLeases: number;
-  readonly keptTtlSeconds: number;
-  readonly silentTtlSecondsMin: number;
-  readonly silentTtlSecondsMax: number;
+  readonly duration: { readonly rounds: number } | { readonly seconds: number };
+  readonly renewedLeases: number;
+  readonly expiringLeases: number;
+  readonly renewedTtlSeconds: number;
+  readonly expiringTtlSecondsMin: number;
+  readonly expiringTtlSecondsMax: number;
   readonly seed: bigint;
   /** The members' settings. */
   readonly heartbeatMs?: number;
   readonly electionMs?: number;
   readonly log: (line: string) => void;
   /** The directory to which the members' logs are copied after a violation. */
-  readonly logsTo?: string;
+  readonly logDirectory?: string;
 }
 
 export interface ChaosReport {
@@ -49,6 +49,7 @@ export interface ChaosReport {
   readonly rounds: number;
   readonly seconds: number;
   readonly renewals: number;
+  /** The number of unrenewed leases that expired. */
   readonly silentEnded: number;
   /** The worst expiry lag of an unrenewed lease, beyond the allowance for leader changes. */
   readonly worstLagMs: number;
@@ -62,7 +63,7 @@ export interface ChaosReport {
 }
 
 /** The member whose disk is filled up. */
-const smallName = 'n3';
+const smallDiskMember = 'n3';
 /** The faults that need proxies. Other runs avoid them, because a proxy accepts connections even for a partitioned host. */
 const proxiedFaults: readonly ChaosFault[] = ['cut', 'drop', 'far'];
 /** Puts that were checked are deleted, and their history need not fill the quota. */
@@ -70,11 +71,11 @@ const memberFlags = ['--auto-compaction-mode=revision', '--auto-compaction-reten
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const dataDirs = mkdtempSync(join(tmpdir(), 'leasehold-chaos-'));
-  const small = join(dataDirs, smallName);
-  const reason = options.faults.includes('full-disk') ? mountSmallDisk(small) : undefined;
+  const smallDiskPath = join(dataDirs, smallDiskMember);
+  const reason = options.faults.includes('full-disk') ? mountSmallDisk(smallDiskPath) : undefined;
   const isMounted = options.faults.includes('full-disk') && reason === undefined;
   const clean = (): void => {
-    if (isMounted) unmount(small);
+    if (isMounted) unmount(smallDiskPath);
     rmSync(dataDirs, { recursive: true, force: true });
   };
   process.once('exit', clean);
@@ -100,23 +101,23 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
   };
   process.once('exit', kill);
   try {
-    const { silentTtlSecondsMin: ttlMin, silentTtlSecondsMax: ttlMax } = options;
+    const { expiringTtlSecondsMin: ttlMin, expiringTtlSecondsMax: ttlMax } = options;
     const ttls = new Prng(seed, 'ttls');
     const renewed = new RenewedLeases();
-    const expiring = new ExpiringLeases(client, options.silentLeases, () => ttls.between(ttlMin, ttlMax));
-    await renewed.start(client, options.keptLeases, options.keptTtlSeconds);
+    const expiring = new ExpiringLeases(client, options.expiringLeases, () => ttls.between(ttlMin, ttlMax));
+    await renewed.start(client, options.renewedLeases, options.renewedTtlSeconds);
 
     const startedMs = nowMs();
     const violations = new Violations(startedMs);
     const latencies = new TimeSeries();
-    const puts = new PutStream((atMs, tookMs) => latencies.add(atMs - startedMs, tookMs));
+    const puts = new PutStream((atMs, latencyMs) => latencies.add(atMs - startedMs, latencyMs));
     const roles = new RoleTracker(startedMs, cluster.members);
-    const watch = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
+    const poller = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
       checkLeasedKeys(keys, sentMs, receivedMs, renewed, expiring, violations),
     );
     // The poller starts first, because the first leases may expire before the last ones are granted.
     await expiring.start().catch(async (error: unknown) => {
-      await Promise.all([watch.stop(), roles.stop()]);
+      await Promise.all([poller.stop(), roles.stop()]);
       throw error;
     });
     log(`${renewed.keys.length} leases kept alive, ${expiring.leases.length} that nobody renews`);
@@ -139,24 +140,24 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
         puts,
         prng,
         electionMs,
-        smallDiskMember: smallName,
+        smallDiskMember,
         disrupt,
       });
       const toMs = nowMs() - startedMs;
-      await allReady(cluster.members, 30_000);
-      const ended = await puts.nextBatch();
-      await withRetries(() => checkPuts(client, ended, violations));
-      await withRetries(() => client.delete().prefix(ended.prefix).exec());
+      await waitUntilAllReady(cluster.members, 30_000);
+      const batch = await puts.nextBatch();
+      await withRetries(() => checkPuts(client, batch, violations));
+      await withRetries(() => client.delete().prefix(batch.prefix).exec());
       const awayMs = Math.max(...changes.slice(before).map(({ leaderlessMs }) => leaderlessMs));
       return { fault, hurt, fromMs, toMs, awayMs };
     };
     const settle = async (): Promise<void> => {
       await expiring.stop();
-      log(`no more faults; ${expiring.open.length} leases have yet to expire`);
-      const endMs = Math.max(0, ...expiring.open.map((lease) => deadlineMs(lease, changes))) + 1_000;
-      while (expiring.open.length > 0 && nowMs() < endMs) await pause(100);
+      log(`no more faults; ${expiring.live.length} leases have yet to expire`);
+      const endMs = Math.max(0, ...expiring.live.map((lease) => deadlineMs(lease, changes))) + 1_000;
+      while (expiring.live.length > 0 && nowMs() < endMs) await pause(100);
       await puts.stop();
-      await watch.stop();
+      await poller.stop();
       worstLagMs = checkExpiries(expiring, changes, violations);
       await checkPuts(client, puts, violations);
       await checkStates(cluster.members, violations);
@@ -168,7 +169,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       violations.push(`V1: the run stopped: ${error instanceof Error ? error.message : error}`);
       for (const { name, exits } of cluster.members) log(`${name} exits: ${exits.join(', ') || 'none'}`);
     }
-    await Promise.all([expiring.stop(), puts.stop(), watch.stop()]);
+    await Promise.all([expiring.stop(), puts.stop(), poller.stop()]);
     for (const loss of renewed.losses) violations.push(`kept lease lost: ${loss}`);
     renewed.release();
     if (violations.all.length > 0) saveLogs(cluster, options);
@@ -179,7 +180,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       rounds: strikes.length,
       seconds: (nowMs() - startedMs) / 1_000,
       renewals: renewed.renewals,
-      silentEnded: expiring.leases.length - expiring.open.length,
+      silentEnded: expiring.leases.length - expiring.live.length,
       worstLagMs,
       putsAcknowledged: puts.count,
       putsUnknown: puts.unknown,
@@ -203,30 +204,32 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
 
 /** Runs and logs rounds until the round or time limit is reached. */
 async function* rounds(
-  { faults, lasts, seed, log }: ChaosOptions,
+  { faults, duration, seed, log }: ChaosOptions,
   round: (fault: ChaosFault, prng: Prng) => Promise<FaultEvent>,
 ): AsyncGenerator<FaultEvent> {
   const prng = new Prng(seed, 'chaos');
-  const count = 'rounds' in lasts ? lasts.rounds * faults.length : Number.POSITIVE_INFINITY;
-  const forMs = 'seconds' in lasts ? 1_000 * lasts.seconds : Number.POSITIVE_INFINITY;
+  const count = 'rounds' in duration ? duration.rounds * faults.length : Number.POSITIVE_INFINITY;
+  const durationMs = 'seconds' in duration ? 1_000 * duration.seconds : Number.POSITIVE_INFINITY;
   const startedMs = nowMs();
-  let left: ChaosFault[] = [];
-  for (let done = 1; done <= count && nowMs() - startedMs < forMs; done++) {
+  let remaining: ChaosFault[] = [];
+  for (let done = 1; done <= count && nowMs() - startedMs < durationMs; done++) {
     await pause(prng.between(500, 2_500));
-    if (left.length === 0) left = [...faults];
-    const fault = left.splice(prng.below(left.length), 1)[0] as ChaosFault;
+    if (remaining.length === 0) remaining = [...faults];
+    const fault = remaining.splice(prng.below(remaining.length), 1)[0] as ChaosFault;
     const event = await round(fault, prng.fork(fault));
-    const at =
-      'rounds' in lasts ? `round ${done}/${count}` : `${formatClock(nowMs() - startedMs)} of ${formatClock(forMs)}`;
-    log(`${at}: ${fault} of ${event.hurt}; writes again after ${event.awayMs.toFixed(0)} ms`);
+    const progress =
+      'rounds' in duration
+        ? `round ${done}/${count}`
+        : `${formatClock(nowMs() - startedMs)} of ${formatClock(durationMs)}`;
+    log(`${progress}: ${fault} of ${event.hurt}; writes again after ${event.awayMs.toFixed(0)} ms`);
     yield event;
   }
 }
 
-function saveLogs(cluster: DynamicCluster, { logsTo, log }: ChaosOptions): void {
-  if (logsTo === undefined) return;
-  mkdirSync(logsTo, { recursive: true });
+function saveLogs(cluster: DynamicCluster, { logDirectory, log }: ChaosOptions): void {
+  if (logDirectory === undefined) return;
+  mkdirSync(logDirectory, { recursive: true });
   for (const { name, logFile } of cluster.members)
-    if (existsSync(logFile)) copyFileSync(logFile, join(logsTo, `${name}.log`));
-  log(`the members' logs are in ${logsTo}`);
+    if (existsSync(logFile)) copyFileSync(logFile, join(logDirectory, `${name}.log`));
+  log(`the members' logs are in ${logDirectory}`);
 }

@@ -10,7 +10,7 @@ export interface FaultEvent {
   readonly hurt: string;
   readonly fromMs: number;
   readonly toMs: number;
-  /** From the fault to the next acknowledged put. */
+  /** The duration of the write outage, from the fault to the next acknowledged put. */
   readonly awayMs: number;
 }
 
@@ -23,7 +23,7 @@ export interface Span {
   toMs: number;
 }
 
-/** The values of one second. */
+/** Summarizes the values of one second. `most` is their maximum. */
 export interface Sample {
   readonly atMs: number;
   readonly count: number;
@@ -56,17 +56,17 @@ export class TimeSeries {
 
   add(atMs: number, value: number): void {
     const startMs = Math.floor(atMs / sampleMs) * sampleMs;
-    if (startMs !== this.#atMs) this.#close();
+    if (startMs !== this.#atMs) this.#flush();
     this.#atMs = startMs;
     this.#values.push(value);
   }
 
   all(): readonly Sample[] {
-    this.#close();
+    this.#flush();
     return this.#samples;
   }
 
-  #close(): void {
+  #flush(): void {
     const values = this.#values;
     if (values.length > 0)
       this.#samples.push({ atMs: this.#atMs, count: values.length, median: median(values), most: quantile(values, 1) });
@@ -94,13 +94,13 @@ export class Violations {
 /** Returns the expiry lag of the leases that were never renewed. */
 export function expiryLags(leases: readonly ExpiringLease[], startedMs: number): readonly Sample[] {
   const lags = new TimeSeries();
-  const ended = leases.flatMap(({ expiredMs, renewedMs, visibleMs, ttlSeconds }) =>
+  const expired = leases.flatMap(({ expiredMs, renewedMs, visibleMs, ttlSeconds }) =>
     expiredMs === undefined || renewedMs > visibleMs
       ? []
-      : [{ endedMs: expiredMs, lateMs: expiredMs - renewedMs - 1_000 * ttlSeconds }],
+      : [{ endedMs: expiredMs, lagMs: expiredMs - renewedMs - 1_000 * ttlSeconds }],
   );
-  for (const { endedMs, lateMs } of ended.sort((a, b) => a.endedMs - b.endedMs))
-    lags.add(endedMs - startedMs, Math.max(0, lateMs));
+  for (const { endedMs, lagMs } of expired.sort((a, b) => a.endedMs - b.endedMs))
+    lags.add(endedMs - startedMs, Math.max(0, lagMs));
   return lags.all();
 }
 

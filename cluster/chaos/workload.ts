@@ -75,13 +75,13 @@ export class ExpiringLeases {
     await this.#loop;
   }
 
-  get open(): ExpiringLease[] {
+  get live(): ExpiringLease[] {
     return this.leases.filter((lease) => lease.expiredMs === undefined);
   }
 
   async #replace(): Promise<void> {
     while (this.#running) {
-      const missing = Math.min(this.#count - this.open.length, 50);
+      const missing = Math.min(this.#count - this.live.length, 50);
       // Without a leader, a grant or its put fails: that lease does not count, and the next round grants another.
       await inParallel(Math.max(0, missing), 10, () => this.#grant().catch(() => undefined));
       await pause(50);
@@ -116,7 +116,7 @@ export interface PutBatch {
   readonly acknowledged: readonly string[];
 }
 
-/** Puts unique keys, in order on each of several lanes. */
+/** Puts unique keys from several concurrent workers. */
 export class PutStream implements PutBatch {
   readonly prefix = 'put/';
   /** The acknowledged keys that `nextBatch` has not returned yet. */
@@ -124,25 +124,25 @@ export class PutStream implements PutBatch {
   /** The total number of acknowledged puts. */
   count = 0;
   unknown = 0;
-  readonly #onAcknowledged: (atMs: number, tookMs: number) => void;
+  readonly #onAcknowledged: (atMs: number, latencyMs: number) => void;
   #batch = 0;
-  /** The batch of each lane's put in flight. */
-  readonly #sending: number[] = [];
+  /** The batch number of each worker's current put. */
+  readonly #inFlightBatches: number[] = [];
   #lastMs = nowMs();
   #longestMs = 0;
   #markMs = Number.POSITIVE_INFINITY;
   #afterMark: number | undefined;
   #running = true;
-  #lanes: Promise<void>[] = [];
+  #workers: Promise<void>[] = [];
 
-  constructor(onAcknowledged: (atMs: number, tookMs: number) => void = () => undefined) {
+  constructor(onAcknowledged: (atMs: number, latencyMs: number) => void = () => undefined) {
     this.#onAcknowledged = onAcknowledged;
   }
 
   /** Starts a new batch, and returns the previous one once none of its puts is in flight. */
   async nextBatch(): Promise<PutBatch> {
     const prefix = `${this.prefix}${this.#batch++}/`;
-    while (this.#sending.some((batch) => batch < this.#batch)) await pause(5);
+    while (this.#inFlightBatches.some((batch) => batch < this.#batch)) await pause(5);
     const acknowledged = this.acknowledged.filter((key) => key.startsWith(prefix));
     this.acknowledged = this.acknowledged.filter((key) => !key.startsWith(prefix));
     return { prefix, acknowledged };
@@ -175,19 +175,19 @@ export class PutStream implements PutBatch {
     return Math.max(this.#longestMs, nowMs() - this.#lastMs);
   }
 
-  start(client: Etcd3, lanes: number): void {
-    for (let lane = 0; lane < lanes; lane++) this.#lanes.push(this.#run(client, lane));
+  start(client: Etcd3, concurrency: number): void {
+    for (let worker = 0; worker < concurrency; worker++) this.#workers.push(this.#run(client, worker));
   }
 
   async stop(): Promise<void> {
     this.#running = false;
-    await Promise.all(this.#lanes);
+    await Promise.all(this.#workers);
   }
 
-  async #run(client: Etcd3, lane: number): Promise<void> {
+  async #run(client: Etcd3, worker: number): Promise<void> {
     for (let n = 0; this.#running; n++) {
-      this.#sending[lane] = this.#batch;
-      const key = `${this.prefix}${this.#batch}/${lane}/${n}`;
+      this.#inFlightBatches[worker] = this.#batch;
+      const key = `${this.prefix}${this.#batch}/${worker}/${n}`;
       const sentMs = nowMs();
       try {
         await client.put(key).value('y');
@@ -202,7 +202,7 @@ export class PutStream implements PutBatch {
         await pause(20);
       }
     }
-    this.#sending[lane] = Number.POSITIVE_INFINITY;
+    this.#inFlightBatches[worker] = Number.POSITIVE_INFINITY;
   }
 }
 
@@ -258,24 +258,24 @@ export function createEtcd3Client(endpoints: readonly string[]): Etcd3 {
   });
 }
 
-/** For set-up steps: retries until success, a limited number of times. */
-export async function withRetries<T>(step: () => PromiseLike<T>, tries = 150): Promise<T> {
+/** Retries a setup step until it succeeds, a limited number of times. */
+export async function withRetries<T>(step: () => PromiseLike<T>, attempts = 150): Promise<T> {
   const errors = new Set<string>();
-  for (let left = tries; ; left--) {
+  for (let attemptsLeft = attempts; ; attemptsLeft--) {
     try {
       return await step();
     } catch (error) {
       errors.add(String(error));
-      if (left <= 1) throw new Error(`gave up after ${tries} tries: ${[...errors].join(' | ')}`);
+      if (attemptsLeft <= 1) throw new Error(`gave up after ${attempts} tries: ${[...errors].join(' | ')}`);
       await pause(100);
     }
   }
 }
 
-async function inParallel(count: number, lanes: number, step: (i: number) => Promise<void>): Promise<void> {
+async function inParallel(count: number, concurrency: number, step: (i: number) => Promise<void>): Promise<void> {
   let next = 0;
   await Promise.all(
-    Array.from({ length: Math.min(lanes, count) }, async () => {
+    Array.from({ length: Math.min(concurrency, count) }, async () => {
       while (next < count) await step(next++);
     }),
   );

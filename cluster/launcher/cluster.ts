@@ -15,7 +15,7 @@ import { PeerLinks } from './peer-links.ts';
 export type StartupResult =
   | { readonly type: 'serving'; readonly leader: MemberProcess }
   | { readonly type: 'died'; readonly member: MemberProcess; readonly exitReason: string }
-  | { readonly type: 'late' }
+  | { readonly type: 'timedOut' }
   | { readonly type: 'stopped' };
 
 const pollMs = 50;
@@ -41,7 +41,7 @@ export class Cluster {
       const leader = ready.includes(false) ? undefined : await this.#findLeader();
       if (leader !== undefined) return { type: 'serving', leader };
     }
-    return { type: 'late' };
+    return { type: 'timedOut' };
   }
 
   /** Resolves with the leader as soon as there is one. */
@@ -136,11 +136,11 @@ export class ProcessCluster extends Cluster {
     const names = specs.map(({ name }) => name);
     const certificate = settings.tls === true ? ensureCertificates(certs, names) : undefined;
     const members = specs.map((spec) => {
-      const choices = { token: directory, dialPorts: links.dialPorts(spec.name) };
+      const options = { token: directory, dialPorts: links.dialPorts(spec.name) };
       const baseFlags =
         certificate === undefined
-          ? buildMemberFlags(spec, specs, choices)
-          : [...buildMemberFlags(spec, specs, { ...choices, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
+          ? buildMemberFlags(spec, specs, options)
+          : [...buildMemberFlags(spec, specs, { ...options, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
       return new MemberProcess(spec, [...baseFlags, ...(settings.flags ?? [])], { program: settings.program });
     });
     return new ProcessCluster(members, { directory, certificate, links }, settings.faultEnv);
@@ -164,9 +164,9 @@ export class ProcessCluster extends Cluster {
     this.#links.heal();
   }
 
-  /** See `allReady`. */
+  /** See `waitUntilAllReady`. */
   async ready(timeoutMs = 20_000): Promise<void> {
-    await allReady(this.members, timeoutMs);
+    await waitUntilAllReady(this.members, timeoutMs);
   }
 
   /** Kills the members and removes the directory. */
@@ -179,7 +179,7 @@ export class ProcessCluster extends Cluster {
 }
 
 /** Waits until /readyz returns 200 on every member. Throws if a member has exited. */
-export async function allReady(members: readonly MemberProcess[], timeoutMs: number): Promise<void> {
+export async function waitUntilAllReady(members: readonly MemberProcess[], timeoutMs: number): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   for (const member of members) {
     while (member.running && !(await isReady(member))) {

@@ -23,8 +23,8 @@ export async function findExistingCluster(dataDir: string): Promise<ExistingClus
     if (existing === undefined) continue;
     last = i;
     const members = existing.membership?.members ?? [];
-    const ports = members.map((_, at) => {
-      const url = members.find(({ name }) => name === `n${at + 1}`)?.peerUrls[0];
+    const ports = members.map((_, index) => {
+      const url = members.find(({ name }) => name === `n${index + 1}`)?.peerUrls[0];
       return url === undefined ? 0 : Number(new URL(url).port);
     });
     if (ports.length > 0 && !ports.includes(0)) return { members: ports.length, peerPorts: ports };

@@ -32,7 +32,7 @@ if (names !== undefined) {
 
 const failed = () => Object.assign(new Error('EIO: i/o error, write'), { code: 'EIO', syscall: 'write' });
 
-/** Descriptors of log segments: nothing else is opened for writing through `fs.open`. */
+/** Tracks the descriptors of WAL segments. Nothing else is opened for writing through `fs.open`. */
 const watchSynced = () => {
   const { open } = fs;
   const synced = new Set();

@@ -75,7 +75,7 @@ export function buildMemberFlags(
   const schemes = scheme === 'both' ? ['http', 'https'] : [scheme];
   const client = schemes.map((each) => `${each}://${clientTarget(spec)}`).join(',');
   const listedUrl = (peer: MemberSpec): string => peerUrl({ ...peer, peerPort: peer.knownPeerPort ?? peer.peerPort });
-  const dialled = all
+  const overrides = all
     .filter((peer) => peer !== spec)
     .map((peer) => {
       const proxyPort = dialPorts?.get(peer.name);
@@ -91,7 +91,9 @@ export function buildMemberFlags(
     `--initial-advertise-peer-urls=${listedUrl(spec)}`,
     `--initial-cluster=${all.map((peer) => `${peer.name}=${listedUrl(peer)}`).join(',')}`,
     `--initial-cluster-token=${token}`,
-    ...(dialled.length === 0 ? [] : [`--peer-dial=${dialled.map(({ peer, url }) => `${peer.name}=${url}`).join(',')}`]),
+    ...(overrides.length === 0
+      ? []
+      : [`--peer-dial=${overrides.map(({ peer, url }) => `${peer.name}=${url}`).join(',')}`]),
   ];
 }
 
@@ -127,15 +129,15 @@ const portRangeStart = 12_000;
 const portRangeSize = 20_000;
 const allocatedPorts = new Set<number>();
 /** UDP sockets that reserve the most recent ports, so that other processes do not pick one while its member is not listening. */
-const claims: Socket[] = [];
-const claimsMax = 64;
+const reservations: Socket[] = [];
+const reservationsMax = 64;
 
 /** Free ports, outside the range that the system uses for outgoing connections, of which tests make many. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   while (ports.length < count) {
     const port = portRangeStart + Math.floor(Math.random() * portRangeSize);
-    if (allocatedPorts.has(port) || !(await claim(port)) || (await listenError(port)) !== undefined) continue;
+    if (allocatedPorts.has(port) || !(await reservePort(port)) || (await listenError(port)) !== undefined) continue;
     allocatedPorts.add(port);
     ports.push(port);
   }
@@ -146,12 +148,12 @@ export async function freePorts(count: number): Promise<number[]> {
  * Returns false if another process has reserved the port. The reservation uses a different port number, because a DNS server needs its own
  * for UDP.
  */
-function claim(port: number): Promise<boolean> {
+function reservePort(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4').unref();
     socket.once('error', (error: NodeJS.ErrnoException) => socket.close(() => resolve(error.code !== 'EADDRINUSE')));
     socket.bind({ port: port + portRangeSize, address: host, exclusive: true }, () => {
-      if (claims.push(socket) > claimsMax) claims.shift()?.close();
+      if (reservations.push(socket) > reservationsMax) reservations.shift()?.close();
       resolve(true);
     });
   });

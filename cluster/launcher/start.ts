@@ -44,7 +44,7 @@ const graceMs = 6_000;
 const serveTimeoutMs = 60_000;
 const logTailLines = 10;
 
-const helpFor = (command: string): string => `${command}: run a local cluster
+const formatHelp = (command: string): string => `${command}: run a local cluster
   --members N      Number of members: 1, 3 or 5 (default: 3, or as in the existing data)
   --base-port P    Use the client ports P, P+10, P+20 …; each peer port is one higher
                    (default: 2379, 22379, 32379 …, or the ports of the existing data)
@@ -58,7 +58,7 @@ export async function start(argv: readonly string[], context: StartContext): Pro
   const options = parseFlags(argv, command);
   if (options === 'help') {
     context.log(
-      helpFor(command.endsWith(' --') ? command.replace(' --', ' [-- flags]') : `${command} [flags]`).trimEnd(),
+      formatHelp(command.endsWith(' --') ? command.replace(' --', ' [-- flags]') : `${command} [flags]`).trimEnd(),
     );
     return 0;
   }
@@ -111,17 +111,17 @@ async function run(
   const cluster = new Cluster(specs.map((spec) => new MemberProcess(spec, buildFlags(spec), settings)));
   context.onStarted(cluster);
   context.stopNow.addEventListener('abort', () => cluster.kill());
-  const stopped = new Promise<void>((notify) => {
-    if (context.stop.aborted) notify();
-    context.stop.addEventListener('abort', () => notify());
+  const stopped = new Promise<void>((done) => {
+    if (context.stop.aborted) done();
+    context.stop.addEventListener('abort', () => done());
   });
   const result = await Promise.race([cluster.waitUntilServing(serveTimeoutMs), stopped.then(() => undefined)]);
-  if (result?.type === 'died' || result?.type === 'late') {
-    const late = `no leader after ${serveTimeoutMs / 1000} s`;
+  if (result?.type === 'died' || result?.type === 'timedOut') {
+    const timeoutMessage = `no leader after ${serveTimeoutMs / 1000} s`;
     context.logError(
-      `leasehold: ${result.type === 'late' ? late : `${result.member.name} ended (${result.exitReason}) before it served`}`,
+      `leasehold: ${result.type === 'timedOut' ? timeoutMessage : `${result.member.name} ended (${result.exitReason}) before it served`}`,
     );
-    for (const member of cluster.members) if (result.type === 'late' || !member.running) showTail(member, context);
+    for (const member of cluster.members) if (result.type === 'timedOut' || !member.running) showTail(member, context);
     await cluster.shutDown(graceMs);
     return 1;
   }
@@ -231,9 +231,11 @@ function printSummary({ specs, pids, leader, seconds, client }: ClusterSummary, 
 }
 
 function reportExit(member: MemberProcess, exitReason: string, cluster: Cluster, context: StartContext): void {
-  const left = cluster.members.filter((item) => item.running).length;
+  const runningCount = cluster.members.filter((item) => item.running).length;
   context.logError(
-    context.colors.red(`${member.name} ended: ${exitReason}; ${left} of ${cluster.members.length} members left`),
+    context.colors.red(
+      `${member.name} ended: ${exitReason}; ${runningCount} of ${cluster.members.length} members left`,
+    ),
   );
   showTail(member, context);
   context.logError(`  restart it with: node ${[member.program, ...member.flags].map(shellQuote).join(' ')}`);

@@ -10,7 +10,7 @@ interface Flow {
   stalled: boolean;
   delayMs: number;
   /** Bytes that may still pass before the connection is cut; undefined if unlimited. */
-  passBytes: number | undefined;
+  bytesUntilCut: number | undefined;
   bytesPerSecond: number;
   /** The `performance.now()` time at which a throttled link has finished sending the bytes so far. */
   freeAtMs: number;
@@ -21,7 +21,7 @@ interface Flow {
   readonly waiting: (() => void)[];
 }
 
-const noFaults = { stalled: false, delayMs: 0, passBytes: undefined, bytesPerSecond: Number.POSITIVE_INFINITY };
+const noFaults = { stalled: false, delayMs: 0, bytesUntilCut: undefined, bytesPerSecond: Number.POSITIVE_INFINITY };
 
 /** A throttled link compensates for timers that fire up to this late. */
 const lateMsMax = 20;
@@ -46,7 +46,7 @@ export class TcpProxy {
     down: { ...noFaults, freeAtMs: 0, bytes: 0, reads: 0, waiting: [] },
   };
   #target: ProxyTarget;
-  #refusing = false;
+  #isRejecting = false;
   #port = 0;
   #accepted = 0;
 
@@ -105,13 +105,13 @@ export class TcpProxy {
 
   /** Resets every connection and rejects new ones until `heal`. */
   cut(): void {
-    this.#refusing = true;
+    this.#isRejecting = true;
     this.reset();
   }
 
   /** Ends all faults, and forwards held bytes. */
   heal(): void {
-    this.#refusing = false;
+    this.#isRejecting = false;
     for (const flow of [this.#flows.up, this.#flows.down]) Object.assign(flow, noFaults);
     for (const pair of this.#pairs) {
       pair.client.resume();
@@ -139,17 +139,17 @@ export class TcpProxy {
 
   /** Cuts the connection after that many more bytes in this direction, even in the middle of a message. */
   cutAfter(direction: Direction, bytes: number): void {
-    this.#flows[direction].passBytes = bytes;
+    this.#flows[direction].bytesUntilCut = bytes;
   }
 
   /** Drops one side's connection silently while the other stays open, as when a host loses power. */
-  halfOpen(gone: 'client' | 'target'): void {
+  halfOpen(side: 'client' | 'target'): void {
     for (const pair of this.#pairs) {
-      const [lost, left] = gone === 'client' ? [pair.client, pair.target] : [pair.target, pair.client];
-      lost.removeAllListeners('close');
-      lost.resetAndDestroy();
-      left.removeAllListeners('data');
-      left.resume();
+      const [dropped, survivor] = side === 'client' ? [pair.client, pair.target] : [pair.target, pair.client];
+      dropped.removeAllListeners('close');
+      dropped.resetAndDestroy();
+      survivor.removeAllListeners('data');
+      survivor.resume();
     }
   }
 
@@ -162,7 +162,7 @@ export class TcpProxy {
   }
 
   #accept(client: Socket): void {
-    if (this.#refusing) {
+    if (this.#isRejecting) {
       client.resetAndDestroy();
       return;
     }
@@ -184,16 +184,17 @@ export class TcpProxy {
     const from = source(pair, direction);
     const to = direction === 'up' ? pair.target : pair.client;
     from.on('data', (chunk: Buffer) => {
-      const bytes = flow.passBytes === undefined ? chunk.byteLength : Math.min(flow.passBytes, chunk.byteLength);
+      const bytes =
+        flow.bytesUntilCut === undefined ? chunk.byteLength : Math.min(flow.bytesUntilCut, chunk.byteLength);
       flow.bytes += bytes;
       flow.reads++;
-      if (flow.passBytes !== undefined) flow.passBytes -= bytes;
+      if (flow.bytesUntilCut !== undefined) flow.bytesUntilCut -= bytes;
       this.#runDelayed(flow, () => {
         if (!to.write(chunk.subarray(0, bytes))) from.pause();
       });
       this.#throttle(flow, from, bytes);
-      if (flow.passBytes === 0) {
-        flow.passBytes = undefined;
+      if (flow.bytesUntilCut === 0) {
+        flow.bytesUntilCut = undefined;
         // The last bytes reach the kernel before the reset, so that the reader sees a truncated message.
         to.end(() => {
           from.resetAndDestroy();
@@ -219,20 +220,20 @@ export class TcpProxy {
     });
   }
 
-  /** Runs `call` now or after the delay. Each timer runs the oldest waiting call, so that order is preserved when the delay shrinks. */
-  #runDelayed(flow: Flow, call: () => void): void {
+  /** Runs `callback` now or after the delay. Each timer runs the oldest waiting one, so that order is preserved when the delay shrinks. */
+  #runDelayed(flow: Flow, callback: () => void): void {
     if (flow.delayMs === 0 && flow.waiting.length === 0) {
-      call();
+      callback();
       return;
     }
-    flow.waiting.push(call);
+    flow.waiting.push(callback);
     this.#after(flow.delayMs, () => flow.waiting.shift()?.());
   }
 
-  #after(ms: number, call: () => void): void {
+  #after(ms: number, callback: () => void): void {
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
-      call();
+      callback();
     }, ms);
     this.#timers.add(timer);
   }

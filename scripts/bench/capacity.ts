@@ -61,7 +61,7 @@ async function fill(connection: Connection, leases: number, keys: number): Promi
   const txn = (n: number): Buffer => {
     const first = n * putsPerTxn;
     return requests.putAll(
-      Array.from({ length: Math.min(putsPerTxn, keys - first) }, (_, at) => key(first + at)),
+      Array.from({ length: Math.min(putsPerTxn, keys - first) }, (_, index) => key(first + index)),
       value,
     );
   };

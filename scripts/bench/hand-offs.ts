@@ -42,7 +42,7 @@ export async function trafficPerHandOff(connection: Connection, workload: Worklo
     await releases;
   };
   const drained = Promise.all(Array.from({ length: count }, (_, index) => hold(index)));
-  // Each waiter enters, reads its position and creates its watches.
+  // Waits until every waiter has joined the queue, read its position and created its watches.
   for (let watches = 0; traffic.calls < 2 * count + 2 || traffic.watches < count || watches !== traffic.watches; ) {
     ({ watches } = traffic);
     await Promise.race([sleep(clock, 1_000), drained]);

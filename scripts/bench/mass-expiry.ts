@@ -14,8 +14,7 @@ import { renewAll } from './mass-renewals.ts';
 import type { Benchmark } from './options.ts';
 import { progress, table } from './report.ts';
 
-/** Per member. */
-const connectionsEach = 4;
+const connectionsPerMember = 4;
 const keyPrefix = 'bench/mass/';
 const value = Buffer.from('x');
 /** Id of lease number 0; the others follow. */
@@ -35,7 +34,7 @@ export const massExpiry: Benchmark = {
 
 export async function expireTogether(cluster: ProcessCluster, leases: number, ttlSeconds: number): Promise<Lags> {
   const connections = Array.from(
-    { length: connectionsEach * cluster.endpoints.length },
+    { length: connectionsPerMember * cluster.endpoints.length },
     (_, n) => new Connection(cluster.endpoints[n % cluster.endpoints.length] as string),
   );
   const sentMs = new Float64Array(leases);
@@ -43,10 +42,10 @@ export async function expireTogether(cluster: ProcessCluster, leases: number, tt
   const deletedMs = new Float64Array(leases);
   try {
     await Promise.all(connections.map(({ ready }) => ready));
-    const grant = (n: number): Buffer => requests.grantAs(ttlSeconds, firstId + n);
+    const grant = (n: number): Buffer => requests.grantWithId(ttlSeconds, firstId + n);
     await callAll(connections, paths.grant, grant, leases, (...response) => grantedId(...response) !== undefined);
     const key = (n: number): Buffer => Buffer.from(`${keyPrefix}${n}`, 'latin1');
-    await callAll(connections, paths.put, (n) => requests.putAs(key(n), value, firstId + n), leases);
+    await callAll(connections, paths.put, (n) => requests.putWithLeaseId(key(n), value, firstId + n), leases);
     progress(`granted ${leases} leases with a key each`);
 
     let left = leases;

@@ -15,10 +15,10 @@ export async function renewAll(
   const startMs = performance.now();
   let next = 0;
   const take = (): number | undefined => (next < sentMs.length ? next++ : undefined);
-  const all = Array.from({ length: streams }, (_, at) => {
-    const connection = connections[at % connections.length] as Connection;
+  const all = Array.from({ length: streams }, (_, index) => {
+    const connection = connections[index % connections.length] as Connection;
     return new Promise<void>((resolve, reject) => {
-      const done = (problem: string): void => (problem === '' ? resolve() : reject(new Error(problem)));
+      const done = (error: string): void => (error === '' ? resolve() : reject(new Error(error)));
       new RenewalStream(connection, { firstId, sentMs, receivedMs, take, done }).start();
     });
   });
@@ -33,7 +33,7 @@ interface Renewals {
   readonly receivedMs: Float64Array;
   /** Number of the next lease to renew. */
   take(): number | undefined;
-  done(problem: string): void;
+  done(error: string): void;
 }
 
 class RenewalStream extends Call {
@@ -74,6 +74,6 @@ class RenewalStream extends Call {
     if (n === undefined) return;
     this.#inFlight++;
     this.#renewals.sentMs[n] = performance.now();
-    this.#connection.send(this, requests.keepAliveAs(this.#renewals.firstId + n));
+    this.#connection.send(this, requests.keepAliveById(this.#renewals.firstId + n));
   }
 }

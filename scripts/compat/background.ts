@@ -4,7 +4,7 @@ import { until } from './checks.ts';
 import { killOnExit } from './child-processes.ts';
 import type { Log } from './client.ts';
 
-export class Background {
+export class BackgroundProcess {
   readonly exited: Promise<unknown>;
   readonly #child: ChildProcess;
   #stdout = '';
@@ -21,7 +21,7 @@ export class Background {
   }
 
   /** Waits until its standard output matches. */
-  async prints(pattern: RegExp): Promise<void> {
+  async waitForOutput(pattern: RegExp): Promise<void> {
     await until(
       `${this.#child.spawnfile} prints ${pattern}`,
       async () => pattern.test(this.#stdout) || undefined,

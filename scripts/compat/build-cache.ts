@@ -13,11 +13,13 @@ import { MissingPrerequisite } from './client.ts';
 
 const cacheDir = join(root, '.cache', 'compat');
 
-/** The folder for a name and a recipe (texts that determine its content). `make` fills it if it does not exist. */
+/**
+ * Returns the cache folder for a name and a recipe (the strings that determine its content). Calls `build` to fill it if it does not exist.
+ */
 export async function cachedBuild(
   name: string,
   recipe: readonly string[],
-  make: (folder: string) => Promise<void>,
+  build: (folder: string) => Promise<void>,
 ): Promise<string> {
   const digest = createHash('sha256').update(JSON.stringify(recipe)).digest('hex').slice(0, 8);
   const folder = join(cacheDir, `${name}-${digest}`);
@@ -26,7 +28,7 @@ export async function cachedBuild(
   const buildDir = mkdtempSync(`${folder}.making-`);
   progress(`building ${name} (cached for later runs)`);
   try {
-    await make(buildDir);
+    await build(buildDir);
     // Programs may run as another user.
     chmodSync(buildDir, 0o755);
     if (!existsSync(folder)) renameSync(buildDir, folder);
@@ -49,7 +51,7 @@ export function runCommand(
   args: readonly string[],
   { cwd, env, timeoutMs }: CommandOptions = {},
 ): Promise<string> {
-  const what = `${command} ${args.join(' ')}`;
+  const commandLine = `${command} ${args.join(' ')}`;
   return new Promise((resolve, reject) => {
     const child = spawn(command, args, {
       cwd,
@@ -58,19 +60,20 @@ export function runCommand(
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     if (child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
-    let out = '';
-    let all = '';
+    let stdout = '';
+    let output = '';
     child.stdout.on('data', (chunk: Buffer) => {
-      out += chunk.toString();
-      all += chunk.toString();
+      stdout += chunk.toString();
+      output += chunk.toString();
     });
     child.stderr.on('data', (chunk: Buffer) => {
-      all += chunk.toString();
+      output += chunk.toString();
     });
     child.on('error', () => reject(new MissingPrerequisite(`there is no ${command} on the PATH`)));
     child.on('close', (code) => {
-      if (code === 0) resolve(out);
-      else reject(new MissingPrerequisite(`\`${what}\` failed: ${all.trim().split('\n').slice(-5).join('\n')}`));
+      if (code === 0) resolve(stdout);
+      else
+        reject(new MissingPrerequisite(`\`${commandLine}\` failed: ${output.trim().split('\n').slice(-5).join('\n')}`));
     });
   });
 }

@@ -15,17 +15,21 @@ export class Checks {
   }
 }
 
-/** Waits until `holds` returns a value other than undefined, and returns it. Errors count as undefined. */
-export async function until<T>(what: string, holds: () => Promise<T | undefined>, limitMs = 60_000): Promise<T> {
-  const endMs = performance.now() + limitMs;
-  for (let last = ''; ; ) {
+/** Polls until `poll` returns a value other than undefined, and returns that value. Errors count as undefined. */
+export async function until<T>(
+  description: string,
+  poll: () => Promise<T | undefined>,
+  timeoutMs = 60_000,
+): Promise<T> {
+  const deadlineMs = performance.now() + timeoutMs;
+  for (let lastError = ''; ; ) {
     try {
-      const found = await holds();
+      const found = await poll();
       if (found !== undefined) return found;
     } catch (error) {
-      last = `: ${error instanceof Error ? error.message : String(error)}`;
+      lastError = `: ${error instanceof Error ? error.message : String(error)}`;
     }
-    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}${last}`);
+    if (performance.now() > deadlineMs) throw new Error(`timed out waiting until ${description}${lastError}`);
     await pause(100);
   }
 }

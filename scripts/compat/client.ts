@@ -4,7 +4,7 @@ import type { Security } from './credentials.ts';
 
 /** A public client, program or suite. */
 export interface Client {
-  /** Selects it on the command line. */
+  /** The name that selects the client on the command line. */
   readonly name: string;
   /** The release to fetch. */
   readonly version: string;
@@ -18,7 +18,7 @@ export interface Client {
   prepare(): Promise<Run>;
 }
 
-/** Runs it against the cluster, and returns its checks. Other output goes to the log. */
+/** Runs the client against the cluster and returns the results of its checks. Other output goes to the log. */
 export type Run = (cluster: Cluster, log: Log) => Promise<readonly Check[]>;
 
 /** The result of one check. */
@@ -30,7 +30,7 @@ export interface Check {
   readonly observed?: string;
 }
 
-/** Accepts whole or partial lines; each client has a file per side. */
+/** Appends whole or partial lines to the log. Each client has one log for leasehold and one for etcd. */
 export type Log = (text: string) => void;
 
 /** The client cannot be built or run on this machine. It counts as skipped, not as failed. */

@@ -1,6 +1,4 @@
-/**
- * Three members of leasehold or etcd, started by the same command line. Clients get only their client ports. Owns their processes and data.
- */
+/** Starts and stops a cluster of leasehold or etcd, using the same flags for both, and manages its processes and data directories. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -79,10 +77,10 @@ export class Cluster {
 
   /** Resolves when each member's storage version equals its own version. etcd starts with 3.5 and upgrades a few seconds later. */
   async waitForStorageVersion(): Promise<void> {
-    const endMs = performance.now() + startMsMax;
+    const deadlineMs = performance.now() + startMsMax;
     for (const i of this.endpoints.keys())
       while (!(await this.#hasCurrentStorageVersion(i))) {
-        if (performance.now() > endMs)
+        if (performance.now() > deadlineMs)
           throw new Error(`${this.server.name} keeps an old storage version:\n${this.logTails()}`);
         await pause(50);
       }
@@ -113,7 +111,9 @@ export class Cluster {
   /** The last lines of the members' logs. */
   logTails(): string {
     return this.endpoints
-      .map((endpoint, i) => `${this.server.name} at ${endpoint}:\n${this.#log(i).split('\n').slice(-40).join('\n')}`)
+      .map(
+        (endpoint, i) => `${this.server.name} at ${endpoint}:\n${this.#readLog(i).split('\n').slice(-40).join('\n')}`,
+      )
       .join('\n');
   }
 
@@ -143,11 +143,13 @@ export class Cluster {
   }
 
   async #waitUntilHealthy(member: number): Promise<void> {
-    const endMs = performance.now() + startMsMax;
+    const deadlineMs = performance.now() + startMsMax;
     while (!(await this.#isHealthy(member))) {
       const child = this.#processes[member];
-      if (performance.now() > endMs || child === undefined || child.exitCode !== null)
-        throw new Error(`${this.server.name} does not serve:\n${this.#log(member).split('\n').slice(-20).join('\n')}`);
+      if (performance.now() > deadlineMs || child === undefined || child.exitCode !== null)
+        throw new Error(
+          `${this.server.name} does not serve:\n${this.#readLog(member).split('\n').slice(-20).join('\n')}`,
+        );
       await pause(50);
     }
   }
@@ -178,7 +180,7 @@ export class Cluster {
     return { endpoint: this.endpoints[member] as string, tls: this.credentials?.certificate.pem };
   }
 
-  #log(member: number): string {
+  #readLog(member: number): string {
     return readFileSync(join(this.folder, `n${member + 1}.log`), 'utf8').trimEnd();
   }
 }

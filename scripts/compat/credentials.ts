@@ -56,13 +56,18 @@ export class Credentials {
   /** Does nothing if a certificate is enough. */
   async addUsers(endpoint: string): Promise<void> {
     if (this.#security !== 'user') return;
-    const to = [`--endpoints=https://${endpoint}`, '--command-timeout=60s', ...this.options];
+    const connectionFlags = [`--endpoints=https://${endpoint}`, '--command-timeout=60s', ...this.options];
     const errors: string[] = [];
     const sink = { out: () => undefined, err: (text: string) => void errors.push(text) };
     for (const line of setupCommands) {
       const words = line.split(' ').map((word) => (word === "''" ? '' : word));
       const interrupted = new AbortController().signal;
-      const code = await leasectl([...to, ...words], { env: {}, sink, interrupted, input: async () => Buffer.of() });
+      const code = await leasectl([...connectionFlags, ...words], {
+        env: {},
+        sink,
+        interrupted,
+        input: async () => Buffer.of(),
+      });
       if (code !== 0) throw new Error(`leasectl ${line}: ${errors.join('')}`);
     }
   }

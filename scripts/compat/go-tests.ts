@@ -36,9 +36,9 @@ export function runGoTests({ program, cwd, args, env = {} }: GoTests, log: Log):
 }
 
 export function parseGoTestOutput(out: string): readonly Check[] {
-  const ends = [...out.matchAll(/^ *--- (PASS|FAIL|SKIP): (\S+)/gm)].map(([, end, name = '']) => ({ end, name }));
-  const isLeaf = (name: string): boolean => !ends.some((other) => other.name.startsWith(`${name}/`));
-  return ends
+  const results = [...out.matchAll(/^ *--- (PASS|FAIL|SKIP): (\S+)/gm)].map(([, end, name = '']) => ({ end, name }));
+  const isLeaf = (name: string): boolean => !results.some((other) => other.name.startsWith(`${name}/`));
+  return results
     .filter(({ end, name }) => end !== 'SKIP' && isLeaf(name))
     .map(({ end, name }) => (end === 'PASS' ? { name } : { name, failed: failureReason(out, name) }));
 }
@@ -48,8 +48,8 @@ function failureReason(out: string, name: string): string {
   const testLines: string[] = [];
   let current = '';
   for (const line of out.split('\n')) {
-    const mark = /^=== \w+ +(\S+)$/.exec(line);
-    if (mark !== null) current = mark[1] ?? '';
+    const heading = /^=== \w+ +(\S+)$/.exec(line);
+    if (heading !== null) current = heading[1] ?? '';
     else if (current === name && !/^ *--- /.test(line)) testLines.push(line.trim());
   }
   const at = testLines.findIndex((line) => /^Error: /.test(line));

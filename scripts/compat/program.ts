@@ -22,8 +22,8 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
   const child = killOnExit(
     spawn(file, [...args, cluster.endpoints.join(',')], { cwd, env: { ...env, ...cluster.credentials?.variables } }),
   );
-  const limit = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
-  const ended = new Promise<string>((resolve) => {
+  const killTimer = setTimeout(() => child.kill('SIGKILL'), timeoutMs);
+  const exited = new Promise<string>((resolve) => {
     child.once('error', (error) => resolve(error.message));
     child.once('close', (code, signal) => resolve(code === 0 ? '' : `it ended with ${signal ?? code}`));
   });
@@ -41,11 +41,11 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
         child.stdin.write('done\n');
       }
     }
-    const end = await ended;
-    if (end !== '') checks.push({ name: 'runs to its end', failed: end });
+    const exitError = await exited;
+    if (exitError !== '') checks.push({ name: 'runs to its end', failed: exitError });
     return checks;
   } finally {
-    clearTimeout(limit);
+    clearTimeout(killTimer);
     child.kill('SIGKILL');
   }
 }

@@ -47,10 +47,10 @@ export interface RequestsReport {
 const reads = /\/(Range|HashKV|Hash|Status|MemberList|LeaseLeases|LeaseTimeToLive|AuthStatus|UserList|RoleList)$/;
 
 /** Sends requests to both until the requested number is reached. */
-export async function compareRequests(asked: CompareOptions): Promise<RequestsReport> {
+export async function compareRequests(options: CompareOptions): Promise<RequestsReport> {
   const report = { sent: 0, rejected: 0, kinds: new Map<string, number>(), differences: [] as Difference[] };
-  for (let round = 0; report.sent < asked.count && report.differences.length <= asked.differencesMax; round++)
-    await runRound(asked, asked.seed + round, report);
+  for (let round = 0; report.sent < options.count && report.differences.length <= options.differencesMax; round++)
+    await runRound(options, options.seed + round, report);
   return report;
 }
 
@@ -68,12 +68,12 @@ async function runRound(options: CompareOptions, seed: number, report: MutableRe
     const calls = new RandomCalls(new Prng(seed, 'differential'));
     for (let at = 0; report.sent < options.count && report.differences.length <= options.differencesMax; ) {
       const { kind, step } = calls.next();
-      const reason = reasonToLeaveOut(ours, step);
+      const reason = findSkipReason(ours, step);
       count(report.kinds, reason === undefined ? kind : `(left out: ${reason})`);
       if (reason !== undefined) continue;
       at++;
       if (++report.sent % 10_000 === 0) options.print(`${report.sent} of ${options.count} requests compared`);
-      const [expected, actual] = await Promise.all([theirs.do(step), ours.do(step)]);
+      const [expected, actual] = await Promise.all([theirs.run(step), ours.run(step)]);
       const known = isSame(actual, expected) ? undefined : knownDifference(step, expected, actual);
       if (known !== undefined) count(report.kinds, `(known: ${known})`);
       else if (!isSame(actual, expected)) {
@@ -96,13 +96,13 @@ function count(kinds: Map<string, number>, kind: string): void {
   kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
 }
 
-function reasonToLeaveOut(server: ComparedServer, step: Step): string | undefined {
+function findSkipReason(server: ComparedServer, step: Step): string | undefined {
   if (step.type !== 'unary' && step.type !== 'bytes') return undefined;
   const request = encodeRequest(server, step);
   const type = methodTypes(step.path).request;
   const encoding = classifyEncoding(type, request);
-  if (encoding === 'odd') return 'bytes that readers differ on';
-  return encoding === 'plain' ? skipReason(step.path, wireType<object>(type).decode(request)) : undefined;
+  if (encoding === 'ambiguous') return 'ambiguous protobuf encoding';
+  return encoding === 'valid' ? skipReason(step.path, wireType<object>(type).decode(request)) : undefined;
 }
 
 function describeStep(server: ComparedServer, step: Step): string {
@@ -125,7 +125,7 @@ function updateObservedState(
   { header, count }: ResponseSummary,
 ): void {
   seen.revision = Number(header?.revision ?? seen.revision);
-  if (Number(count ?? 0) > 11) seen.crowded = true;
+  if (Number(count ?? 0) > 11) seen.hasManyKeys = true;
   if ((step.type === 'unary' || step.type === 'bytes') && step.path.endsWith('/Compact'))
     seen.compacted = toNumber(wire.CompactionRequest.decode(encodeRequest(server, step)).revision);
 }

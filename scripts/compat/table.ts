@@ -1,6 +1,6 @@
 /** Prints results as text, as Markdown or as JSON. */
 import type { Result } from './run.ts';
-import type { Side } from './verdict.ts';
+import type { Score } from './verdict.ts';
 
 export const outputFormats = ['simple', 'markdown', 'json'] as const;
 export type OutputFormat = (typeof outputFormats)[number];
@@ -28,8 +28,8 @@ export function formatResults(results: readonly Result[], format: OutputFormat):
   return `${[titles, ...rows].map(line).join('')}${notes.map((note) => `${note}\n`).join('')}`;
 }
 
-/** Number of unknown failures that pass on etcd. */
-export function newFailures(results: readonly Result[]): number {
+/** Counts the checks that fail only on leasehold and are not known gaps. */
+export function countNewFailures(results: readonly Result[]): number {
   return results.flatMap(({ verdict }) => verdict?.failures ?? []).filter(({ known }) => known === undefined).length;
 }
 
@@ -38,7 +38,7 @@ function formatCells({ client, version, what, verdict, skipped }: Result): reado
   return [client, version, what, formatRatio(verdict.ours), formatRatio(verdict.etcd)];
 }
 
-function formatRatio({ passed, of }: Side): string {
+function formatRatio({ passed, of }: Score): string {
   return `${passed} of ${of}`;
 }
 

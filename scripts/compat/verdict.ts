@@ -16,14 +16,14 @@ export interface Failure {
   readonly known?: string;
 }
 
-export interface Side {
+export interface Score {
   readonly passed: number;
   readonly of: number;
 }
 
 export interface Verdict {
-  readonly ours: Side;
-  readonly etcd: Side;
+  readonly ours: Score;
+  readonly etcd: Score;
   /** Checks that pass on etcd but fail here. */
   readonly failures: readonly Failure[];
 }
@@ -66,13 +66,13 @@ function describeFailure(ours: Check | undefined, theirs: Check): string | undef
   return firstDifference(ours.observed ?? '', theirs.observed ?? '');
 }
 
-/** The first different lines, or parts between semicolons. */
+/** Describes the first difference between two outputs, split at newlines and semicolons. */
 export function firstDifference(ours: string, theirs: string): string {
   const parts = (text: string): readonly string[] => text.split(/\n|; /).filter((part) => part.trim() !== '');
-  const [here, there] = [parts(ours), parts(theirs)];
-  const at = here.findIndex((part, i) => part !== there[i]);
-  const i = at < 0 ? here.length : at;
+  const [ourParts, etcdParts] = [parts(ours), parts(theirs)];
+  const at = ourParts.findIndex((part, i) => part !== etcdParts[i]);
+  const i = at < 0 ? ourParts.length : at;
   // If a program crashed, shows its panic.
-  const worst = here.find((part) => part.startsWith('panic: ') && !there.includes(part));
-  return `${worst ?? here[i] ?? 'nothing more'} | etcd: ${there[i] ?? 'nothing more'}`;
+  const panic = ourParts.find((part) => part.startsWith('panic: ') && !etcdParts.includes(part));
+  return `${panic ?? ourParts[i] ?? 'nothing more'} | etcd: ${etcdParts[i] ?? 'nothing more'}`;
 }

@@ -37,9 +37,9 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   learnerNotReady: 'Wait until it has caught up.',
   unhealthy: 'See [Changing members](../OPERATING.md#changing-members).',
   notForLearners: 'Use a voting member.',
-  answerTooLarge: 'Read in pages, or omit `prev_kv`.',
-  answerNotTaken: 'The client stopped reading the response.',
-  imageUnreadable: 'See [Disk corruption](../operate/troubleshooting.md#disk-corruption).',
+  responseTooLarge: 'Read in pages, or omit `prev_kv`.',
+  responseStalled: 'The client stopped reading the response.',
+  backendUnreadable: 'See [Disk corruption](../operate/troubleshooting.md#disk-corruption).',
   internal: 'A bug. Report it with the log of the member.',
 };
 

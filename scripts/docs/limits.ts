@@ -25,8 +25,8 @@ export function limitSections(): Sections {
       `${size(limits.requestBytesMax)}, at most ${size(limits.requestBytesLargest)}`,
       error('requestTooLarge'),
     ],
-    ['Response to a read', size(limits.readBytesMax), error('answerTooLarge')],
-    ['Response to a write', size(limits.responseBytesMax), error('answerTooLarge')],
+    ['Response to a read', size(limits.readBytesMax), error('responseTooLarge')],
+    ['Response to a write', size(limits.responseBytesMax), error('responseTooLarge')],
     ['Operations in a transaction (`--max-txn-ops`)', count(limits.txnOpsMax), error('tooManyOps')],
     ['Nesting of transactions', count(limits.txnDepthMax), error('tooManyOps')],
     ['Leases', count(limits.leasesMax), error('noSpace')],
@@ -61,7 +61,7 @@ export function limitSections(): Sections {
       `${error('tooManyRequests')}, from three quarters of it`,
     ],
     ['Unread responses in total', size(limits.unreadBytesMax), 'The connection with the most is closed'],
-    ['Time without reading a response', `${limits.responseStallMsMax / 1000} s`, error('answerNotTaken')],
+    ['Time without reading a response', `${limits.responseStallMsMax / 1000} s`, error('responseStalled')],
     ['Incomplete JSON request bodies (shared)', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
   ];
   return { limits: table(['Limit', 'Value', 'When exceeded'], rows) };

@@ -46,7 +46,7 @@ export function findEtcd(env: NodeJS.ProcessEnv, cache: string): Etcd {
 }
 
 function readVersion(program: string): string {
-  // Later code starts it by name.
+  // Other code starts it by this name.
   if (basename(program) !== 'etcd') throw new EtcdUnavailableError(`${program}: the executable must be named etcd`);
   const { stdout, error } = spawnSync(program, ['--version'], { encoding: 'utf8' });
   const version = /^etcd Version: (\S+)/m.exec(stdout ?? '')?.[1];

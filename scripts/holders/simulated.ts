@@ -34,7 +34,7 @@ export async function runRounds(
   for (let job = 0; job < jobs; job++) children.push(start(rounds, job, jobs));
   const codes = await Promise.all(children.map((child) => readOutput(child, onLine)));
   const bad = codes.find((code) => code !== 0);
-  if (failed === undefined && bad !== undefined) throw new Error(`a process that ran rounds ended with ${bad}`);
+  if (failed === undefined && bad !== undefined) throw new Error(`a worker process exited with ${bad}`);
   return failed;
 }
 

@@ -4,15 +4,15 @@ import { appendFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { newest } from '../compat/clients/releases.ts';
+import { newestRelease } from '../compat/clients/releases.ts';
 import { goPrograms } from '../compat/go-module.ts';
 
 /** Returns the path of the executable, which is built on first use. */
 export async function buildGoProgram(): Promise<string> {
   const folder = fileURLToPath(new URL('go', import.meta.url));
   const sources = readdirSync(folder).map((name) => join(folder, name));
-  const wants = ['client', 'server'].map((module) => `go.etcd.io/etcd/${module}/v3@v${newest.version}`);
-  return join(await goPrograms('matrix', { requires: wants, sources, programs: { matrix: '.' } }), 'matrix');
+  const requires = ['client', 'server'].map((module) => `go.etcd.io/etcd/${module}/v3@v${newestRelease.version}`);
+  return join(await goPrograms('matrix', { requires, sources, programs: { matrix: '.' } }), 'matrix');
 }
 
 export class GoProgram {

@@ -18,7 +18,7 @@ export interface Row {
   readonly client?: { readonly ttlSeconds: number; readonly keepAliveSeconds: number };
   /** Runs only when selected by its full name. */
   readonly optIn?: boolean;
-  /** Fails at a leader change. */
+  /** Whether a leader change fails the row. */
   readonly stableLeader?: boolean;
 }
 

@@ -44,21 +44,21 @@ function start({ profile, first, count }: SeedRange, job: number, jobs: number):
 function readOutput(
   child: ChildProcess,
   onPassed: (seed: SeedPassed) => void,
-  failed: (seed: SeedFailed) => void,
-  stopping: () => boolean,
+  onFailed: (seed: SeedFailed) => void,
+  isStopping: () => boolean,
 ): Promise<void> {
   const lines = child.stdout === null ? undefined : createInterface({ input: child.stdout });
   lines?.on('line', (line) => {
     if (!line.startsWith('{')) return;
     const result = JSON.parse(line) as SeedResult;
     if (result.type === 'passed') onPassed(result);
-    else failed(result);
+    else onFailed(result);
   });
   return new Promise((resolve, reject) => {
     child.on('error', reject);
     child.on('close', (code) => {
-      if (code === 0 || stopping()) resolve();
-      else reject(new Error(`a process that ran seeds ended with ${code}`));
+      if (code === 0 || isStopping()) resolve();
+      else reject(new Error(`a worker process exited with ${code}`));
     });
   });
 }

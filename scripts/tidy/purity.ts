@@ -99,15 +99,17 @@ function mutableReason(source: Source, declaration: ts.VariableDeclaration): str
     const text = value.getText(source.tree);
     if (text === 'new Uint8Array(0)') return undefined;
     // These are scratch buffers, which carry no state from one call to the next.
-    const coder = text.startsWith('new Packr(') && source.path === 'src/state/commands/msgpack.ts';
-    const halves = /^new \w+Array\b/.test(text) && source.path === 'src/base/binary/int64.ts';
-    return coder || halves ? undefined : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
+    const isEncoder = text.startsWith('new Packr(') && source.path === 'src/state/commands/msgpack.ts';
+    const isInt64Scratch = /^new \w+Array\b/.test(text) && source.path === 'src/base/binary/int64.ts';
+    return isEncoder || isInt64Scratch
+      ? undefined
+      : `new ${value.expression.getText(source.tree)}(…) without a readonly type`;
   }
   if (ts.isArrayLiteralExpression(value)) return 'an array without a readonly type';
   if (ts.isObjectLiteralExpression(value)) {
-    const named =
+    const hasNamedType =
       declaration.type !== undefined && !/^(Record|Map|Set|Array)</.test(declaration.type.getText(source.tree));
-    return named ? undefined : 'an object without a readonly type';
+    return hasNamedType ? undefined : 'an object without a readonly type';
   }
   return undefined;
 }

@@ -5,13 +5,13 @@
 import type { Method } from './wire/transport.ts';
 
 /**
- * - `nothing`: no credentials are required.
+ * - `none`: no credentials are required.
  * - `user`: any authenticated user.
  * - `root`: a user with the root role.
  * - `keys`: a user with permission for the affected keys, checked at apply time or when they are read.
  * - `self`: root, or a user that reads its own account or roles.
  */
-export type AccessLevel = 'nothing' | 'user' | 'root' | 'keys' | 'self';
+export type AccessLevel = 'none' | 'user' | 'root' | 'keys' | 'self';
 
 const table = {
   '/etcdserverpb.KV/Range': 'keys',
@@ -57,8 +57,8 @@ const table = {
   '/etcdserverpb.Maintenance/Snapshot': 'root',
   '/etcdserverpb.Maintenance/MoveLeader': 'root',
   '/etcdserverpb.Maintenance/Downgrade': 'root',
-  '/etcdserverpb.Auth/Authenticate': 'nothing',
-  '/etcdserverpb.Auth/AuthStatus': 'nothing',
+  '/etcdserverpb.Auth/Authenticate': 'none',
+  '/etcdserverpb.Auth/AuthStatus': 'none',
   '/etcdserverpb.Auth/AuthEnable': 'root',
   '/etcdserverpb.Auth/AuthDisable': 'root',
   '/etcdserverpb.Auth/UserAdd': 'root',
@@ -74,10 +74,10 @@ const table = {
   '/etcdserverpb.Auth/RoleDelete': 'root',
   '/etcdserverpb.Auth/RoleGrantPermission': 'root',
   '/etcdserverpb.Auth/RoleRevokePermission': 'root',
-  '/grpc.health.v1.Health/Check': 'nothing',
-  '/grpc.health.v1.Health/Watch': 'nothing',
-  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': 'nothing',
-  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': 'nothing',
+  '/grpc.health.v1.Health/Check': 'none',
+  '/grpc.health.v1.Health/Watch': 'none',
+  '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo': 'none',
+  '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo': 'none',
 } as const satisfies Readonly<Record<string, AccessLevel>>;
 
 export const accessLevels: ReadonlyMap<string, AccessLevel> = new Map(Object.entries(table));

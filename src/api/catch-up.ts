@@ -32,7 +32,8 @@ async function tryBarrier(member: Member, { signal }: CallContext): Promise<bool
     await member.barrier({ timeoutMs: member.options.electionTimeoutMs, signal });
     return true;
   } catch (error) {
-    const isRetryable = error instanceof UnavailableError && (error.why === 'noLeader' || error.why === 'timedOut');
+    const isRetryable =
+      error instanceof UnavailableError && (error.reason === 'noLeader' || error.reason === 'timedOut');
     if (!isRetryable || member.suspendReason !== undefined || signal.aborted) throw error;
     return false;
   }

@@ -90,7 +90,7 @@ interface LeaseView {
   newestKeysOf(id: LeaseId, countMax: number): readonly KeyVersion[];
 }
 
-/** For Maintenance.Status, health and `hasleader`. */
+/** The status that Maintenance.Status, health checks and the `hasleader` guard use. */
 export interface MemberStatus {
   /** NO_MEMBER if unknown. */
   readonly leader: MemberId;
@@ -186,7 +186,9 @@ export interface Member {
   /** The disk and link problems that this member observes in itself and its peers. */
   problems(): readonly Problem[];
   readonly state: MemberState;
-  /** Diagnostics for Lease/Explain: recently ended leases and incidents, the clients of those leases, and what happened to them. */
+  /**
+   * Diagnostics for Lease/Explain: recent revocations and incidents, the clients of each lease, and probes of clients whose leases expired.
+   */
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;
   readonly lostLeases: LostLeases;

@@ -42,14 +42,14 @@ export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): 
       continue;
     }
     const equals = word.indexOf('=');
-    const typed = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
-    const spec = findSpec(word, typed, specs);
+    const input = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
+    const spec = findSpec(word, input, specs);
     if (spec === undefined)
       return {
         type: 'unknownFlag',
-        flag: typed,
+        flag: input,
         nearest: nearestName(
-          typed,
+          input,
           specs.map((candidate) => candidate.name),
         ),
       };
@@ -66,17 +66,17 @@ export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): 
 }
 
 /** `-name` is accepted like `--name`, as Go's flag package does; a single letter is a short name first. */
-function findSpec(word: string, typed: string, specs: readonly FlagSpec[]): FlagSpec | undefined {
-  if (!word.startsWith('--') && typed.length === 1) return specs.find((spec) => spec.short === typed);
-  return specs.find((spec) => spec.name === typed);
+function findSpec(word: string, input: string, specs: readonly FlagSpec[]): FlagSpec | undefined {
+  if (!word.startsWith('--') && input.length === 1) return specs.find((spec) => spec.short === input);
+  return specs.find((spec) => spec.name === input);
 }
 
 /** The name closest to a mistyped one, or undefined if none is close. */
-export function nearestName(typed: string, names: readonly string[]): string | undefined {
+export function nearestName(input: string, names: readonly string[]): string | undefined {
   let best: string | undefined;
-  let bestDistance = Math.max(2, Math.floor(typed.length / 3)) + 1;
+  let bestDistance = Math.max(2, Math.floor(input.length / 3)) + 1;
   for (const name of names) {
-    const distance = name.startsWith(typed) && typed.length >= 4 ? 1 : editDistance(typed, name);
+    const distance = name.startsWith(input) && input.length >= 4 ? 1 : editDistance(input, name);
     if (distance < bestDistance) {
       best = name;
       bestDistance = distance;

@@ -32,12 +32,15 @@ export const dataFormats: readonly DataFormat[] = [
 export const migratedBackendDataFormat = 2;
 
 /** Required for membership changes. Release 0.1.0 rejects such an entry in a message, and stops at one in its log. */
-export const changedMembersDataFormat = 2;
+export const membershipDataFormat = 2;
 
 /** Required for users and roles. A member that cannot read them would not enforce authentication. */
 export const usersDataFormat = 3;
 
-/** Required for extensions to etcd's features. The state records when they were enabled (decision 0037). */
+/**
+ * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes. The state records when they were enabled
+ * (decision 0037).
+ */
 export const extrasDataFormat = 4;
 
 /** Required for a backend with version files. It affects only the local disk (decision 0041). */

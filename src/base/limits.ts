@@ -1,4 +1,7 @@
-/** User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. */
+/**
+ * User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. A turn is
+ * one iteration of the node loop. A shared limit is one that `SharedLimit` divides among clients.
+ */
 
 /** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */
 export const entryPayloadBytesMax = 1024 * 1024;
@@ -41,8 +44,8 @@ export const logWaitingBytesMax = 256 * 1024 * 1024;
 export const logWaitingEntriesMax = 1_000_000;
 
 /** Interval between state digest comparisons: while entries are being applied or a reply is missing, and while the cluster is idle. */
-export const compareEveryMs = 5_000;
-export const compareIdleMs = 60_000;
+export const digestCompareEveryMs = 5_000;
+export const digestCompareIdleMs = 60_000;
 /** After this long, a new leader sends snapshots even if no other member has confirmed its digest. */
 export const unverifiedSnapshotDelayMs = 2_000;
 /** Interval between checks of the keys in memory, and versions checked per heartbeat interval. A million versions take minutes. */
@@ -83,7 +86,7 @@ export const expireCommandsInFlightMax = 8;
 export const checkpointLeasesPerSecondMax = 10_000;
 /** Interval between checkpoint batches. Each batch is as large as the rate limit allows, because every entry has a fixed cost. */
 export const checkpointEveryMs = 100;
-/** Leases promoted in one slice of a turn. */
+/** Lease slots that the primary scans at a time while it assigns deadlines after a promotion. */
 export const promotionSliceLeasesMax = 10_000;
 /** Largest step of the lessor clock in one turn; the rest of a longer stall does not count. */
 export const lessorClockStepMsMax = 250;
@@ -149,7 +152,7 @@ export const forwardedBytesMax = 64 * 1024 * 1024;
 /** Forwarded batches that the leader remembers per follower to detect duplicates. Older batches are ignored. */
 export const forwardBatchesRememberedMax = 1_024;
 
-/** Revisions read in one pull of a watcher; a longer history takes several pulls. */
+/** Revisions read by one `WatchHub.pull`. A longer history takes several pulls. */
 export const watchRevisionsPerPullMax = 4_096;
 
 /**

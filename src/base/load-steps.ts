@@ -5,7 +5,7 @@
 
 /** Items per step, and items per work unit. */
 export const itemsPerStep = 1_024;
-export const itemsPerRecord = 32;
+export const itemsPerWorkUnit = 32;
 /** Sequentially copying or testing this many numbers costs as much as one item. */
 export const numbersPerItem = 8;
 
@@ -19,6 +19,6 @@ export function* visitInSteps(
   for (let start = from; start < to; start += perItem * itemsPerStep) {
     const end = Math.min(to, start + perItem * itemsPerStep);
     visit(start, end);
-    yield (end - start) / (perItem * itemsPerRecord);
+    yield (end - start) / (perItem * itemsPerWorkUnit);
   }
 }

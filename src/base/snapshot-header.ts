@@ -32,11 +32,21 @@ export interface SnapshotFileHeader {
 }
 
 const hexFields = { cluster: 16, member: 16, digest: 32 } as const;
-const order = ['cluster', 'member', 'index', 'term', 'revision', 'digest', 'versions', 'records', 'bytes'] as const;
+const fieldOrder = [
+  'cluster',
+  'member',
+  'index',
+  'term',
+  'revision',
+  'digest',
+  'versions',
+  'records',
+  'bytes',
+] as const;
 
 /** Returns the header text without padding. */
 export function formatSnapshotHeader(header: SnapshotFileHeader): string {
-  return `leasehold snapshot format ${snapshotFileFormat}\n${order.map((name) => `${name} ${header[name]}\n`).join('')}`;
+  return `leasehold snapshot format ${snapshotFileFormat}\n${fieldOrder.map((name) => `${name} ${header[name]}\n`).join('')}`;
 }
 
 /** Parses a header, including its padding. Returns an error message if it is malformed. */

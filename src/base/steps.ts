@@ -34,13 +34,13 @@ export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
 
 /** Counts units of work to decide when a generator should yield. */
 export class PauseCounter {
-  readonly #every: number;
+  readonly #interval: number;
   #remaining: number;
 
-  /** Pauses after `every` units of work. */
-  constructor(every: number) {
-    this.#every = every;
-    this.#remaining = every;
+  /** The caller should yield after each `interval` units of work. */
+  constructor(interval: number) {
+    this.#interval = interval;
+    this.#remaining = interval;
   }
 
   /** Counts one unit at a point where the caller cannot yield. */
@@ -52,7 +52,7 @@ export class PauseCounter {
   due(units = 1): boolean {
     this.#remaining -= units;
     if (this.#remaining > 0) return false;
-    this.#remaining = this.#every;
+    this.#remaining = this.#interval;
     return true;
   }
 }

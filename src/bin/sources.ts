@@ -36,7 +36,7 @@ export function installSourceMap(file: string): void {
   };
 }
 
-/** Node's streams read the stack of every error, such as a write to a disconnected client, but never print it. */
+/** Whether a stream is reading the stack. Node's streams do so for every error, such as a failed write, but never print it. */
 function isReadByStream(): boolean {
   // A nested trace uses V8's default format. Above the reader are this file's frames and one of Node's.
   const frames = (new Error().stack ?? '').split('\n');

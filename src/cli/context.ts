@@ -25,7 +25,12 @@ export interface Context {
   /** Opens a client for other endpoints, which is also closed after the command. `security` overrides the global flags. */
   clientFor(endpoints: readonly string[], security?: SecurityOptions): Promise<Client>;
   /** Sends one request to any available endpoint. */
-  call<N extends CallName>(name: N, request: RequestOf<N>, plan: Plan, settings?: CallSettings): Promise<ResponseOf<N>>;
+  call<N extends CallName>(
+    name: N,
+    request: RequestOf<N>,
+    plan: RetryPlan,
+    settings?: CallSettings,
+  ): Promise<ResponseOf<N>>;
   /** The endpoints as given; with `--cluster`, those that the members report. */
   endpoints(): Promise<readonly string[]>;
   /** All of standard input; empty on a terminal. */
@@ -55,7 +60,7 @@ export interface CommandGroup {
 }
 
 /** When a call may be retried; see `CallPlan`. */
-export type Plan = CallPlan['kind'] | CallPlan;
+export type RetryPlan = CallPlan['kind'] | CallPlan;
 
 type OutputKind = 'responses' | 'rows' | 'anything';
 

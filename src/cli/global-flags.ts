@@ -64,11 +64,11 @@ export class FlagValues {
   }
 
   text(name: string): string {
-    const own = this.#commandFlags.find((flag) => flag.name === name);
+    const commandFlag = this.#commandFlags.find((flag) => flag.name === name);
     const variable = name.toUpperCase().replaceAll('-', '_');
     const fromEnv =
-      own !== undefined ? '' : this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || '';
-    const defaultValue = (own ?? allGlobalFlags.find((flag) => flag.name === name))?.defaultValue ?? '';
+      commandFlag !== undefined ? '' : this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || '';
+    const defaultValue = (commandFlag ?? allGlobalFlags.find((flag) => flag.name === name))?.defaultValue ?? '';
     return this.#given.get(name) ?? (fromEnv === '' ? defaultValue : fromEnv);
   }
 

@@ -12,7 +12,7 @@ export const putFlags: readonly Flag[] = [
   switchFlag('ignore-lease', 'Keep the current lease'),
 ];
 
-const needsValue = 'put command needs 1 argument and input from stdin or 2 arguments';
+const missingValueMessage = 'put command needs 1 argument and input from stdin or 2 arguments';
 
 /** `input` supplies the value if it is not an argument. */
 export async function putRequest(
@@ -20,13 +20,13 @@ export async function putRequest(
   values: FlagValues,
   input: () => Promise<Uint8Array>,
 ): Promise<RequestOf<'put'>> {
-  if (key === undefined) throw badArgs(needsValue);
+  if (key === undefined) throw badArgs(missingValueMessage);
   const ignoreValue = values.isOn('ignore-value');
   if (ignoreValue && value !== undefined) throw badArgs("put command needs only 1 argument when 'ignore-value' is set");
   let bytes: Uint8Array = Buffer.from(value ?? '');
   if (!ignoreValue && value === undefined) {
     bytes = await input();
-    if (bytes.length === 0) throw badArgs(needsValue);
+    if (bytes.length === 0) throw badArgs(missingValueMessage);
   }
   return {
     key: Buffer.from(key),

@@ -73,7 +73,7 @@ export async function leasectl(argv: readonly string[], host: Host): Promise<num
     const text = error instanceof LeaseError ? formatError(error) : error.message;
     if (text !== '') sink.err(`Error: ${text}\n`);
     if (error instanceof Exit) return error.code;
-    // etcdctl logs in before it starts a command.
+    // etcdctl authenticates while it connects, so it reports a failed login as a connection error.
     return error.code === 'auth_failed' ? exitCodes.badConnection : exitCodes.error;
   } finally {
     for (const client of clients) await client.close();
@@ -116,7 +116,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
   const values = new FlagValues(command.flags, flags, host.env);
   const { sink, env, interrupted } = host;
   let output: Output | undefined;
-  let shared: Promise<Client> | undefined;
+  let defaultClient: Promise<Client> | undefined;
   let auth: Promise<Credentials | undefined> | undefined;
   let configuredEndpoints: Promise<readonly string[]> | undefined;
   const promptSecret = (prompt: string): Promise<string> => {
@@ -128,12 +128,12 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     auth ??= resolveCredentials({ user, password, token }, promptSecret);
     return auth;
   };
-  const endpointList = async (): Promise<readonly string[]> => {
+  const resolveEndpoints = async (): Promise<readonly string[]> => {
     if (values.text('discovery-srv') === '') return parseEndpoints(values);
     const found = await discoverEndpoints(values, host.resolveServers ?? resolveServers);
     return found.length === 0 ? parseEndpoints(values) : found;
   };
-  const open = async (endpoints: readonly string[], security?: SecurityOptions): Promise<Client> => {
+  const openClient = async (endpoints: readonly string[], security?: SecurityOptions): Promise<Client> => {
     // Reject an unsupported output format before any request is sent.
     void context.output;
     const options = clientOptions(
@@ -157,17 +157,17 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       return output;
     },
     client: () => {
-      configuredEndpoints ??= endpointList();
-      shared ??= configuredEndpoints.then((endpoints) => open(endpoints));
-      return shared;
+      configuredEndpoints ??= resolveEndpoints();
+      defaultClient ??= configuredEndpoints.then((endpoints) => openClient(endpoints));
+      return defaultClient;
     },
-    clientFor: open,
+    clientFor: openClient,
     call: async (name, request, plan, settings) => {
       const { core } = await context.client();
       return await core.calls.call(name, request, typeof plan === 'string' ? { kind: plan } : plan, settings);
     },
     endpoints: async () => {
-      configuredEndpoints ??= endpointList();
+      configuredEndpoints ??= resolveEndpoints();
       if (!command.flags.some(({ name }) => name === 'cluster') || !values.isOn('cluster'))
         return await configuredEndpoints;
       const { members } = await context.call('memberList', {}, { kind: 'read', withoutLeader: true });

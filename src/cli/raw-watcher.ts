@@ -15,7 +15,7 @@ type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
 const queuedMax = 100;
 
 export class RawWatcher implements Subscriber {
-  readonly #lanes: WatchStreamPool;
+  readonly #streams: WatchStreamPool;
   readonly #createRequest: CreateRequest;
   readonly #position: Position;
   #queue: WatchResponse[] = [];
@@ -29,11 +29,11 @@ export class RawWatcher implements Subscriber {
    * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they let an idle watcher
    * resume after a compaction.
    */
-  constructor(lanes: WatchStreamPool, createRequest: CreateRequest) {
-    this.#lanes = lanes;
+  constructor(streams: WatchStreamPool, createRequest: CreateRequest) {
+    this.#streams = streams;
     this.#createRequest = createRequest;
     this.#position = new Position(createRequest.startRevision ?? 0n);
-    lanes.join(this);
+    streams.join(this);
   }
 
   /** Yields responses with events, requested progress notifications, and finally the response that cancels the watch. */
@@ -44,7 +44,7 @@ export class RawWatcher implements Subscriber {
       else if (this.#end?.error !== undefined) throw this.#end.error;
       else if (this.#end !== undefined) return;
       else {
-        if (this.#isPaused) this.#lanes.join(this);
+        if (this.#isPaused) this.#streams.join(this);
         this.#isPaused = false;
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
@@ -72,12 +72,12 @@ export class RawWatcher implements Subscriber {
 
   answered(response: WatchResponse): void {
     const events = this.#position.take(response);
-    const isWantedProgress = response.events.length === 0 && this.#createRequest.progressNotify === true;
-    if (events.length === 0 && !isWantedProgress) return;
+    const isRequestedProgress = response.events.length === 0 && this.#createRequest.progressNotify === true;
+    if (events.length === 0 && !isRequestedProgress) return;
     this.#enqueue({ ...response, events });
     if (this.#queue.length < queuedMax || this.#isPaused) return;
     this.#isPaused = true;
-    this.#lanes.leave(this);
+    this.#streams.leave(this);
   }
 
   /** Progress requested by `WatchStreamPool.requestProgress`. */
@@ -89,9 +89,9 @@ export class RawWatcher implements Subscriber {
     this.#finishWith(response);
   }
 
-  cancelled(error: LeaseError, atOnce: boolean, response?: WatchResponse): void {
+  cancelled(error: LeaseError, onCreate: boolean, response?: WatchResponse): void {
     if (response === undefined) this.#finish(error);
-    else if (atOnce || !error.retryable) this.#finishWith(response);
+    else if (onCreate || !error.retryable) this.#finishWith(response);
     else void this.#retry();
   }
 
@@ -101,10 +101,10 @@ export class RawWatcher implements Subscriber {
   }
 
   async #retry(): Promise<void> {
-    const { core } = this.#lanes;
-    this.#lanes.leave(this);
+    const { core } = this.#streams;
+    this.#streams.leave(this);
     await new Promise<void>((resolve) => void core.clock.after(retryBackoffMs(core, this.#failures++), resolve));
-    if (this.#end === undefined) this.#lanes.join(this);
+    if (this.#end === undefined) this.#streams.join(this);
   }
 
   #enqueue(response: WatchResponse): void {
@@ -115,7 +115,7 @@ export class RawWatcher implements Subscriber {
   #finish(error: LeaseError | undefined): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
-    this.#lanes.leave(this);
+    this.#streams.leave(this);
     this.#wake();
   }
 }

@@ -19,7 +19,7 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
     try {
       return readFileSync(path);
     } catch (error) {
-      throw badArgs(`--${prefix}${name}: ${readError(error as NodeJS.ErrnoException, path)}`);
+      throw badArgs(`--${prefix}${name}: ${formatReadError(error as NodeJS.ErrnoException, path)}`);
     }
   };
   const [ca, cert, key] = [file('cacert'), file('cert'), file('key')];
@@ -40,7 +40,7 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
 }
 
 /** Node's message lacks the path if the file is a directory. */
-function readError(error: NodeJS.ErrnoException, path: string): string {
+function formatReadError(error: NodeJS.ErrnoException, path: string): string {
   return error.path === undefined ? `${error.message} '${path}'` : error.message;
 }
 
@@ -48,7 +48,7 @@ function readError(error: NodeJS.ErrnoException, path: string): string {
 export function withCertificateErrors(options: ClientOptions, sink: Sink): ClientOptions {
   const connect = grpcConnect({
     tls: options.tls,
-    // The command's options have these in milliseconds.
+    // `clientOptions` sets both in milliseconds.
     pingMs: Number(options.ping),
     pingTimeoutMs: Number(options.pingTimeout),
     onCertificateError: (message) => printReason(sink, message),

@@ -1,4 +1,4 @@
-/** Shares one timeout among the calls of a multi-call operation. */
+/** Shares one timeout among the RPCs of an operation that needs several. */
 import type { Core } from './core.ts';
 import type { CallSettings } from './transport/calls.ts';
 import { durationMs } from './values.ts';

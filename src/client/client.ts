@@ -18,7 +18,7 @@ import type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.t
 import type { Session, SessionOptions } from './lock/session.ts';
 import { type ClientOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
-import { fixedKeyPlan, type RegisterSettings, Registration } from './registry/registration.ts';
+import { fixedKeySpec, type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
 import { Balancer } from './transport/balancer.ts';
 import { type CallSettings, Calls } from './transport/calls.ts';
@@ -275,12 +275,12 @@ export class Client extends LeaseClient implements AsyncDisposable {
     value: T,
     { codec, ...settings }: RegisterSettings & { codec?: Codec<T> } = {},
   ): Promise<Registration<T>> {
-    return Registration.open(this.#registrationParts(), fixedKeyPlan(key, value, codec), settings);
+    return Registration.open(this.#registrationContext(), fixedKeySpec(key, value, codec), settings);
   }
 
   /** Returns a service registry, in which services register their instances and discover others. See `Registry`. */
   registry(options: RegistryOptions = {}): Registry {
-    return new Registry(this.#registrationParts(), options);
+    return new Registry(this.#registrationContext(), options);
   }
 
   /**
@@ -306,7 +306,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#balancer.close();
   }
 
-  #registrationParts(): RegistrationContext {
-    return { ...this.leaseParts, lanes: this.lanes };
+  #registrationContext(): RegistrationContext {
+    return { ...this.leaseParts, watchPool: this.lanes };
   }
 }

@@ -102,14 +102,14 @@ export const grpcCodes = {
   unauthenticated: 16,
 } as const;
 
-/** `refused`: the request was not applied. `unsettled`: it may have been applied. */
-type Outcome = 'refused' | 'unsettled';
+/** `rejected`: the request was not applied. `inDoubt`: it may have been applied. */
+type WriteOutcome = 'rejected' | 'inDoubt';
 
 interface ErrorMapping {
   readonly text: string;
   readonly code: ErrorCode;
   readonly retryable?: true;
-  readonly outcome?: Outcome;
+  readonly outcome?: WriteOutcome;
 }
 
 /** etcd's text for a call that lacks a required token. */
@@ -128,7 +128,7 @@ const errorMappings: readonly ErrorMapping[] = [
   // gRPC's own limit: a larger message is not read at all.
   { text: 'larger than max', code: 'request_too_large' },
   // The response is too large to send, but a write may still have been applied.
-  { text: 'the answer is too large', code: 'request_too_large', outcome: 'unsettled' },
+  { text: 'the answer is too large', code: 'request_too_large', outcome: 'inDoubt' },
   { text: 'has been compacted', code: 'compacted' },
   { text: 'is a future revision', code: 'future_revision' },
   { text: 'database space exceeded', code: 'no_space' },
@@ -149,9 +149,9 @@ const errorMappings: readonly ErrorMapping[] = [
   // Some members are not upgraded yet. The request is rejected before it is proposed.
   { text: 'runs a release that cannot read this change', code: 'unimplemented' },
   { text: emptyUserMessage, code: 'permission_denied' },
-  { text: 'leader changed', code: 'unavailable', retryable: true, outcome: 'unsettled' },
-  { text: 'request timed out', code: 'unavailable', retryable: true, outcome: 'unsettled' },
-  { text: 'server stopped', code: 'unavailable', retryable: true, outcome: 'unsettled' },
+  { text: 'leader changed', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
+  { text: 'request timed out', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
+  { text: 'server stopped', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
 ];
 
 /** Maps an unrecognized message by its gRPC code alone. */
@@ -159,32 +159,32 @@ function mapGrpcCode({ grpcCode, message }: CallFailure): ErrorMapping {
   switch (grpcCode) {
     // Cancellation by the caller is handled locally, so this code means that a server or proxy went away.
     case grpcCodes.cancelled:
-      return { text: message, code: 'unavailable', retryable: true, outcome: 'unsettled' };
+      return { text: message, code: 'unavailable', retryable: true, outcome: 'inDoubt' };
     case grpcCodes.invalidArgument:
       return { text: message, code: 'invalid_argument' };
     case grpcCodes.deadlineExceeded:
-      return { text: message, code: 'timeout', retryable: true, outcome: 'unsettled' };
+      return { text: message, code: 'timeout', retryable: true, outcome: 'inDoubt' };
     case grpcCodes.permissionDenied:
       return { text: message, code: 'permission_denied' };
     case grpcCodes.unauthenticated:
       return { text: message, code: 'auth_failed' };
     case grpcCodes.resourceExhausted:
-      return { text: message, code: 'too_many_requests', retryable: true, outcome: 'unsettled' };
+      return { text: message, code: 'too_many_requests', retryable: true, outcome: 'inDoubt' };
     case grpcCodes.unimplemented:
       return { text: message, code: 'unimplemented' };
     case grpcCodes.unavailable:
-      return { text: message, code: 'unavailable', retryable: true, outcome: 'unsettled' };
+      return { text: message, code: 'unavailable', retryable: true, outcome: 'inDoubt' };
     case grpcCodes.internal:
-      return { text: message, code: 'internal', outcome: 'unsettled' };
+      return { text: message, code: 'internal', outcome: 'inDoubt' };
     default:
-      return { text: message, code: 'unknown', outcome: 'unsettled' };
+      return { text: message, code: 'unknown', outcome: 'inDoubt' };
   }
 }
 
 /** Converts a transport failure to the error that the caller sees. Failed reads never have `mayHaveApplied`. */
 export function toLeaseError(failure: CallFailure, kind: 'read' | 'write'): LeaseError {
   const mapping = errorMappings.find(({ text }) => failure.message.includes(text)) ?? mapGrpcCode(failure);
-  const mayHaveApplied = kind === 'write' && failure.sent && mapping.outcome === 'unsettled';
+  const mayHaveApplied = kind === 'write' && failure.sent && mapping.outcome === 'inDoubt';
   return new LeaseError(mapping.code, failure.message, {
     retryable: mapping.retryable === true,
     mayHaveApplied,

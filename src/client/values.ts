@@ -54,11 +54,11 @@ export function parseLeaseId(id: LeaseIdLike): bigint {
   return value;
 }
 
-const utf8 = new TextEncoder();
+const utf8Encoder = new TextEncoder();
 const text = new TextDecoder();
 
 export function toBytes(value: KeyLike | ValueLike): Uint8Array {
-  if (typeof value === 'string') return utf8.encode(value);
+  if (typeof value === 'string') return utf8Encoder.encode(value);
   if (value instanceof Uint8Array) return value;
   throw invalid(`${typeof value} is neither a string nor bytes`);
 }
@@ -132,14 +132,13 @@ function checkRangeEnd(to: KeyLike): Uint8Array {
   return end;
 }
 
-/** One key under the namespace. */
+/** Returns the key with the namespace prepended. */
 export function wireKey(key: KeyLike, namespace: Uint8Array): Uint8Array {
   return wireRange(key, namespace).key;
 }
 
-/** Whether a key is in the namespace. */
-export function hasPrefix(key: Uint8Array, namespace: Uint8Array): boolean {
-  return key.length >= namespace.length && namespace.every((byte, i) => key[i] === byte);
+export function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
+  return key.length >= prefix.length && prefix.every((byte, i) => key[i] === byte);
 }
 
 /** Strips the namespace prefix from a key. */

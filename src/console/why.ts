@@ -138,19 +138,19 @@ function parseExplainResponse({
 async function readHolderHistory(name: string, pastMax: number): Promise<HolderHistory> {
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
-  const reader = new HolderTracker(name, pastMax);
+  const tracker = new HolderTracker(name, pastMax);
   for (let compacted = 0n; ; ) {
-    compacted = await replay({ ...range, start_revision: String(compacted + 1n) }, reader);
-    if (compacted === 0n) return reader.history;
+    compacted = await replay({ ...range, start_revision: String(compacted + 1n) }, tracker);
+    if (compacted === 0n) return tracker.history;
     // Earlier events were compacted, so start from the keys that existed at the compaction revision.
     const request = { ...range, revision: String(compacted), sort_target: 'CREATE', sort_order: 'ASCEND' };
     const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
-    for (const kv of kvs) reader.apply({ type: 0, kv: parseKeyValue(kv) }, 0n);
+    for (const kv of kvs) tracker.apply({ type: 0, kv: parseKeyValue(kv) }, 0n);
   }
 }
 
 /** Replays history up to the current revision and returns 0. If the start was compacted, returns the compaction revision. */
-async function replay(create_request: object, reader: HolderTracker): Promise<bigint> {
+async function replay(create_request: object, tracker: HolderTracker): Promise<bigint> {
   for await (const response of callStream<JsonWatchResponse>('/v1/watch', [
     { create_request },
     { progress_request: {} },
@@ -161,7 +161,7 @@ async function replay(create_request: object, reader: HolderTracker): Promise<bi
     // A member responds to a progress request only after it has sent all pending events.
     if (response.events === undefined) return 0n;
     for (const [at, { type, kv }] of response.events.entries())
-      reader.apply({
+      tracker.apply({
         type: Number(type === 'DELETE'),
         kv: parseKeyValue(kv),
         cause: causes[response.causes?.[at] ?? ''],

@@ -10,21 +10,21 @@ import type { Scalars } from '../state/scalars.ts';
 /** The longest freeze. It is bounded because the locks of dead clients are not released meanwhile. */
 export const freezeMsMax = 3_600_000;
 
-export function isFrozen(numbers: Scalars): boolean {
-  return numbers.get('frozenMs') > 0;
+export function isFrozen(scalars: Scalars): boolean {
+  return scalars.get('frozenMs') > 0;
 }
 
 /** Starts or restarts a freeze, or ends it if `forMs` is 0. */
-export function applyFreeze(numbers: Scalars, { forMs }: Freeze): DoneResult {
-  const beforeMs = numbers.get('frozenMs');
+export function applyFreeze(scalars: Scalars, { forMs }: Freeze): DoneResult {
+  const beforeMs = scalars.get('frozenMs');
   const ms = Math.max(0, Math.min(forMs, freezeMsMax));
-  numbers.set('frozenMs', ms > 0 && ms === beforeMs ? ms + 1 : ms);
+  scalars.set('frozenMs', ms > 0 && ms === beforeMs ? ms + 1 : ms);
   return { type: 'done', touched: Number(ms > 0 || beforeMs > 0) };
 }
 
 /** Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed. */
-export function applyFrozen(numbers: Scalars, { beforeMs, leftMs }: FreezeCheckpoint): DoneResult {
-  const isCurrent = isFrozen(numbers) && numbers.get('frozenMs') === beforeMs && leftMs < beforeMs;
-  if (isCurrent) numbers.set('frozenMs', leftMs);
+export function applyFreezeCheckpoint(scalars: Scalars, { beforeMs, leftMs }: FreezeCheckpoint): DoneResult {
+  const isCurrent = isFrozen(scalars) && scalars.get('frozenMs') === beforeMs && leftMs < beforeMs;
+  if (isCurrent) scalars.set('frozenMs', leftMs);
   return { type: 'done', touched: Number(isCurrent) };
 }

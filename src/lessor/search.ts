@@ -92,7 +92,7 @@ function* scanKeys(index: KeyIndex, keys: Interval, smallest: SmallestIds): Step
   }
 }
 
-/** The first keys in the interval of each lease. */
+/** Returns up to `keysMax` keys in the interval for each of the leases. */
 function* listKeysByLease(
   index: KeyIndex,
   keys: Interval,

@@ -69,7 +69,9 @@ export class Applier {
     }
   }
 
-  /** Continues the key hashing that loading deferred, until the turn is long. Takes one step if the host cannot measure that. */
+  /**
+   * Hashes the keys that were loaded without hashing, until the turn's time is used up. Takes one step if the host does not measure time.
+   */
   hashDeferredKeys(host: Pick<Ports, 'turnIsLong'>): void {
     while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return;
   }

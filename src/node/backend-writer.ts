@@ -58,7 +58,7 @@ export class BackendWriter {
     return this.#backendIndex;
   }
 
-  /** Whether more than the usual log tail is retained, for members that lag or are loading a snapshot. */
+  /** Whether more than the default log tail is retained, for members that lag or are loading a snapshot. */
   get retainsLog(): boolean {
     return this.#delivered.size > 0 || this.#isRetaining;
   }

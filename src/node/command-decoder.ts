@@ -66,12 +66,12 @@ export class CommandDecoder {
     return messages;
   }
 
-  /** Whether all entries could be applied once committed. */
+  /** Returns whether the commands of all entries are valid. */
   validateAll(entries: readonly Entry[]): boolean {
     return runToCompletion(this.#decodeEntries(entries));
   }
 
-  /** Takes the decoded commands of a checked entry; undefined if they must be decoded again. */
+  /** Takes the cached commands of an entry. Returns undefined if they must be decoded again. */
   takeCached({ index, payload }: Entry): readonly OriginatedCommand[] | undefined {
     const decoded = this.#cache.get(index);
     if (decoded === undefined) return undefined;

@@ -61,10 +61,10 @@ export class InputQueue {
     return this.#blocked > 0;
   }
 
-  /** Takes the turn's inputs: at least one, up to the limit of work; each query in a batch counts. */
+  /** Takes the inputs for one turn: at least one, and more up to the work limit. Each query in a batch counts towards it. */
   take(): readonly Input[] {
     // Draining the backlog can take seconds, during which heartbeats must continue.
-    return this.hasBlocked ? [...this.takeStateless(), ...this.#takeFirst()] : this.#withLeaseInputs(this.#takeFirst());
+    return this.hasBlocked ? [...this.takeStateless(), ...this.#takeBatch()] : this.#withLeaseInputs(this.#takeBatch());
   }
 
   /** Adds the turn's share of lease inputs. */
@@ -76,7 +76,7 @@ export class InputQueue {
     return end === 0 ? others : inputs.splice(0, end).concat(others);
   }
 
-  #takeFirst(): readonly Input[] {
+  #takeBatch(): readonly Input[] {
     const inputs = this.#inputs;
     let end = 0;
     for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++) {
@@ -130,7 +130,7 @@ function isLeaseInput(input: Input): boolean {
   return type === 'leaseQueries' || type === 'leaseQuery' || type === 'forwardQueries' || type === 'forwardReplies';
 }
 
-/** Whether the input concerns only the log, other members, or what this member wrote. */
+/** Whether the input can be handled without touching the state machine. */
 function isStateless(input: Input): boolean {
   switch (input.type) {
     case 'tick':

@@ -9,7 +9,7 @@ import type { LeaseQueryBatch } from './requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
 export type Input =
-  /** One lessor tick of host time has passed; if several have, the others are skipped. */
+  /** `NodeOptions.tickMs` has passed. Ticks missed during a stall are not delivered. */
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly message: PeerMessage }
   /** The connection from `member` broke. This is only a hint: an election still requires a pre-vote. */

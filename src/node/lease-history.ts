@@ -130,7 +130,7 @@ export class LeaseHistory {
     return position < 0 ? -1 : this.count - 1 - ((this.count - 1 - position) % revocationsMax);
   }
 
-  /** The oldest first. */
+  /** The recorded incidents, oldest first. */
   get incidents(): readonly Incident[] {
     return this.#incidents;
   }

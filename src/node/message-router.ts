@@ -50,11 +50,11 @@ export class MessageRouter {
         if (responses !== undefined) peers.send(message.from, responses);
         break;
       }
-      case 'forwardRefused':
+      case 'forwardRejection':
       case 'forwardReplies':
         clients.handleLeaderResponse(message, nowMs);
         break;
-      case 'handOver':
+      case 'ttlTransfer':
         this.#targets.leaderTasks().receiveTtls(message);
         break;
       default:

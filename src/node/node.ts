@@ -336,7 +336,7 @@ export class Node {
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
-    if (this.health.isCutOff) this.#clients.abandon(this.health.cutOffMs, nowMs);
+    if (this.health.isCutOff) this.#clients.failWhileCutOff(this.health.cutOffMs, nowMs);
     if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
     const blockedMs = this.#applier.tick(nowMs);
     if (blockedMs > 0) {

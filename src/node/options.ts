@@ -7,17 +7,17 @@ import type { MemoryCheckOptions } from './corruption/memory-check-scheduler.ts'
 
 export interface NodeOptions {
   readonly member: MemberId;
-  /** This member's start counter; with `member` it is the origin of its commands. */
+  /** The boot number, which increases at every start of this member. Together with `member`, it identifies the origin of commands. */
   readonly boot: number;
   /** Whether this boot bootstrapped the cluster. */
   readonly isNew?: boolean;
-  /** Length of one `Input{tick}` (the lessor's tick). */
+  /** The interval between `tick` inputs. */
   readonly tickMs: number;
-  /** Raft ticks (heartbeat intervals) are this many lessor ticks. */
+  /** The number of `tick` inputs per Raft tick, which is the heartbeat interval. */
   readonly ticksPerRaftTick: number;
   /** Election timeout in Raft ticks; at least 5 heartbeats, as in etcd. */
   readonly electionTicks: number;
-  /** Seeds the election jitter and the placement of lease ids in memory, the only random parts. Unknown to clients. */
+  /** Seeds the election jitter and the hash table of lease ids, the node's only uses of randomness. It must be secret from clients. */
   readonly seed: bigint;
   /** The state size above which growth is rejected (etcd's --quota-backend-bytes), or infinity. */
   readonly quotaBytes: number;
@@ -25,7 +25,7 @@ export interface NodeOptions {
   readonly learnersMax?: number;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */
   readonly logTrailingEntriesMax?: number;
-  /** Entry payload bytes in one append; the default is in `limits.ts`. With small ones, a log conflict spans several appends. */
+  /** The payload limit of one append; the default is in `limits.ts`. A low limit makes a log conflict span several appends. */
   readonly appendBytesMax?: number | undefined;
   /**
    * How many sends to spare followers may go undelayed in a burst (see `ReplicationPacer`). With 0, they are delayed under light load too.

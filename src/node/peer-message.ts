@@ -7,7 +7,7 @@ import type { LeaseId } from '../state/commands/command.ts';
 import type { Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { ChangeRejection } from '../storage/format/member-change.ts';
 
-/** Commands of one follower's clients, each encoded by `state/commands/codec.ts` with its origin. `batch` grows within a boot of `from`. */
+/** Commands that a follower forwards for its clients, each encoded with its origin. `batch` increases within one boot of the sender. */
 export interface ForwardCommands {
   readonly type: 'forwardCommands';
   readonly from: MemberId;
@@ -20,7 +20,7 @@ export interface ForwardCommands {
 
 /** The leader rejected these commands, because its queue is full, it has no space, or a membership change is invalid. */
 export interface ForwardRejection {
-  readonly type: 'forwardRefused';
+  readonly type: 'forwardRejection';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
@@ -31,7 +31,7 @@ export interface ForwardRejection {
 
 /** A query that only the primary can answer: renew a lease, or return its remaining time. */
 export interface PeerQuery {
-  /** The sender's own number, unique in its boot. */
+  /** A sequence number, unique within one boot of the sender. */
   readonly seq: number;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
@@ -62,7 +62,7 @@ export interface ForwardReplies {
   readonly responses: readonly PeerResponse[];
 }
 
-/** Requests of clients on their way to the leader, and its replies. */
+/** Client requests that a follower forwards to the leader, and the leader's responses. */
 export type Forward = ForwardCommands | ForwardRejection | ForwardQueries | ForwardReplies;
 
 export function isForward(message: PeerMessage): message is Forward {
@@ -74,7 +74,7 @@ export function isForward(message: PeerMessage): message is Forward {
  * last log entry.
  */
 export interface TtlTransfer {
-  readonly type: 'handOver';
+  readonly type: 'ttlTransfer';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
@@ -85,7 +85,7 @@ export interface TtlTransfer {
 
 /** The leader asks for the digest of the state right after `index` (D6). Members at that index, or that reach it later, reply. */
 export interface DigestRequest {
-  readonly type: 'askDigest';
+  readonly type: 'digestRequest';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
@@ -94,7 +94,7 @@ export interface DigestRequest {
 
 /** The digest of a member's state after `index`, whose entry has `entryTerm`. 32 hexadecimal digits. */
 export interface DigestResponse {
-  readonly type: 'tellDigest';
+  readonly type: 'digestResponse';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
@@ -104,11 +104,11 @@ export interface DigestResponse {
 }
 
 /**
- * A digest that differs from the receiver's after `index`. `agreed`: a majority of the voters has it, so the receiver is wrong; otherwise
- * the receiver should check its own memory.
+ * Reports a digest for `index` that differs from the receiver's. If `agreed` is set, a majority of the voters has it and the receiver is
+ * corrupt. Otherwise the receiver should check its own memory.
  */
 export interface DigestMismatch {
-  readonly type: 'otherDigest';
+  readonly type: 'digestMismatch';
   readonly from: MemberId;
   readonly to: MemberId;
   readonly term: Term;
@@ -117,11 +117,11 @@ export interface DigestMismatch {
   readonly agreed: boolean;
 }
 
-/** The messages that compare states. Members of 0.1 cannot read them. */
+/** The messages for corruption detection. Release 0.1 cannot decode them. */
 export type DigestMessage = DigestRequest | DigestResponse | DigestMismatch;
 
 export function isDigestMessage(message: PeerMessage): message is DigestMessage {
-  return message.type === 'askDigest' || message.type === 'tellDigest' || message.type === 'otherDigest';
+  return message.type === 'digestRequest' || message.type === 'digestResponse' || message.type === 'digestMismatch';
 }
 
 /** A member's view of its own health, sent to every peer several times per election timeout. Times are whole milliseconds. */

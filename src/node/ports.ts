@@ -1,6 +1,6 @@
 /**
- * A node's only access to the outside. Server, simulator and tests each provide their own ports for the same node. Every call returns at
- * once; its result arrives later as an `Input`.
+ * The interfaces through which a node performs I/O. The server, the simulator and the tests each implement them. No call blocks: its result
+ * arrives later as an `Input`.
  */
 
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -38,25 +38,25 @@ export type Diagnostic =
   | { readonly type: 'repaired' }
   /** This member gives up leadership because of its latency. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
-  /** Digests differ without a majority, so the wrong member is unknown. */
+  /** Digests differ and none has a majority, so the corrupt member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
 
 export interface WalPort {
-  /** Completes with `Input{persisted}`. */
+  /** Completes with a `persisted` input. */
   write(group: WriteGroup): void;
   dropUpTo(index: Index): void;
 }
 
 export interface BackendPort {
-  /** Completes with `Input{backendWritten}`. */
+  /** Completes with a `backendWritten` input. */
   write(batch: BackendBatch): void;
 }
 
 export interface PeersPort {
   /** The message may be lost, and is dropped when the peer's queue is full. */
   send(to: MemberId, message: PeerMessage): void;
-  /** Sets the members to connect to: those of the latest and of the applied configuration. `listNumber` belongs to the latest. */
-  configure?(members: readonly MemberDescriptor[], listNumber: number): void;
+  /** Sets the members to connect to: those of the latest and of the applied configuration. The version is that of the latest. */
+  configure?(members: readonly MemberDescriptor[], membershipVersion: number): void;
   /** The highest data format that a member supports, or undefined if it is not connected. Without this method, all formats are assumed. */
   supportedFormat?(member: MemberId): number | undefined;
   /** Whether a member has been connected for a while. Defaults to true. */
@@ -68,14 +68,14 @@ export interface PeersPort {
 export interface SnapshotsPort {
   /**
    * Streams a snapshot of the backend to a member, on a separate connection. The header's metadata must come from the same iterator as the
-   * records. Completes with `Input{snapshotSent}`.
+   * records. Completes with a `snapshotSent` input.
    */
   send(to: MemberId, term: number): void;
   /**
-   * Replaces the backend with the staged snapshot and the WAL with `log`. Renaming the IDENTITY file commits both. Completes with
-   * `Input{snapshotInstalled}`.
+   * Replaces the backend with the staged snapshot and the WAL with `log`. Renaming the IDENTITY file commits both. Completes with a
+   * `snapshotInstalled` input.
    */
   install(header: SnapshotHeader, log: WriteGroup): void;
-  /** Discards a rejected snapshot. `damage` describes the corruption, if that is the reason. */
-  discard(damage?: string): void;
+  /** Discards a rejected snapshot. If it is corrupt, `corruption` describes how. */
+  discard(corruption?: string): void;
 }

@@ -33,7 +33,7 @@ export class Proposer {
   /** The last batch number. It increases within a boot, so the leader can detect duplicates. */
   #batch = 0;
   /** Clients' commands applied in this turn. */
-  #applied = 0;
+  #appliedCommands = 0;
   readonly #groupCommit: GroupCommit;
   readonly membershipChanges: MembershipChanges;
 
@@ -83,14 +83,14 @@ export class Proposer {
 
   /** Counts an applied client command, because that client may soon send another. */
   onCommandApplied({ seq }: Origin): void {
-    if (seq !== 0) this.#applied++;
+    if (seq !== 0) this.#appliedCommands++;
   }
 
   /** Reports the turn's applied commands to `GroupCommit`. */
   finishTurn(forwards: ForwardQueue, proposals: Proposals, nowMs: number): void {
-    if (this.#applied === 0) return;
-    this.#groupCommit.onResponded(this.#applied, forwards.queued().length + proposals.unsent().length, nowMs);
-    this.#applied = 0;
+    if (this.#appliedCommands === 0) return;
+    this.#groupCommit.onResponded(this.#appliedCommands, forwards.queued().length + proposals.unsent().length, nowMs);
+    this.#appliedCommands = 0;
   }
 
   /** Forwards a follower's requests: the turn's commands in as few messages as possible, all queries in another. */

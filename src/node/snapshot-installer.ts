@@ -36,7 +36,7 @@ export class SnapshotInstaller {
   #staged: LoadedSnapshot | undefined;
   #installing: LoadedSnapshot | undefined;
 
-  /** `seed` is passed to the machines it loads. */
+  /** `seed` randomizes the hash tables of the loaded state machines. */
   constructor(raft: Raft, ports: Ports, seed: number) {
     this.#raft = raft;
     this.#ports = ports;
@@ -112,7 +112,9 @@ export class SnapshotInstaller {
       this.#staged = { header, machine };
     else
       this.#ports.snapshots.discard(
-        machine instanceof StateMachine ? 'its header names another entry' : machine.message,
+        machine instanceof StateMachine
+          ? 'the index or term in its header does not match its contents'
+          : machine.message,
       );
   }
 }

@@ -6,7 +6,6 @@ import { release } from '../base/data-format.ts';
 
 /** The etcd release whose wire format we speak. */
 export const etcdVersion = '3.7.4';
-/** Versions of cluster and storage. */
+/** The cluster and storage version that we report. */
 export const etcdClusterVersion = '3.7.0';
-/** Our own version. */
 export const leaseholdVersion = release;

@@ -34,7 +34,7 @@ export function availableMemory(root = '/'): number {
   return Math.min(freemem(), ...limitedCgroups(root).map(availableIn));
 }
 
-/** This process's cgroup and its ancestors, as far as they have a limit. A container sees its own cgroup as the top one. */
+/** Returns those of this process's cgroup and its ancestors that have a limit. A container sees its own cgroup as the root. */
 function limitedCgroups(root: string): Cgroup[] {
   const membership = readKernelFile(join(root, 'proc/self/cgroup'));
   const version1Path = /^\d+:(?:\w+,)*memory(?:,\w+)*:(.*)$/m.exec(membership)?.[1];

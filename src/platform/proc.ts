@@ -1,4 +1,4 @@
-/** Facts that only Linux provides, through /proc. Each function says what it returns on other systems. */
+/** Reads process and kernel information from /proc on Linux. Each function documents what it returns on other systems. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 
 const isLinux = process.platform === 'linux';
@@ -21,7 +21,7 @@ export function processLimit(name: 'open files'): number {
 }
 
 /** The number of open file descriptors; undefined if it is unknown. */
-export function openFiles(): number | undefined {
+export function countOpenFiles(): number | undefined {
   try {
     // Since Linux 6.2 the size is the count. Listing is slow with thousands of clients, and uses one descriptor itself.
     return isLinux ? statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length - 1 : undefined;

@@ -1,6 +1,6 @@
-/** What the Unix and Windows implementations of a process tree have in common. */
+/** The types and helpers shared by the Unix and Windows implementations of a process tree. */
 
-/** Identifies a tree, also to another process. */
+/** Identifies a tree. It can be passed to another process. */
 export interface TreeId {
   /** A random name. */
   readonly name: string;

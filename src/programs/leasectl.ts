@@ -8,16 +8,16 @@ import { leasectl } from '../cli/leasectl.ts';
 import { stopSignals } from '../platform/process-tree.ts';
 
 const interrupt = new AbortController();
-let received: NodeJS.Signals | undefined;
+let receivedSignal: NodeJS.Signals | undefined;
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
-// A reader that closes early (`| head`) is no error.
+// A reader that closes early (`| head`) is not an error.
 process.stdout.on('error', () => process.exit());
 
 /** Node opens standard input on first access, which most commands avoid. */
 const isInteractive = isatty(0);
 let readsLines = false;
 /** Enough time for connections to close. */
-const closingMs = 100;
+const closeGraceMs = 100;
 
 async function main(): Promise<void> {
   const code = await leasectl(process.argv.slice(2), {
@@ -34,22 +34,22 @@ async function main(): Promise<void> {
       return Buffer.concat(chunks);
     },
     lines,
-    ...(isInteractive ? { promptSecret: secret } : {}),
+    ...(isInteractive ? { promptSecret } : {}),
   });
   process.exitCode = code;
   // Without a handler, the signal has its default effect.
-  if (received !== undefined && code === exitCodes.interrupted && process.listenerCount(received) === 0)
-    process.kill(process.pid, received);
+  if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0)
+    process.kill(process.pid, receivedSignal);
   // An interrupted command may still wait for standard input, which would keep the process alive.
-  if (received !== undefined) process.exit();
+  if (receivedSignal !== undefined) process.exit();
   if (readsLines) process.stdin.destroy();
   // A pending connection to an unreachable host would keep the process alive for two minutes.
   for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
-  setTimeout(() => process.exit(), closingMs).unref();
+  setTimeout(() => process.exit(), closeGraceMs).unref();
 }
 
 function onSignal(signal: NodeJS.Signals): void {
-  received = signal;
+  receivedSignal = signal;
   interrupt.abort(signal);
 }
 
@@ -77,7 +77,7 @@ async function* lines(): AsyncGenerator<string, void, undefined> {
 }
 
 /** Reads a line from the terminal without echo. Ctrl-C ends the program, as usual. */
-function secret(prompt: string): Promise<string> {
+function promptSecret(prompt: string): Promise<string> {
   const { stdin, stderr } = process;
   stderr.write(prompt);
   stdin.setRawMode(true).setEncoding('utf8').resume();

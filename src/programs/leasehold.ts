@@ -29,7 +29,7 @@ async function main(): Promise<void> {
     case 'print':
       process.stdout.write(result.text);
       break;
-    case 'refused':
+    case 'error':
       process.stderr.write(`${result.line}\n`);
       process.exitCode = result.exitCode;
       break;

@@ -106,8 +106,8 @@ export class Core {
     assert(this.needsSnapshot || this.applying >= this.log.base.index, 'R13: the log begins above the applied index');
     this.tickets = createReadTickets();
     this.resetElectionTimer();
-    // A leader is heard within a heartbeat or two of startup, and pre-vote asks the others first. So half the timeout suffices when all
-    // members start at once.
+    // Halve the first timeout, so that members that start together elect a leader sooner. An existing leader is not disrupted: its
+    // heartbeats arrive well before that, and pre-vote protects it.
     this.randomizedElectionTimeout = Math.ceil(this.randomizedElectionTimeout / 2);
   }
 

@@ -112,7 +112,7 @@ function sendPreVote(core: Core, to: MemberId): void {
   core.send({ type: 'preVote', from: core.id, to, term, lastIndex, lastTerm });
 }
 
-/** Schedules the next pre-vote within a third of an election timeout, at random so that members do not all ask at once. */
+/** Schedules the next pre-vote within a third of an election timeout, at random so that members do not campaign simultaneously. */
 function campaignSoon(core: Core): void {
   core.electionElapsed = 0;
   core.randomizedElectionTimeout = 1 + Math.floor((core.random() * core.electionTicks) / 3);

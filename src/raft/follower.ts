@@ -9,7 +9,7 @@ import type { Append, Heartbeat, Message } from './message.ts';
 
 export function handleAppendEntries(core: Core, message: Append): void {
   if (!acceptLeader(core, message.from)) return;
-  // A snapshot's log is replacing the log on disk; the leader retries.
+  // Drop the append while a snapshot is being installed. The leader retries.
   if (core.installing !== undefined) return;
   const { log } = core;
   const aboveBase = message.entries.filter((entry) => entry.index > log.base.index);

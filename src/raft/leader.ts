@@ -192,7 +192,7 @@ export function canDeferPersisted(core: Core): boolean {
   return !hasQuorum(core.configuration, hasMore);
 }
 
-/** A follower silent for more ticks may have restarted. */
+/** A follower that was silent for more than this many ticks may have restarted. */
 const absentTicks = 2;
 
 function markActive(progress: Progress, needsSnapshot: boolean): void {

@@ -4,7 +4,7 @@ import type { Configuration } from '../storage/format/membership.ts';
 
 export interface RaftOptions {
   readonly id: MemberId;
-  /** This member's start counter: unique to each start. */
+  /** The boot number, which increases at every start of this member. */
   readonly boot: number;
   /** Shortest election timeout, in ticks; the longest is just under twice that. etcd's default is 10. */
   readonly electionTicks: number;

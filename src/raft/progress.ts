@@ -15,7 +15,7 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot';
  * The stages of sending a snapshot: `wanted` (to be requested from the node), `inFlight`, and `settling` (a pause in which the follower
  * installs it, or before a retry).
  */
-export type StreamState = 'none' | 'wanted' | 'inFlight' | 'settling';
+export type SnapshotStreamState = 'none' | 'wanted' | 'inFlight' | 'settling';
 
 interface InFlight {
   readonly index: Index;
@@ -48,12 +48,12 @@ export class Progress {
   awaitedIndex: Index = 0;
   /** The newest round number sent to the follower in a heartbeat. */
   sentRound = 0;
-  /** Whether the last commit reached its quorum without this follower. `lateWithRound` is the same for the last round. */
-  lateWithEntries = false;
-  lateWithRound = false;
+  /** Whether the last commit, and the last round, reached a quorum without this follower. */
+  missedCommitQuorum = false;
+  missedRoundQuorum = false;
   /** The remaining ticks for which the follower counts as having active clients. */
   activeClientTicks = 0;
-  stream: StreamState = 'none';
+  stream: SnapshotStreamState = 'none';
   /** Remaining ticks in `settling`. */
   settleTicks = 0;
   /** The index of the last snapshot sent, or 0 if sending failed. */
@@ -164,7 +164,7 @@ export class Progress {
     if (this.stream === 'wanted' || this.stream === 'settling') this.stream = 'none';
   }
 
-  /** Records the end of the stream, and waits `ticks` for its result before trying anything else. */
+  /** Records that sending a snapshot has ended, and waits `ticks` for the follower's response before probing or retrying. */
   finishStream(snapshotIndex: Index, ticks: number): void {
     this.stream = 'settling';
     this.snapshotIndex = snapshotIndex;

@@ -228,8 +228,8 @@ export class Raft {
    * Begins to install a staged and verified snapshot. Returns the complete log to store with it, or undefined if the snapshot is rejected
    * (old term, not newer than the commit index, or a write is outstanding). Blocks all other writes until `finishInstall`.
    */
-  beginInstall(head: SnapshotHeader): WriteGroup | undefined {
-    return beginInstall(this.#core, head);
+  beginInstall(header: SnapshotHeader): WriteGroup | undefined {
+    return beginInstall(this.#core, header);
   }
 
   /** Reports that the snapshot and the log returned by `beginInstall` are durable. */
@@ -260,7 +260,7 @@ export class Raft {
     return beginTransfer(this.#core, target);
   }
 
-  /** Tells a leader whether a follower is too slow to be a good successor. */
+  /** Records, on the leader, whether a follower is too slow to be a good transferee. */
   markSlow(member: MemberId, isSlow: boolean): void {
     const progress = this.#core.leadership?.followers.get(member);
     if (progress !== undefined) progress.isSlow = isSlow;

@@ -78,7 +78,7 @@ export function recheckRound(core: Core): void {
   if (core.leadership?.round !== undefined) maybeCompleteRound(core, core.leadership.round);
 }
 
-/** Repeats an open round under a new number, once a heartbeat interval. */
+/** Retries the round in flight under a new number. Called once per heartbeat interval. */
 export function renumberRound(core: Core): void {
   if (core.leadership?.round !== undefined) core.leadership.newestRound++;
 }

@@ -45,7 +45,7 @@ export function broadcastAppend(core: Core, leadership: Leadership, flush: Flush
   }
   for (const [member, progress] of leadership.followers) {
     const hasEntries = progress.next <= core.log.lastIndex && !progress.isFull;
-    // The commit index goes with those entries.
+    // If the entries are deferred, so is the commit index, which their append will carry.
     if (hasEntries && isSpareForEntries(leadership, progress) && !tryFlushSpare(flush, result)) continue;
     maybeSendAppend(core, leadership, member, progress);
     if (progress.state !== 'replicate' || Math.min(core.commit, progress.match) <= progress.sentCommit) continue;

@@ -41,7 +41,7 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
   return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
 }
 
-/** Whether another member has a state: the leader we follow, or a follower that could take over from us. */
+/** Whether another member has a valid state: our leader, or a follower that could take over from us. */
 export function peerHasState(core: Core): boolean {
   const { leadership } = core;
   return leadership === undefined ? core.leader !== NO_MEMBER : pickTransferee(core, leadership) !== undefined;

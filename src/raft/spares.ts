@@ -10,12 +10,12 @@ import type { Leadership } from './state.ts';
 
 /** Records which followers were not part of the quorum that committed `index`. */
 export function recordCommitQuorum(leadership: Leadership, index: Index): void {
-  for (const progress of leadership.followers.values()) progress.lateWithEntries = progress.match < index;
+  for (const progress of leadership.followers.values()) progress.missedCommitQuorum = progress.match < index;
 }
 
 /** Records which followers were not part of the quorum that confirmed a round. */
 export function recordRoundQuorum(leadership: Leadership, acks: ReadonlySet<MemberId>): void {
-  for (const [member, progress] of leadership.followers) progress.lateWithRound = !acks.has(member);
+  for (const [member, progress] of leadership.followers) progress.missedRoundQuorum = !acks.has(member);
 }
 
 /** Records that `member` has forwarded a client request, so more are likely to follow. */
@@ -25,11 +25,11 @@ export function recordClientActivity(core: Core, member: MemberId): void {
 }
 
 export function isSpareForEntries(leadership: Leadership, progress: Progress): boolean {
-  return progress.lateWithEntries && canDefer(leadership, progress);
+  return progress.missedCommitQuorum && canDefer(leadership, progress);
 }
 
 export function isSpareForRounds(leadership: Leadership, progress: Progress): boolean {
-  return progress.lateWithRound && canDefer(leadership, progress);
+  return progress.missedRoundQuorum && canDefer(leadership, progress);
 }
 
 function canDefer(leadership: Leadership, progress: Progress): boolean {

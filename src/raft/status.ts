@@ -3,7 +3,7 @@ import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from '.
 import type { Configuration, Membership } from '../storage/format/membership.ts';
 import type { Core } from './core.ts';
 import { canChangeConfiguration } from './leader.ts';
-import type { Progress, ProgressState, StreamState } from './progress.ts';
+import type { Progress, ProgressState, SnapshotStreamState } from './progress.ts';
 import { canTakeOver } from './transfer.ts';
 import type { Role } from './types.ts';
 
@@ -19,7 +19,7 @@ export interface FollowerStatus {
   readonly paused: boolean;
   /** Ticks since its last message. */
   readonly silentTicks: number;
-  readonly stream: StreamState;
+  readonly stream: SnapshotStreamState;
   readonly needsSnapshot: boolean;
   /** Whether it has responded recently, in this term, and needs no snapshot. */
   readonly isHealthy: boolean;

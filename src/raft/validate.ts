@@ -4,7 +4,7 @@
  */
 import { peerReassembledBytesMax } from '../base/limits.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import { decodeMembership, isConfiguration } from '../storage/format/membership.ts';
+import { decodeMembership, isValidConfiguration } from '../storage/format/membership.ts';
 import type { Append, AppendReply, Message, SnapshotHeader } from './message.ts';
 
 /** Upper limit for terms, indexes, rounds and contexts: far below the point where adding one loses precision. */
@@ -27,15 +27,15 @@ export function validateMessage(message: Message, self: MemberId): string | unde
     case 'appendReply':
       return validateAppendReply(message);
     case 'heartbeat':
-      return isNumber(message.commit) && isNumber(message.round) ? undefined : 'commit or round is not a number';
+      return isValidUint(message.commit) && isValidUint(message.round) ? undefined : 'commit or round is not a number';
     case 'heartbeatReply':
-      return isNumber(message.round) && isBoolean(message.needsSnapshot) ? undefined : 'a malformed heartbeat reply';
+      return isValidUint(message.round) && isBoolean(message.needsSnapshot) ? undefined : 'a malformed heartbeat reply';
     case 'timeoutNow':
       return undefined;
     case 'roundRequest':
-      return isNumber(message.boot) && isNumber(message.context) ? undefined : 'boot or context is not a number';
+      return isValidUint(message.boot) && isValidUint(message.context) ? undefined : 'boot or context is not a number';
     case 'roundReply':
-      return [message.boot, message.context, message.index].every(isNumber) ? undefined : 'a malformed round reply';
+      return [message.boot, message.context, message.index].every(isValidUint) ? undefined : 'a malformed round reply';
     default:
       return 'an unknown type of message';
   }
@@ -46,26 +46,26 @@ export function validateSnapshotHeader(header: SnapshotHeader, self: MemberId): 
   const envelopeError = validateEnvelope(header, self);
   if (envelopeError !== undefined) return envelopeError;
   const { index, term } = header.meta;
-  if (!isNumber(index) || index === 0) return 'a snapshot without an index';
-  if (!isNumber(term) || term === 0 || term > header.term) return "a snapshot's term is 0 or beyond its sender's";
-  return isConfiguration(header.meta.configuration) ? undefined : 'a snapshot with an impossible configuration';
+  if (!isValidUint(index) || index === 0) return 'a snapshot without an index';
+  if (!isValidUint(term) || term === 0 || term > header.term) return "a snapshot's term is 0 or beyond its sender's";
+  return isValidConfiguration(header.meta.configuration) ? undefined : 'a snapshot with an impossible configuration';
 }
 
-/** A sender outside our configuration passes: it may know a newer one. The handshake keeps other clusters out. */
+/** Accepts senders outside our configuration, because they may belong to a newer one. The handshake rejects other clusters. */
 function validateEnvelope(
   { from, to, term }: { readonly from: MemberId; readonly to: MemberId; readonly term: number },
   self: MemberId,
 ): string | undefined {
   if (to !== self) return 'addressed to another member';
   if (from === self || from === NO_MEMBER) return 'an invalid sender';
-  return isNumber(term) && term >= 1 ? undefined : 'an invalid term';
+  return isValidUint(term) && term >= 1 ? undefined : 'an invalid term';
 }
 
 function validateAppend(message: Append): string | undefined {
   const { prevIndex, prevTerm, entries, commit, round, term } = message;
   const positionError = validatePosition(prevIndex, prevTerm, term, 'previous');
   if (positionError !== undefined) return positionError;
-  if (!isNumber(commit) || !isNumber(round)) return 'commit or round is not a number';
+  if (!isValidUint(commit) || !isValidUint(round)) return 'commit or round is not a number';
   if (!Array.isArray(entries)) return 'entries are not a list';
   let bytes = 0;
   let lastTerm = Math.max(prevTerm, 1);
@@ -73,7 +73,7 @@ function validateAppend(message: Append): string | undefined {
     const entry = entries[i] as Entry;
     if (typeof entry !== 'object' || entry === null) return 'an entry is not an object';
     if (entry.index !== prevIndex + 1 + i) return 'a gap in the entries';
-    if (!isNumber(entry.term) || entry.term < lastTerm || entry.term > term)
+    if (!isValidUint(entry.term) || entry.term < lastTerm || entry.term > term)
       return 'entry terms decrease or exceed the term of the sender';
     if (!(entry.payload instanceof Uint8Array)) return 'an entry without payload';
     const payloadError = validatePayload(entry);
@@ -81,7 +81,7 @@ function validateAppend(message: Append): string | undefined {
     lastTerm = entry.term;
     bytes += entry.payload.length;
   }
-  if (!isNumber(prevIndex + entries.length)) return 'an invalid index';
+  if (!isValidUint(prevIndex + entries.length)) return 'an invalid index';
   return bytes <= peerReassembledBytesMax ? undefined : 'more payload than one message may carry';
 }
 
@@ -100,7 +100,7 @@ function validatePayload({ kind, payload }: Entry): string | undefined {
 
 function validateAppendReply(message: AppendReply): string | undefined {
   const { match, hintIndex, hintTerm, round, term } = message;
-  if (![match, hintIndex, hintTerm, round].every(isNumber)) return 'an append reply with an invalid number';
+  if (![match, hintIndex, hintTerm, round].every(isValidUint)) return 'an append reply with an invalid number';
   if (!isBoolean(message.accepted) || !isBoolean(message.needsSnapshot))
     return 'an append reply with an invalid boolean';
   if (message.accepted) return undefined;
@@ -109,12 +109,12 @@ function validateAppendReply(message: AppendReply): string | undefined {
 
 /** Checks a position in a log: index 0 has term 0, every other a term from 1 to `termMax`. */
 function validatePosition(index: number, term: number, termMax: number, label: string): string | undefined {
-  if (!isNumber(index) || !isNumber(term)) return `the ${label} index or term is not a number`;
+  if (!isValidUint(index) || !isValidUint(term)) return `the ${label} index or term is not a number`;
   if ((index === 0) !== (term === 0)) return `the ${label} index and term do not belong together`;
   return term <= termMax ? undefined : `the ${label} term is beyond the sender's`;
 }
 
-function isNumber(value: unknown): boolean {
+function isValidUint(value: unknown): boolean {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 && value <= numberMax;
 }
 

@@ -19,11 +19,11 @@ import { SnapshotRejectedError } from '../storage/snapshot/stage.ts';
 import type { MemberStorage } from '../storage/storage.ts';
 import type { Peers } from '../transport/peer/peers.ts';
 import type { SnapshotReceiver } from '../transport/peer/snapshot-stream.ts';
-import { logFinding } from './monitoring/findings.ts';
+import { logDiagnostic } from './monitoring/diagnostics.ts';
 
 export interface HostPortsOptions {
   readonly self: MemberId;
-  readonly disks: MemberStorage;
+  readonly storage: MemberStorage;
   readonly repair: Pick<DiskRepair, 'openSnapshot'>;
   readonly peers: Peers;
   readonly metrics: Metrics;
@@ -37,7 +37,7 @@ export interface HostPortsOptions {
 }
 
 export function createHostPorts(options: HostPortsOptions): Ports {
-  const { disks, peers, metrics, enqueue, fatal } = options;
+  const { storage, peers, metrics, enqueue, fatal } = options;
   return {
     wake: () => options.loop.wake(),
     wakeIn: (delayMs) => options.loop.wakeIn(delayMs),
@@ -52,14 +52,14 @@ export function createHostPorts(options: HostPortsOptions): Ports {
           metrics.disk.walWritten((performance.now() - startMs) / 1_000, bytes);
           enqueue({ type: 'persisted' });
         };
-        disks.writeLog(group, onWritten, dataFormatOfEntries(group.entries));
+        storage.writeLog(group, onWritten, dataFormatOfEntries(group.entries));
       },
-      dropUpTo: (index) => disks.dropLogUpTo(index),
+      dropUpTo: (index) => storage.dropLogUpTo(index),
     },
     backend: {
       write: (batch) => {
         const startMs = performance.now();
-        disks.writeBackend(batch, (error) => {
+        storage.writeBackend(batch, (error) => {
           if (error !== undefined) return fatal(error);
           metrics.disk.backendWritten((performance.now() - startMs) / 1_000);
           enqueue({ type: 'backendWritten', appliedIndex: batch.appliedIndex });
@@ -71,14 +71,14 @@ export function createHostPorts(options: HostPortsOptions): Ports {
     snapshots: {
       send: (to, term) => void sendSnapshot(options, to, term),
       install: (header, log) => {
-        disks.install(header, log).then(() => enqueue({ type: 'snapshotInstalled' }), fatal);
+        storage.install(header, log).then(() => enqueue({ type: 'snapshotInstalled' }), fatal);
       },
       discard: (why) => {
         if (why !== undefined) options.log.warn('failed to load a received snapshot; check the disk', { why });
-        disks.stage.discard().catch(fatal);
+        storage.stage.discard().catch(fatal);
       },
     },
-    report: (finding) => logFinding(options.log, finding),
+    report: (diagnostic) => logDiagnostic(options.log, diagnostic),
   };
 }
 
@@ -115,14 +115,14 @@ async function streamSnapshot({ self, repair, peers, log }: HostPortsOptions, to
 
 /** Receives snapshots from a leader: stages and verifies them, then offers them to the node. */
 export function createSnapshotReceiver(
-  disks: () => MemberStorage | undefined,
+  getStorage: () => MemberStorage | undefined,
   log: Logger,
   enqueue: (input: Input) => void,
 ): SnapshotReceiver {
   const stage = (): MemberStorage['stage'] => {
-    const open = disks();
-    if (open === undefined) throw new SnapshotRejectedError('this member is not started yet');
-    return open.stage;
+    const storage = getStorage();
+    if (storage === undefined) throw new SnapshotRejectedError('this member is not started yet');
+    return storage.stage;
   };
   return {
     begin: async (header, dataFormat) => {
@@ -132,12 +132,12 @@ export function createSnapshotReceiver(
     chunk: (records) => stage().chunk(records),
     end: async () => {
       const { header, recordCount, sizeBytes, chunks } = await stage().end();
-      const crowded = !fitsInMemory(sizeBytes + recordCount * versionQuotaBytes);
+      const lacksMemory = !fitsInMemory(sizeBytes + recordCount * versionQuotaBytes);
       const records = readAhead(chunks, {
         onReadable: () => enqueue({ type: 'snapshotRead' }),
         onError: (error) => log.warn('failed to read a received snapshot from disk', { why: String(error) }),
       });
-      enqueue({ type: 'snapshotStaged', header, records, lacksMemory: crowded });
+      enqueue({ type: 'snapshotStaged', header, records, lacksMemory });
     },
     settled: () => stage().settled(),
     abort: () => stage().abort(),

@@ -42,7 +42,7 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   readonly diskDamage?: () => string | undefined;
   readonly maintenance: Pick<BackendMaintenance, 'defragment' | 'snapshot'>;
   /** See `Member` for both. By default they return nothing. */
-  readonly reportOf?: Member['fetchReport'];
+  readonly fetchReport?: Member['fetchReport'];
   readonly recentLines?: Member['recentLines'];
   /** Defaults to the host's clock. */
   readonly clock?: HostClock;
@@ -72,7 +72,7 @@ export class LocalMember implements Member {
   readonly #largeWrites: LargeWriteThrottle;
   readonly #afterTurn = new AfterTurn();
   readonly #onUnavailable: () => void;
-  readonly #withheldListeners: (() => void)[] = [];
+  readonly #suspendListeners: (() => void)[] = [];
 
   constructor(node: Node, options: LocalMemberOptions) {
     this.#node = node;
@@ -82,10 +82,10 @@ export class LocalMember implements Member {
     this.#maintenance = options.maintenance;
     this.#onUnavailable = () => options.onUnavailable();
     this.hub = node.watchHub;
-    this.fetchReport = options.reportOf ?? (() => Promise.resolve(undefined));
+    this.fetchReport = options.fetchReport ?? (() => Promise.resolve(undefined));
     this.recentLines = options.recentLines ?? (() => []);
     node.corruptionChecker.onSuspended = () => {
-      for (const listener of this.#withheldListeners) listener();
+      for (const listener of this.#suspendListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
     this.startedMs = this.clock.nowMs();
@@ -134,7 +134,7 @@ export class LocalMember implements Member {
   }
 
   onSuspended(listener: () => void): void {
-    this.#withheldListeners.push(listener);
+    this.#suspendListeners.push(listener);
   }
 
   get state(): MemberState {
@@ -168,7 +168,7 @@ export class LocalMember implements Member {
     if (waiting === undefined) this.#propose(waiter, command, context, 0);
     else
       void waiting.then((waited) => {
-        if (typeof waited === 'string') waiter.failed(this.#failure(waited));
+        if (typeof waited === 'string') waiter.failed(this.#unavailableError(waited));
         else this.#propose(waiter, command, context, waited);
       });
   }
@@ -181,12 +181,12 @@ export class LocalMember implements Member {
       timeoutMs: this.#timeoutMs(context, waitedMs),
       reply: (response) => {
         if (response.type === 'outcome') this.#afterTurn.resolve(waiter, response.outcome);
-        else this.#afterTurn.reject(waiter, this.#failure(response.reason));
+        else this.#afterTurn.reject(waiter, this.#unavailableError(response.reason));
       },
     });
   }
 
-  #failure(reason: UnavailableReason): UnavailableError {
+  #unavailableError(reason: UnavailableReason): UnavailableError {
     this.#onUnavailable();
     return new UnavailableError(reason);
   }

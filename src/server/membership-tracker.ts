@@ -12,13 +12,13 @@ import type { MemberStorage } from '../storage/storage.ts';
 
 export class MembershipTracker {
   #latest: Membership;
-  readonly #disks: Pick<MemberStorage, 'updateMembers'>;
+  readonly #storage: Pick<MemberStorage, 'updateMembers'>;
   readonly #log: Logger;
 
   /** `membership` is the member list at startup. */
-  constructor(membership: Membership, disks: Pick<MemberStorage, 'updateMembers'>, log: Logger) {
+  constructor(membership: Membership, storage: Pick<MemberStorage, 'updateMembers'>, log: Logger) {
     this.#latest = membership;
-    this.#disks = disks;
+    this.#storage = storage;
     this.#log = log;
   }
 
@@ -29,7 +29,7 @@ export class MembershipTracker {
 
   /** Handles an applied configuration entry. A joining member starts with the latest list, so older ones are not logged. */
   applied(payload: Uint8Array): void {
-    this.#disks.updateMembers(payload);
+    this.#storage.updateMembers(payload);
     const membership = decodeMembership(payload);
     if (membership === undefined || membershipVersion(membership) <= membershipVersion(this.#latest)) return;
     for (const { text, member } of diffMemberships(this.#latest, membership))

@@ -18,7 +18,7 @@ import { recordForced } from '../storage/force-new-cluster.ts';
 import { encodeMembership } from '../storage/format/membership.ts';
 import { fsWalProvider } from '../storage/wal/fs-wal.ts';
 import { TlsConfigError } from '../transport/tls/settings.ts';
-import { forceNewCluster } from './bootstrap/force-new-cluster.ts';
+import { handleForceNewCluster } from './bootstrap/force-new-cluster.ts';
 import { resolveInitialCluster } from './bootstrap/initial-cluster.ts';
 import { joinCluster } from './bootstrap/join.ts';
 import {
@@ -48,10 +48,10 @@ export async function runMember(
   stop: AbortSignal,
   ready: () => void = () => undefined,
 ): Promise<number> {
-  const recent = new RecentLines();
-  const log = recent.wrap(baseLog);
+  const recentLines = new RecentLines();
+  const log = recentLines.wrap(baseLog);
   try {
-    return await run({ config, log, recent, ready }, stop);
+    return await run({ config, log, recentLines, ready }, stop);
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
       log.info('stopped before startup completed');
@@ -65,7 +65,7 @@ export async function runMember(
   }
 }
 
-type RunOptions = Pick<RunningMemberDeps, 'config' | 'log' | 'recent' | 'ready'>;
+type RunOptions = Pick<RunningMemberDeps, 'config' | 'log' | 'recentLines' | 'ready'>;
 
 async function run(options: RunOptions, stop: AbortSignal): Promise<number> {
   const credentials = await loadCredentials(options.config, options.log.child('tls'));
@@ -82,7 +82,7 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
   stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal));
   const paths = dataPaths(config.dataDir);
   // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
-  const stored = await forceNewCluster(config, await inspectDataDir(paths), log);
+  const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
   const self =
     stored === undefined ? await bootstrap(config, credentials, log, stop) : restartingMember(config, stored);
   // Node compiles its socket modules on first use, so yield between the following steps.
@@ -132,9 +132,9 @@ async function loadMember(
   void warmUpDuringStartup(stop);
   const booted = await bootMember(paths, {
     initial: self.membership,
-    logs,
+    walProvider: logs,
     checkMemory: checkFitsInMemory,
-    threadsFor: loaderThreadCount,
+    workerCount: loaderThreadCount,
     notice,
   });
   await loadTypes(stop);

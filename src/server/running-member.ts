@@ -67,7 +67,7 @@ export interface RunningMemberDeps {
   readonly peerPort: PeerPort;
   readonly credentials: ServerCredentials;
   readonly log: Logger;
-  readonly recent: RecentLines;
+  readonly recentLines: RecentLines;
   /** Called once, when the member has published its attributes and serves clients. */
   readonly ready: () => void;
 }
@@ -93,8 +93,8 @@ export class RunningMember {
     this.#deps = deps;
     const { config, booted, peerPort, log } = deps;
     const { clusterId, memberId } = booted.identity;
-    const slowCalls = new SlowRequestLog(config.slowCallMs, log.child('grpc'));
-    const metrics = new Metrics({ processMetrics: true, slowCalls });
+    const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
+    const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     const fatal = (error: Error): void => this.#fatal(error);
     const enqueue = (input: Input): void => this.#node.enqueue(input);
     this.#exitCode = new Promise((resolve) => (this.#resolveExitCode = resolve));
@@ -117,7 +117,7 @@ export class RunningMember {
       },
       createHostPorts({
         self: memberId,
-        disks: storage,
+        storage,
         peers: peerPort.peers,
         metrics,
         log: log.child('peer'),
@@ -128,7 +128,7 @@ export class RunningMember {
         measureSpace: () => void this.space.measure(),
       }),
     );
-    this.space = new SpaceMonitor({ disks: storage, log: log.child('space'), node: this.#node, config });
+    this.space = new SpaceMonitor({ storage, log: log.child('space'), node: this.#node, config });
     this.#integrity = new DiskIntegrity({
       booted,
       node: this.#node,
@@ -160,8 +160,8 @@ export class RunningMember {
         (work) => metrics.disk.defragmenting(work),
       ),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
-      recentLines: () => deps.recent.lines,
-      reportOf: (id) => peerPort.peers.fetchStatus(id),
+      recentLines: () => deps.recentLines.lines,
+      fetchReport: (id) => peerPort.peers.fetchStatus(id),
     });
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#every(200, createLostLeaseLog(this.#member, log.child('lease')));
@@ -180,7 +180,7 @@ export class RunningMember {
     peerPort.start(
       { ...booted, machine },
       {
-        disks: storage,
+        storage,
         knownBoots,
         fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
         membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
@@ -297,7 +297,7 @@ export class RunningMember {
   async #stop(): Promise<void> {
     const { log, booted, peerPort } = this.#deps;
     log.info('stopping');
-    await this.#integrity.untilSafeToStop(this.#member);
+    await this.#integrity.waitUntilSafeToStop(this.#member);
     const deadline = new ShutdownDeadline(log);
     await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
@@ -307,7 +307,7 @@ export class RunningMember {
     this.#listeners.length = 0;
     // The last requests and writes may have found damage.
     if (booted.repair.damage !== undefined)
-      await deadline.withoutDeadline(this.#integrity.untilSafeToStop(this.#member));
+      await deadline.withoutDeadline(this.#integrity.waitUntilSafeToStop(this.#member));
     const idle = this.#integrity.stop();
     this.#loop.stop();
     await deadline.waitFor('peer connections to close', peerPort.peers.close());

@@ -9,7 +9,10 @@ import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
-/** After this many turns in which extra polls brought nothing, a single input waits for an extra poll only once in this many turns. */
+/**
+ * Extra polls only delay a single client. After this many turns in which they brought no input, a turn with one input skips them, except
+ * once every this many turns.
+ */
 export const emptyPollsMax = 16;
 
 export class TurnLoop {

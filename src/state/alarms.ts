@@ -41,17 +41,17 @@ export class Alarms {
 
   /** Raises or disarms an alarm; `touched` is 0 if nothing changed. */
   apply({ action, member, kind }: Alarm): DoneResult | Rejection {
-    const raised = this.hasForMember(member, kind);
-    if (raised === (action === 'activate')) return { type: 'done', touched: 0 };
+    const isRaised = this.hasForMember(member, kind);
+    if (isRaised === (action === 'activate')) return { type: 'done', touched: 0 };
     if (action === 'activate' && this.#raised.length >= alarmsMax) return rejectWith('tooManyAlarms');
     const others = this.#raised.filter((alarm) => alarm.member !== member || alarm.kind !== kind);
     this.#set(action === 'activate' ? [...others, { member, kind }] : others);
     return { type: 'done', touched: 1 };
   }
 
-  /** Disarms the alarms of members that are not in `listed`. */
-  retain(listed: ReadonlySet<MemberId>): void {
-    const remaining = this.#raised.filter(({ member }) => listed.has(member));
+  /** Disarms the alarms of members that are not in `memberIds`. */
+  retain(memberIds: ReadonlySet<MemberId>): void {
+    const remaining = this.#raised.filter(({ member }) => memberIds.has(member));
     if (remaining.length < this.#raised.length) this.#set(remaining);
   }
 

@@ -14,7 +14,7 @@ import {
   applyRevoke,
   type LeaseObserver,
 } from '../lessor/apply.ts';
-import { applyFreeze, applyFrozen, isFrozen } from '../lessor/freeze.ts';
+import { applyFreeze, applyFreezeCheckpoint, isFrozen } from '../lessor/freeze.ts';
 import type { Lessor } from '../lessor/lessor.ts';
 import { revokeEmptiedLeases, TxnLeases } from '../lessor/txn-leases.ts';
 import type { Term } from '../storage/format/entry.ts';
@@ -118,7 +118,7 @@ function dispatch(
       raiseFormat(scalars, extrasDataFormat);
       return applyFreeze(scalars, command);
     case 'frozen':
-      return applyFrozen(scalars, command);
+      return applyFreezeCheckpoint(scalars, command);
     default:
       return unreachable(command);
   }

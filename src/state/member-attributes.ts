@@ -18,8 +18,8 @@ export class MemberAttributes {
 
   publish(command: Publish): void {
     const record = { id: command.member, name: command.name, clientUrls: command.clientUrls };
-    const before = this.#byId.get(record.id);
-    if (before !== undefined) this.records.subtractFromSum(memberRecord(before));
+    const previous = this.#byId.get(record.id);
+    if (previous !== undefined) this.records.subtractFromSum(memberRecord(previous));
     this.#byId.set(record.id, record);
     this.records.putRecord(memberRecord(record));
   }

@@ -36,14 +36,14 @@ export class Scalars {
 
   set(name: keyof typeof ids, value: number): void {
     const id = ids[name];
-    const before = this.#values.get(id);
-    if (value === (before ?? 0)) return;
+    const previous = this.#values.get(id);
+    if (value === (previous ?? 0)) return;
     if (value === 0) {
       this.#values.delete(id);
-      this.records.removeRecord(scalarRecord(id, before ?? 0));
+      this.records.removeRecord(scalarRecord(id, previous ?? 0));
       return;
     }
-    if (before !== undefined) this.records.subtractFromSum(scalarRecord(id, before));
+    if (previous !== undefined) this.records.subtractFromSum(scalarRecord(id, previous));
     this.#values.set(id, value);
     this.records.putRecord(scalarRecord(id, value));
   }

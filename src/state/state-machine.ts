@@ -187,7 +187,7 @@ export class StateMachine {
   }
 
   #readTxnInSteps(txn: Txn): Steps<TxnResult | Rejection> {
-    assert(isReadOnly(txn), 'K4: only what is in the log changes the state');
+    assert(isReadOnly(txn), 'K4: a txn that bypasses the log is read-only');
     return executeReadOnlyTxn(this.#kv, txn);
   }
 
@@ -299,7 +299,7 @@ export class StateMachine {
   ): Steps<readonly AppliedCommand[]> {
     assert(this.isBetweenEntries, 'D1: an entry is fully applied before the next one');
     assert(entry.index === this.#appliedIndex + 1, 'D1: entries are applied in order, each once');
-    assert(entry.term >= this.#appliedTerm, 'R2: terms do not go back along the log');
+    assert(entry.term >= this.#appliedTerm, 'R2: entry terms never decrease');
     let applied: readonly AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyConfiguration(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {

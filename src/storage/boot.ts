@@ -36,13 +36,13 @@ import type { WalProvider } from './wal/provider.ts';
 export interface BootOptions {
   /** The membership from the flags. Used only if the backend, the WAL and MEMBERS have none. */
   readonly initial?: Membership | undefined;
-  readonly logs?: WalProvider;
+  readonly walProvider?: WalProvider;
   /** Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything. */
   readonly checkMemory?: MemoryCheck | undefined;
   /** Chooses the number of worker threads that load the backend. The default is none. */
-  readonly threadsFor?: WorkerCountPolicy | undefined;
+  readonly workerCount?: WorkerCountPolicy | undefined;
   /** Logs messages about damage and its repair. `urgent` means that the host needs an operator's attention. */
-  readonly notice?: (line: string, urgent?: boolean) => void;
+  readonly notice?: (message: string, urgent?: boolean) => void;
   /** Receives the named steps of a snapshot install, so that tests can stop there. */
   readonly hook?: StepHook;
 }
@@ -91,7 +91,7 @@ type OpenResources = { close(): Promise<void> }[];
 
 async function openMember(paths: DataPaths, options: BootOptions, opened: OpenResources): Promise<BootResult> {
   const notice = options.notice ?? (() => undefined);
-  const logs = options.logs ?? fsWalProvider();
+  const walProvider = options.walProvider ?? fsWalProvider();
   const hook = options.hook ?? noHook;
   const files = memberPaths(paths.member);
 
@@ -99,7 +99,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const existing = await inspectDataDir(paths);
   if (existing === undefined) throw new DataDirError('missing', paths.member, 'no member found');
   const previous = existing.identity;
-  // PEERS is only validated here, like MARKS below, so that damage fails the start before anything changes.
+  // The peer files (PEERS here, the secrets below) are only validated for now, so that damage fails the start before anything changes.
   await KnownBoots.open(files.peers);
   const generation = generationPaths(paths.member, previous.generation);
   if (!(await pathExists(generation.log))) {
@@ -108,15 +108,15 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   await checkFormats(generation);
 
   // 2. Load the backend, if it is intact. Its applied index proves how far the log reached.
-  const threads = new LoadThreads(options.threadsFor);
+  const threads = new LoadThreads(options.workerCount);
   const found = await readBackend(generation.backend, previous, options.checkMemory, threads);
   if (found.type === 'good') opened.push(found.backend);
 
   // 3. Open the WAL, which must reach at least that far.
   const lastIndexMin = found.type === 'good' ? found.machine.appliedIndex : 0;
-  let log = await logs.open(generation.log, previous, lastIndexMin);
+  let log = await walProvider.open(generation.log, previous, lastIndexMin);
   opened.push({ close: () => log.wal.close() });
-  for (const line of log.notices) notice(line);
+  for (const message of log.notices) notice(message);
   const { base, entries } = log.loaded;
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
@@ -154,7 +154,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();
-    log = await logs.open(generation.log, previous, lastIndexMin, true);
+    log = await walProvider.open(generation.log, previous, lastIndexMin, true);
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
   await recordKernelBoot(paths);
@@ -162,7 +162,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const warning = await refreshMembers(files.members, membership, guard);
   if (warning !== undefined) notice(warning);
   await guard();
-  const { backend, machine, line } = await activateBackend(
+  const { backend, machine, message } = await activateBackend(
     choice,
     generation.backend,
     identity,
@@ -170,10 +170,10 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     quarantine,
   );
   if (!opened.includes(backend)) opened.push(backend);
-  if (line !== undefined) notice(line);
+  if (message !== undefined) notice(message);
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
   if (applied !== undefined) {
-    quarantine.writtenUpTo(applied.appliedIndex);
+    quarantine.onBackendWritten(applied.appliedIndex);
     // Other generations are kept while the backend is lost, because an interrupted install may hold the last copy of the state.
     for (const path of await removeOtherGenerations(paths.member, identity.generation, guard)) {
       notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
@@ -182,7 +182,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const backendFormat = 'format' in choice ? choice.format : BACKEND_FORMAT;
   const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend, backendFormat };
   const storage = new MemberStorage(
-    { paths, identity, ownership, membership, quarantine, logs, notice, hook },
+    { paths, identity, ownership, membership, quarantine, walProvider, notice, hook },
     current,
   );
   const repair = new DiskRepair(storage, paths, await listSmallFiles(files, { storage, knownBoots, secrets }));
@@ -215,7 +215,7 @@ async function listSmallFiles(
   ];
 }
 
-/** An earlier process that still lives may have installed a snapshot or raised the format since this one read IDENTITY. */
+/** A previous process that is still running may have installed a snapshot or raised the format since this one read IDENTITY. */
 async function assertUnchanged(paths: DataPaths, previous: Identity): Promise<void> {
   const found = await readIdentity(memberPaths(paths.member).identity);
   if (formatIdentity(found) !== formatIdentity(previous)) throw concurrentWriteError(paths);

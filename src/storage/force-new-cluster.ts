@@ -49,7 +49,7 @@ export async function recordForced(paths: DataPaths, isForced: boolean): Promise
 }
 
 /** The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its state is lost. */
-export async function makeNewCluster(paths: DataPaths, options: BootOptions): Promise<NewCluster | undefined> {
+export async function convertToNewCluster(paths: DataPaths, options: BootOptions): Promise<NewCluster | undefined> {
   const booted = await bootMember(paths, options);
   try {
     return await leaveCluster(booted, paths.root);
@@ -94,9 +94,9 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   const rest = entries.filter(({ index }) => index > meta.index);
   const index = meta.index + rest.length + 1;
   const payload = encodeMembership(membership);
-  const list: Entry = { index, term: hardState.term, kind: 'configuration', payload };
+  const configurationEntry: Entry = { index, term: hardState.term, kind: 'configuration', payload };
   const commit = Math.max(hardState.commit, meta.index);
-  await storage.install(header, { hardState: { ...hardState, commit }, entries: [...rest, list] });
+  await storage.install(header, { hardState: { ...hardState, commit }, entries: [...rest, configurationEntry] });
   storage.updateMembers(payload);
   const former = latest.members.filter(({ id }) => id !== self);
   return { formerId: identity.clusterId, clusterId, former, index, term: hardState.term };
@@ -113,10 +113,10 @@ function latestMembership({ entries, membership }: BootResult): Membership {
 }
 
 /** Returns a membership of only this member. Its number exceeds all others in the directory, so that it takes precedence. */
-function soleMembership(latest: Membership, numberSeen: number, self: MemberId): Membership | undefined {
+function soleMembership(latest: Membership, knownVersion: number, self: MemberId): Membership | undefined {
   const members = latest.members.filter(({ id }) => id === self);
   if (members.length === 0) return undefined;
-  const number = Math.max(membershipVersion(latest), numberSeen) + 1;
+  const number = Math.max(membershipVersion(latest), knownVersion) + 1;
   const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
   return { configuration: { voters: [self], learners: [] }, members, change: { number, autoPromote: [], origin } };
 }

@@ -143,7 +143,9 @@ export class DiskRepair {
     }
   }
 
-  /** Takes a snapshot exactly at the end of a backend batch, and holds back the next one. That batch then fits either backend. */
+  /**
+   * Takes a snapshot exactly at the end of a backend batch, and delays the next batch, which is then valid for the old or the new backend.
+   */
   async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
     const storage = this.#storage;
     let snapshot: StateSnapshot | undefined;
@@ -176,7 +178,7 @@ export class DiskRepair {
       for await (const chunk of chunks) {
         this.#assertStillValid(machine);
         await stage.chunk(chunk);
-        await this.#countWritten(chunk.reduce((sum, piece) => sum + recordsByteLength(piece), 0));
+        await this.#countWritten(chunk.reduce((sum, item) => sum + recordsByteLength(item), 0));
       }
       await stage.end();
       return header;
@@ -207,14 +209,14 @@ export class DiskRepair {
 }
 
 /**
- * Presents an in-memory snapshot as a backend, for a single reader that closes it. `damaged` is called if the records do not match the
+ * Presents an in-memory snapshot as a backend, for a single reader that closes it. `onDamage` is called if the records do not match the
  * digest.
  */
-function memorySource(snapshot: StateSnapshot, damaged: () => void): BackendSource {
+function memorySource(snapshot: StateSnapshot, onDamage: () => void): BackendSource {
   return {
     directory: 'memory',
     isOpen: true,
-    owner: { damaged },
+    owner: { onDamage },
     snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
   };
 }

@@ -75,8 +75,8 @@ interface Generation {
   damage?: string;
   /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
   isBackendAbandoned?: boolean;
-  /** Repeats a write of the log that failed while there was damage. It is acknowledged only once the next generation has it (S4). */
-  repeatLogWrite?: () => void;
+  /** Retries a WAL write that failed while there was damage. The write is acknowledged only once the next generation has it (S4). */
+  retryLogWrite?: () => void;
 }
 
 const commitRetryMs = 1_000;
@@ -88,7 +88,7 @@ export interface MemberStorageOptions {
   readonly ownership: Ownership;
   readonly membership: Membership;
   readonly quarantine: BackendQuarantine;
-  readonly logs: WalProvider;
+  readonly walProvider: WalProvider;
   readonly notice: (line: string, urgent?: boolean) => void;
   /** Called before each step of an install or a repair. */
   readonly hook: StepHook;
@@ -115,7 +115,7 @@ export class MemberStorage {
   #quarantine: BackendQuarantine | undefined;
   /** Serializes rewrites of IDENTITY; after a failed one all later ones fail (S4). */
   #identityWrites: Promise<void> = Promise.resolve();
-  #installing = false;
+  #isInstalling = false;
   /** Resolves when the last install has finished. Never rejects. */
   #lastInstall: Promise<unknown> = Promise.resolve();
   /** Resolves when the generations replaced by repairs have been removed. Never rejects. */
@@ -177,9 +177,9 @@ export class MemberStorage {
     const onWritten: WriteCallback = (error) => {
       const current = this.#current;
       if (error === undefined) current.suffix.append(group);
-      this.#logWrites.finished();
+      this.#logWrites.finish();
       if (error === undefined) done();
-      else if (this.#canSurvive(error)) current.repeatLogWrite = () => this.writeLog(group, done, dataFormat);
+      else if (this.#canSurvive(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
       else done(this.#ownership.rootCause(error));
     };
     // A write that was suspended may have gone to a file that another process has fenced off.
@@ -208,10 +208,10 @@ export class MemberStorage {
   writeBackend(batch: BackendBatch, done: WriteCallback): void {
     this.#assertNotInstalling();
     const onWritten: WriteCallback = (error) => {
-      this.backendWrites.finished();
+      this.backendWrites.finish();
       if (error === undefined) {
         this.#current.backendFormat = BACKEND_FORMAT;
-        this.#quarantine?.writtenUpTo(batch.appliedIndex);
+        this.#quarantine?.onBackendWritten(batch.appliedIndex);
       } else if (this.#canSurvive(error)) {
         this.#current.isBackendAbandoned = true;
         this.#current.backend.rejectWrites(error);
@@ -267,7 +267,7 @@ export class MemberStorage {
 
   /** Replaces a damaged IDENTITY file, unless an install is doing so. */
   async rewriteIdentity(): Promise<void> {
-    if (this.#installing) return void (await this.#lastInstall);
+    if (this.#isInstalling) return void (await this.#lastInstall);
     const written = this.#identityWrites.catch(() => undefined).then(() => this.#writeIdentity(this.#identity));
     this.#identityWrites = written.catch(() => undefined);
     await written;
@@ -320,26 +320,26 @@ export class MemberStorage {
       'R11: a snapshot is installed while no write is outstanding',
     );
     assert(log.hardState !== undefined, 'R11: the new log begins with the hard state');
-    this.#installing = true;
-    const { paths, logs, hook } = this.#options;
+    this.#isInstalling = true;
+    const { paths, walProvider, hook } = this.#options;
     const staged = this.stage.takeStaged(header);
     await this.#identityWrites.catch(() => undefined);
     // 1. Make the new generation durable, including its directory entries.
     const identity = this.#identityWith(staged, log.entries);
     const base = { index: header.meta.index, term: header.meta.term };
     hook('make log');
-    const wal = await logs.create(generationPaths(paths.member, identity.generation).log, identity, base, log);
+    const wal = await walProvider.create(generationPaths(paths.member, identity.generation).log, identity, base, log);
     await this.#syncNextGeneration();
     // 2. Commit.
     await this.#writeIdentity(identity);
     // 3. Clean up. After a crash, the next start does this.
     const suffix = new LogSuffix({ base, hardState: log.hardState, entries: log.entries }, base.index);
     const removeOld = this.#switchTo(identity, { wal, suffix, backend: staged.backend, backendFormat: staged.format });
-    this.#installing = false;
+    this.#isInstalling = false;
     await this.#refreshMembers(staged.membership);
     await removeOld();
     // Last, so that the node learns of this install before the next staged snapshot reaches it.
-    this.stage.installed();
+    this.stage.finishInstall();
   }
 
   /**
@@ -348,7 +348,7 @@ export class MemberStorage {
    * generation is still in use, and the caller discards the stage.
    */
   async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, check: () => void): Promise<void> {
-    const { paths, logs, hook } = this.#options;
+    const { paths, walProvider, hook } = this.#options;
     const old = this.#current;
     const { suffix } = old;
     const base = { index: header.meta.index, term: header.meta.term };
@@ -358,7 +358,12 @@ export class MemberStorage {
     await this.backendWrites.close();
     hook('make log');
     suffix.beginCopy();
-    const wal = await logs.create(generationPaths(paths.member, next.generation).log, next, base, suffix.nextGroup());
+    const wal = await walProvider.create(
+      generationPaths(paths.member, next.generation).log,
+      next,
+      base,
+      suffix.nextGroup(),
+    );
     try {
       await this.#syncNextGeneration();
       await copyLog(suffix, wal);
@@ -377,12 +382,12 @@ export class MemberStorage {
       this.#logWrites.open();
     }
     this.#identityWrites = this.#identityWrites.catch(() => undefined);
-    old.repeatLogWrite?.();
+    old.retryLogWrite?.();
   }
 
   /**
-   * Once the rename was attempted, a start might find either generation, so neither may be written or removed. The commit is then
-   * repeated until it succeeds or the process ends. `keepNew` is called at that point.
+   * Once the rename has been attempted, a restart might find either generation, so neither may be written or removed. At that point
+   * `keepNew` is called, and the commit is retried until it succeeds or the process exits.
    */
   async #commitRepair(identity: Identity, keepNew: () => void): Promise<void> {
     let isInDoubt = false;
@@ -448,7 +453,7 @@ export class MemberStorage {
     };
   }
 
-  /** Waits for pending writes and installs, then closes all files. Drops a staged snapshot. Not during a repair. */
+  /** Waits for pending writes and installs, then closes all files and drops any staged snapshot. Must not be called during a repair. */
   async close(): Promise<void> {
     this.#isClosing = true;
     await this.#lastInstall;
@@ -467,13 +472,13 @@ export class MemberStorage {
     const guard = this.#ownership.assertOwned;
     wal.setOwner({
       guard,
-      damaged: (description) => this.#reportDamage(generation, description),
+      onDamage: (description) => this.#reportDamage(generation, description),
       // A repair that waits for this write lets it fail, and repeats it in the new log.
       shouldRetry: (error) => generation === this.#current && !this.#logWrites.isClosed && this.#canSurvive(error),
     });
     backend.owner = {
       guard,
-      damaged: (description) => this.#reportDamage(generation, `${backend.directory}: ${description}`),
+      onDamage: (description) => this.#reportDamage(generation, `${backend.directory}: ${description}`),
     };
     return generation;
   }
@@ -507,7 +512,7 @@ export class MemberStorage {
   }
 
   #assertNotInstalling(): void {
-    assert(!this.#installing, 'R11: nothing is written while a snapshot is installed');
+    assert(!this.#isInstalling, 'R11: nothing is written while a snapshot is installed');
   }
 }
 

@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts';
 export class WriteGate {
   #isClosed = false;
   #isWriting = false;
-  #held: (() => void) | undefined;
+  #delayedWrite: (() => void) | undefined;
   #onIdle: (() => void) | undefined;
 
   get isClosed(): boolean {
@@ -12,18 +12,18 @@ export class WriteGate {
   }
 
   get isIdle(): boolean {
-    return !this.#isWriting && this.#held === undefined;
+    return !this.#isWriting && this.#delayedWrite === undefined;
   }
 
-  /** Starts the write now, or when the gate opens. Call `finished` when it has ended. */
+  /** Starts the write now, or when the gate opens. Call `finish` when it has completed. */
   start(write: () => void): void {
     assert(this.isIdle, 'at most one write is outstanding');
     this.#isWriting = !this.#isClosed;
-    if (this.#isClosed) this.#held = write;
+    if (this.#isClosed) this.#delayedWrite = write;
     else write();
   }
 
-  finished(): void {
+  finish(): void {
     this.#isWriting = false;
     this.#onIdle?.();
     this.#onIdle = undefined;
@@ -36,9 +36,9 @@ export class WriteGate {
   }
 
   open(): void {
-    const held = this.#held;
+    const delayedWrite = this.#delayedWrite;
     this.#isClosed = false;
-    this.#held = undefined;
-    if (held !== undefined) this.start(held);
+    this.#delayedWrite = undefined;
+    if (delayedWrite !== undefined) this.start(delayedWrite);
   }
 }

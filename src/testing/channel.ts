@@ -42,7 +42,7 @@ export class MemoryChannel implements Channel {
   readonly #pingMs: number;
   readonly #onRequest: () => void;
   #state: State = 'idle';
-  #end: ConnectionEnd | undefined;
+  #connection: ConnectionEnd | undefined;
   #failures = 0;
   /** Number of the current attempt; results of older ones are ignored. */
   #attempts = 0;
@@ -115,7 +115,7 @@ export class MemoryChannel implements Channel {
     for (const call of [...this.#calls]) call.cancel();
     this.#state = 'closed';
     this.#timer?.cancel();
-    this.#end?.close();
+    this.#connection?.close();
     for (const finish of [...this.#waiters]) finish(this.#noConnection(': closed'));
   }
 
@@ -130,7 +130,7 @@ export class MemoryChannel implements Channel {
 
   /** Breaks the connection at both ends, immediately. */
   disconnect(): void {
-    const end = this.#end;
+    const end = this.#connection;
     const remote = end?.other;
     end?.break();
     remote?.break();
@@ -139,7 +139,7 @@ export class MemoryChannel implements Channel {
   /** Simulates a killed client process: the member sees the connection close, and pending calls never settle. */
   abandon(): void {
     this.#state = 'closed';
-    this.#end?.close();
+    this.#connection?.close();
   }
 
   /** `initialize` runs immediately, so that its messages are sent together with the start of the call. */
@@ -148,8 +148,8 @@ export class MemoryChannel implements Channel {
     this.#calls.add(call);
     this.#onRequest();
     initialize?.(call);
-    if (this.#end !== undefined && this.#state === 'up')
-      call.onConnected(this.#end, this.#member.createCallOpener(this.#end));
+    if (this.#connection !== undefined && this.#state === 'up')
+      call.onConnected(this.#connection, this.#member.createCallOpener(this.#connection));
     else if (this.#state === 'idle') this.#dial();
     else if (this.#state !== 'connecting') {
       const failure = this.#state === 'closed' ? closedFailure() : refusedFailure('connection refused');
@@ -184,7 +184,7 @@ export class MemoryChannel implements Channel {
   #onConnected(end: ConnectionEnd): void {
     this.#timer?.cancel();
     this.#state = 'up';
-    this.#end = end;
+    this.#connection = end;
     this.#failures = 0;
     // The connection is set up only after this function returns.
     queueMicrotask(() => {
@@ -207,8 +207,8 @@ export class MemoryChannel implements Channel {
   }
 
   #onDropped(end: ConnectionEnd): void {
-    if (this.#end !== end || this.#state === 'closed') return;
-    this.#end = undefined;
+    if (this.#connection !== end || this.#state === 'closed') return;
+    this.#connection = undefined;
     this.#state = 'idle';
     this.#fail(new CallFailure(grpcCodes.unavailable, 'Connection dropped', true));
   }

@@ -19,7 +19,7 @@ export class ClientCall implements StreamCall, Caller {
   readonly #onFinish: (call: ClientCall) => void;
   readonly #requests = new Window(requestBytesWaitingMax);
   readonly #responses = new Window(0);
-  #end: ConnectionEnd | undefined;
+  #connection: ConnectionEnd | undefined;
   /** Set when the call has reached the member. */
   #server: ServerCall | undefined;
   #deadline: Timer | undefined;
@@ -40,8 +40,8 @@ export class ClientCall implements StreamCall, Caller {
   }
 
   onConnected(end: ConnectionEnd, open: OpenCall): void {
-    if (this.#finished || this.#end !== undefined) return;
-    this.#end = end;
+    if (this.#finished || this.#connection !== undefined) return;
+    this.#connection = end;
     const unsent = this.#unsent;
     this.#unsent = [];
     end.send(() => {
@@ -123,14 +123,14 @@ export class ClientCall implements StreamCall, Caller {
   }
 
   #failure(grpcCode: number, details: string): CallFailure {
-    return new CallFailure(grpcCode, details, this.#end !== undefined);
+    return new CallFailure(grpcCode, details, this.#connection !== undefined);
   }
 
   /** Runs an action on the server side, once the call has a connection. */
   #send(action: (server: ServerCall) => void): void {
-    if (this.#end === undefined) this.#unsent.push(action);
+    if (this.#connection === undefined) this.#unsent.push(action);
     else
-      this.#end.send(() => {
+      this.#connection.send(() => {
         if (this.#server !== undefined) action(this.#server);
       });
   }

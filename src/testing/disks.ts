@@ -39,12 +39,12 @@ export class Disks {
   #generation = 1;
   #staged: MemoryBackend | undefined;
 
-  /** Size of the log's segments, if given. */
-  readonly #segments: { readonly segmentBytes?: number };
+  /** Overrides the WAL's segment size, if one was given. */
+  readonly #walOptions: { readonly segmentBytes?: number };
 
   constructor(owner: DirectoryOwner, seed: bigint, name: string, segmentBytes?: number) {
     this.#owner = owner;
-    this.#segments = segmentBytes === undefined ? {} : { segmentBytes };
+    this.#walOptions = segmentBytes === undefined ? {} : { segmentBytes };
     this.#prng = new Prng(seed, `disk ${name}`);
     this.wal = this.#createWal({ index: 0, term: 0 }, initialLog(owner.membership));
   }
@@ -59,7 +59,7 @@ export class Disks {
     const opened = MemoryWal.open(this.wal.files, {
       identity: this.#identity(),
       lastAtLeast: machine.appliedIndex,
-      ...this.#segments,
+      ...this.#walOptions,
     });
     if (opened.type === 'damage')
       throw new Error(`the log of a member is damaged: ${opened.file}: ${opened.description}`);
@@ -119,7 +119,7 @@ export class Disks {
       base,
       initial,
       salt: this.#prng.uint64(),
-      ...this.#segments,
+      ...this.#walOptions,
     });
   }
 

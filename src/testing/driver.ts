@@ -17,10 +17,10 @@ interface Goal {
 }
 
 /** The maximum number of steps at one instant. More indicate an infinite loop. */
-const stepsAtOnceMax = 1_000_000;
+const stepsPerInstantMax = 1_000_000;
 /** The maximum number of consecutive quiet steps (see `Timeline.markQuiet`) before yielding to the event loop. */
 const quietStepsMax = 1_000;
-/** In real time. */
+/** How long, in real time, a call may be pending without virtual time advancing before a warning is emitted. */
 const warnAfterMs = 1_000;
 
 export class Driver {
@@ -32,7 +32,7 @@ export class Driver {
   /** A call was made since the last step. */
   #hasNewRequest = false;
   #warning: NodeJS.Timeout | undefined;
-  #stepsAtOnce = 0;
+  #stepsThisInstant = 0;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(timeline: Timeline, afterStep: () => void) {
@@ -123,8 +123,9 @@ export class Driver {
         timeline.moveTo(untilMs);
         return true;
       }
-      this.#stepsAtOnce = nextMs === nowMs ? this.#stepsAtOnce + 1 : 0;
-      if (this.#stepsAtOnce > stepsAtOnceMax) throw new Error('virtual time is not advancing: infinite loop detected');
+      this.#stepsThisInstant = nextMs === nowMs ? this.#stepsThisInstant + 1 : 0;
+      if (this.#stepsThisInstant > stepsPerInstantMax)
+        throw new Error('virtual time is not advancing: infinite loop detected');
       this.#hasNewRequest = false;
       const quiet = timeline.runNext();
       this.#afterStep();

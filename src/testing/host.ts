@@ -117,7 +117,7 @@ export class Host implements Clock {
     return this.#stopped;
   }
 
-  /** Delivers a message: at once, or after a pause. Dropped if the process is gone. */
+  /** Delivers a message, or queues it while the process is paused. Drops it if the process is stopped. */
   receive(callback: () => void): void {
     if (this.#stopped) return;
     if (this.#paused) this.#inbox.push(callback);
@@ -151,7 +151,7 @@ export class Host implements Clock {
     this.#arm();
   }
 
-  /** Ends the process: no timer runs and no message arrives until `begin`. */
+  /** Stops the process: no timer runs and no message arrives until `start`. */
   stop(): void {
     if (this.#suspended) this.#rebase(false);
     this.#stopped = true;

@@ -41,7 +41,7 @@ export interface TestMemberStatus {
   readonly digest: string;
 }
 
-/** Plans for a cluster of `count` members. */
+/** Returns the ids, names and endpoints for a cluster of `count` members. */
 export function planMembers(count: number): readonly MemberPlan[] {
   const entries = Array.from({ length: count }, (_, index) => {
     const name = `member${index}`;
@@ -151,7 +151,7 @@ export class TestMember implements CallAcceptor {
       // There are no files to defragment or send.
       maintenance: {
         defragment: () => Promise.resolve(),
-        snapshot: () => Promise.reject(rpcError('imageUnreadable')),
+        snapshot: () => Promise.reject(rpcError('backendUnreadable')),
       },
       clock: {
         nowMs: () => host.monotonicMs(),

@@ -59,17 +59,17 @@ export class Peers {
     });
   }
 
-  /** The member has started: connects it to the others. */
+  /** Connects a member that has started to the others. */
   onStarted(member: TestMember): void {
     for (const pair of this.#pairsWith(member)) this.#connect(pair);
   }
 
-  /** The member was killed: the reachable members learn of it. */
+  /** Breaks the connections of a killed member. Reachable peers detect that immediately. */
   onKilled(member: TestMember): void {
     for (const pair of this.#pairsWith(member)) this.#disconnect(pair, !this.#isPairCut(pair));
   }
 
-  /** Links were cut, or a member is paused: pairs that stay silent for too long lose their connection. */
+  /** Called after a link is cut or a member is paused. Pairs that stay silent for too long lose their connection. */
   onFault(): void {
     for (const pair of this.#pairs) {
       if (!this.#isSilent(pair) || pair.silentSinceMs !== undefined) continue;
@@ -81,7 +81,7 @@ export class Peers {
     }
   }
 
-  /** Links were healed, or a member resumed. */
+  /** Reconnects pairs after a link is healed or a member resumes. */
   onRecovery(): void {
     for (const pair of this.#pairs) {
       if (this.#isSilent(pair)) continue;

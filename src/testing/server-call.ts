@@ -54,7 +54,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   readonly peer: string;
   readonly timeoutMs: number | undefined;
   readonly metadata: CallContext['metadata'];
-  readonly #end: ConnectionEnd;
+  readonly #connection: ConnectionEnd;
   readonly #server: ServerContext;
   readonly #caller: Caller;
   readonly #method: Method | undefined;
@@ -80,7 +80,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     caller: Caller,
     onFinish: () => void,
   ) {
-    this.#end = end;
+    this.#connection = end;
     this.peer = peer;
     this.#server = server;
     this.#caller = caller;
@@ -106,7 +106,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     }
     if (this.timeoutMs !== undefined && this.timeoutMs > 0) {
       const onDeadline = (): void => this.fail(rpcError('deadlineExceeded'));
-      this.#deadline = this.#end.host.after(this.timeoutMs, onDeadline);
+      this.#deadline = this.#connection.host.after(this.timeoutMs, onDeadline);
     }
     if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
   }
@@ -170,7 +170,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       const bytes = this.#unread.shift();
       if (bytes === undefined) break;
       const increment = this.#requests.recordRead(bytes.length);
-      if (increment > 0) this.#end.send(() => this.#caller.onWindowUpdate(increment));
+      if (increment > 0) this.#connection.send(() => this.#caller.onWindowUpdate(increment));
       this.#runGuarded(() => this.#sink?.message(bytes));
     }
     if (!this.#halfClosed || this.#endDelivered || this.#unread.length > 0 || this.#finished) return;
@@ -192,7 +192,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   write(message: Uint8Array): boolean {
     if (this.#finished) return true;
     const copy = Buffer.from(message);
-    this.#end.send(() => this.#caller.onMessage(copy));
+    this.#connection.send(() => this.#caller.onMessage(copy));
     return this.#responses.recordSent(message.length);
   }
 
@@ -215,7 +215,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       const response = Buffer.from(result instanceof Uint8Array ? result : result.toBytes());
       if (this.#finished) return;
       this.#finish();
-      this.#end.send(() => {
+      this.#connection.send(() => {
         this.#caller.onMessage(response);
         this.#caller.onEnd(undefined);
       });
@@ -228,7 +228,7 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     if (this.#finished) return;
     this.#finish();
     const failure = code === codes.OK ? undefined : new CallFailure(code, details, true);
-    this.#end.send(() => this.#caller.onEnd(failure));
+    this.#connection.send(() => this.#caller.onEnd(failure));
   }
 
   /** Runs service code, and fails the call if it throws. */

@@ -12,7 +12,7 @@ import { bytes, Fixture, text, until, type WireClient } from './wire-client.ts';
 let fixture: Fixture;
 let client: WireClient;
 /** Pending barriers, which the test resolves or rejects. */
-let barriers: { readonly reach: () => void; readonly fail: (error: unknown) => void }[];
+let barriers: { readonly resolve: () => void; readonly fail: (error: unknown) => void }[];
 
 beforeEach(async () => {
   fixture = await Fixture.start({ member: new FakeMember({ electionTimeoutMs: 600_000 }) });
@@ -20,7 +20,7 @@ beforeEach(async () => {
   barriers = [];
   const { member } = fixture;
   member.isPublished = false;
-  member.barrier = () => new Promise((reach, fail) => barriers.push({ reach, fail }));
+  member.barrier = () => new Promise((resolve, fail) => barriers.push({ resolve, fail }));
   member.put('k', 'old');
 });
 afterEach(async () => {
@@ -46,7 +46,7 @@ describe('a member that has just started', () => {
     const response = client.raw(`/etcdserverpb.KV/${method}`, request());
     const barrier = await nextBarrier();
     fixture.member.put('k', 'new');
-    barrier.reach();
+    barrier.resolve();
     expect(text((await response) as Uint8Array)).toContain('new');
   });
 
@@ -54,7 +54,7 @@ describe('a member that has just started', () => {
     const response = client.raw('/etcdserverpb.KV/Range', wire.RangeRequest.encode(rangeRequest));
     const barrier = await nextBarrier();
     vi.spyOn(fixture.member.state.authorizer, 'enabled', 'get').mockReturnValue(true);
-    barrier.reach();
+    barrier.resolve();
     expect(await response).toMatchObject({ code: 14, text: expect.stringContaining('users have changed') });
   });
 
@@ -65,7 +65,7 @@ describe('a member that has just started', () => {
     // Once a later RPC completes, the watch request has arrived.
     await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
     fixture.member.put('k', 'missed while it was down');
-    barrier.reach();
+    barrier.resolve();
     expect(toNumber((await watch.next()).header?.revision ?? 0)).toBe(3);
     fixture.member.put('k', 'new');
     expect((await watch.next()).events.map(({ kv }) => text(kv?.value ?? bytes('')))).toEqual(['new']);
@@ -79,23 +79,23 @@ describe('a member that has just started', () => {
     expect(await late.status).toMatchObject({ code: 14 });
     const bad = client.bidi('/etcdserverpb.Watch/Watch');
     bad.write(bytes('\x0a\x7f'));
-    (await nextBarrier()).reach();
+    (await nextBarrier()).resolve();
     expect(await bad.status).toMatchObject({ code: 13 });
   });
 
   test.each([
     ['noLeader', 0n, 3],
     ['timedOut', 7n, 10],
-  ] as const)('serves its local state if barriers keep failing with %s', async (why, leader, timeouts) => {
+  ] as const)('serves its local state if barriers keep failing with %s', async (reason, leader, timeouts) => {
     const { member } = fixture;
     const startedAgo = (count: number): number => member.clock.nowMs() - count * member.options.electionTimeoutMs;
     member.leader = leader;
     member.startedMs = startedAgo(timeouts - 1);
     const response = get();
-    (await nextBarrier()).fail(new UnavailableError(why));
+    (await nextBarrier()).fail(new UnavailableError(reason));
     const again = await nextBarrier();
     member.startedMs = startedAgo(timeouts);
-    again.fail(new UnavailableError(why));
+    again.fail(new UnavailableError(reason));
     expect([await response, await get(), barriers]).toEqual(['old', 'old', []]);
   });
 

@@ -61,7 +61,7 @@ export class FakeMember implements Member {
   failWith: UnavailableReason | undefined;
   sweepFailsWith: UnavailableReason | undefined;
   moveSucceeds = true;
-  readonly moved: bigint[] = [];
+  readonly transferTargets: bigint[] = [];
   readonly proposed: Command[] = [];
   barriers = 0;
   defragmented = 0;
@@ -270,7 +270,7 @@ export class FakeMember implements Member {
   }
 
   async moveLeader(target: bigint): Promise<boolean> {
-    this.moved.push(target);
+    this.transferTargets.push(target);
     return this.moveSucceeds;
   }
 }

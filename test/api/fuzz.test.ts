@@ -36,11 +36,11 @@ class Call implements CallContext {
 const streamed = ['/etcdserverpb.Watch/Watch', '/etcdserverpb.Lease/LeaseKeepAlive', '/leasehold.v1.Lease/KeepAlive'];
 
 /** These RPCs may wait indefinitely, and all their errors have code Unknown. */
-const queues = /^\/v3(lock|election)pb\./;
+const lockMethods = /^\/v3(lock|election)pb\./;
 const isKnownError = (name: string, error: unknown): boolean =>
   error instanceof RpcError &&
   (rows.has(`${error.code} ${error.message}`) ||
-    (queues.test(name) && error.code === 'Unknown' && texts.has(error.message)));
+    (lockMethods.test(name) && error.code === 'Unknown' && texts.has(error.message)));
 const rows = new Set([...errorTable().values()].map(([code, text]) => `${code} ${text}`));
 const texts = new Set<string>([...errorTable().values()].map(([, text]) => text));
 
@@ -73,7 +73,7 @@ test(`${count} requests to all methods, in process`, { timeout: 300_000 }, async
     const call = new Call();
     let ended: unknown;
     if (method.kind === 'unary') {
-      if (queues.test(name)) setImmediate(() => call.hangUp());
+      if (lockMethods.test(name)) setImmediate(() => call.hangUp());
       const response = await callUnary(method.call, request, call).catch((error: unknown) => error);
       call.hangUp();
       if (response instanceof Uint8Array || response instanceof LargeResponse) {
@@ -135,7 +135,7 @@ test('4,000 requests over gRPC all complete, and the member keeps serving', { ti
       await Promise.all(
         Array.from({ length: 50 }, async () => {
           const name = random.pick(names);
-          const waits = queues.test(name);
+          const waits = lockMethods.test(name);
           const response = await client.raw(
             name,
             randomRequest(methodTypes(name).request, random),
@@ -143,8 +143,8 @@ test('4,000 requests over gRPC all complete, and the member keeps serving', { ti
             waits ? 50 : 10_000,
           );
           // As in etcd, an unknown action has code Unknown.
-          const isEtcds = 'code' in response && response.text === errorText('unknownAction');
-          if ('code' in response && !waits && !isEtcds)
+          const isUnknownAction = 'code' in response && response.text === errorText('unknownAction');
+          if ('code' in response && !waits && !isUnknownAction)
             expect(response.code, `seed ${seed}: ${name}: ${response.text}`).not.toBe(2);
         }),
       );

@@ -169,7 +169,7 @@ test('in a read-only directory the program runs with lazy compilation', () => {
 
 test('a stack trace names files and lines of the sources', () => {
   const hook = join(home, 'dist', 'bin', 'leasectl.js');
-  const throwing = "process.stdout.write = () => { throw new Error('no words'); };\n";
+  const throwing = "process.stdout.write = () => { throw new Error('injected failure'); };\n";
   writeFileSync(hook, readFileSync(hook, 'utf8').replace('"use strict";\n', `"use strict";\n${throwing}`));
   const { stderr } = run();
   const [, file = '', line = ''] = /\((src\/programs\/leasectl\.ts):(\d+):\d+\)/.exec(stderr) ?? [];
@@ -185,7 +185,7 @@ test('leasectl dies of the signal that interrupts it, so that a shell loop ends 
       const argv = ['watch', 'k', `--endpoints=127.0.0.1:${fixture.port}`];
       const child = spawn(process.execPath, [join(home, 'dist', 'bin', 'leasectl.js'), ...argv], { env: {} });
       const exited = once(child, 'exit');
-      await until(() => fixture.member.hub.count === 1, 'it watches');
+      await until(() => fixture.member.hub.count === 1, 'the watcher exists');
       fixture.member.put('k', signal);
       await once(child.stdout, 'data');
       child.kill(signal);

@@ -109,7 +109,7 @@ export class CountedCluster {
     await this.settle();
     // A burst beyond the admission window is proposed in batches, and the leader may hold the last one until its timer fires.
     for (let round = 0; isPending; round++) {
-      if (round === 100) throw new Error(`${path} was not answered`);
+      if (round === 100) throw new Error(`${path} got no response`);
       this.leader.node.turn(this.#nowMs);
       await this.settle();
     }

@@ -28,7 +28,7 @@ export interface SentFrame {
 export class CountedMember {
   readonly node: Node;
   readonly table: ServiceTable;
-  readonly #disks: Disks;
+  readonly #storage: Disks;
   readonly #counters: Counters;
   readonly #sent: SentFrame[] = [];
   readonly #writer = new FrameWriter();
@@ -39,8 +39,8 @@ export class CountedMember {
   constructor(plan: MemberPlan, seed: bigint, counters: Counters) {
     this.#counters = counters;
     // One segment holds the whole run, so that segment rotation is not counted.
-    this.#disks = new Disks(plan, seed, plan.name, 4 * 1024 * 1024);
-    const restored = this.#disks.open();
+    this.#storage = new Disks(plan, seed, plan.name, 4 * 1024 * 1024);
+    const restored = this.#storage.open();
     this.node = new Node(
       {
         member: plan.memberId,
@@ -64,9 +64,9 @@ export class CountedMember {
             counters.walEntries += group.entries.length;
             counters.walBytes += groupSizeBytes(group.entries, false);
             this.#logWriting = true;
-            this.#disks.wal.write(group, () => this.node.enqueue({ type: 'persisted' }));
+            this.#storage.wal.write(group, () => this.node.enqueue({ type: 'persisted' }));
           },
-          dropUpTo: (index) => this.#disks.dropLogUpTo(index),
+          dropUpTo: (index) => this.#storage.dropLogUpTo(index),
         },
         backend: {
           write: (batch) => {
@@ -75,7 +75,7 @@ export class CountedMember {
             for (const { key, value } of batch.ops) counters.backendBytes += key.length + (value?.length ?? 0);
             this.#backendWriting = true;
             const { appliedIndex } = batch;
-            this.#disks.backend.write(batch, () => this.node.enqueue({ type: 'backendWritten', appliedIndex }));
+            this.#storage.backend.write(batch, () => this.node.enqueue({ type: 'backendWritten', appliedIndex }));
           },
         },
         peers: { send: (to, message) => this.#send(to, message) },
@@ -83,7 +83,7 @@ export class CountedMember {
         report: unexpected,
       },
     );
-    const served = new LocalMember(this.node, {
+    const localMember = new LocalMember(this.node, {
       name: plan.name,
       clusterId: plan.clusterId,
       maxTxnOps: 128,
@@ -96,19 +96,19 @@ export class CountedMember {
       firstLeaseNumber: seed,
       onUnavailable: () => undefined,
     });
-    // Budgets are those of a member that serves. Until then, serializable reads wait for a barrier.
-    served.isPublished = true;
+    // Mark the member as published, because serializable reads wait for a barrier until then.
+    localMember.isPublished = true;
     const onBug = (error: unknown): never => {
       throw error;
     };
-    this.table = createServices(served, { metrics: new Metrics(), onBug });
+    this.table = createServices(localMember, { metrics: new Metrics(), onBug });
   }
 
   /** Completes pending disk writes, and returns the messages sent since the last call. */
   takeSent(): readonly SentFrame[] {
-    if (this.#logWriting) this.#disks.wal.completeSync();
+    if (this.#logWriting) this.#storage.wal.completeSync();
     this.#logWriting = false;
-    if (this.#backendWriting) this.#disks.backend.completeWrite();
+    if (this.#backendWriting) this.#storage.backend.completeWrite();
     this.#backendWriting = false;
     return this.#sent.splice(0);
   }

@@ -67,7 +67,7 @@ function renewals(target: (cluster: CountedCluster) => CountedMember): Workload 
       renewed = 0;
       for (const request of requests) stream.send(request);
       await cluster.settle();
-      if (renewed !== count) throw new Error(`${renewed} of ${count} renewals were answered`);
+      if (renewed !== count) throw new Error(`${renewed} of ${count} renewals succeeded`);
     };
   };
 }

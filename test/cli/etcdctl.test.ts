@@ -14,8 +14,8 @@ import { RealEtcd } from '../support/real-etcd.ts';
 import { type CliResult, runLeasectl } from './run-leasectl.ts';
 
 const program = join(dirname(referenceEtcd ?? ''), 'etcdctl');
-const sides = referenceEtcd !== undefined && existsSync(program) ? ['etcd', 'leasehold'] : [];
-if (sides.length === 0)
+const servers = referenceEtcd !== undefined && existsSync(program) ? ['etcd', 'leasehold'] : [];
+if (servers.length === 0)
   it('is not compared: etcdctl 3.7 is not built here', () => expect(referenceEtcd).toBeUndefined());
 
 /** Runs etcdctl and strips its retry warnings, which contain random IDs. */
@@ -46,7 +46,7 @@ function maskRun({ code, out, err }: CliResult): CliResult {
 /** Splits at spaces. '' stands for an empty argument. */
 const splitArgs = (line: string): readonly string[] => line.split(' ').map((word) => (word === "''" ? '' : word));
 
-describe.each(sides)('against %s', (side) => {
+describe.each(servers)('against %s', (server) => {
   let endpoint = '';
   let stop = async (): Promise<void> => {};
   let lease = '';
@@ -58,7 +58,7 @@ describe.each(sides)('against %s', (side) => {
   };
 
   beforeAll(async () => {
-    if (side === 'etcd') {
+    if (server === 'etcd') {
       const etcd = await RealEtcd.start();
       endpoint = etcd.address;
       stop = async () => etcd.stop();

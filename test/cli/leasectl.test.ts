@@ -76,7 +76,7 @@ afterEach(() => server.stop());
 
 const run = (...argv: string[]) => runLeasectl(['--endpoints', server.endpoint, ...argv]);
 const hexId = '5a81a2057d41781f';
-const hdr = '"cluster_id":7222109305586615858,"member_id":17767816877210000001,"revision":13,"raft_term":2';
+const jsonHeader = '"cluster_id":7222109305586615858,"member_id":17767816877210000001,"revision":13,"raft_term":2';
 const fieldsHeader =
   '"ClusterID" : 7222109305586615858\n"MemberID" : 17767816877210000001\n"Revision" : 13\n"RaftTerm" : 2\n';
 
@@ -131,27 +131,30 @@ describe('simple output', () => {
 
 describe('json output', () => {
   it.each<[string, string]>([
-    ['lease grant 30', `{${hdr},"ID":${id},"TTL":30,"Error":""}`],
-    [`lease revoke ${hexId}`, `{"header":{${hdr}}}`],
-    [`lease timetolive ${hexId}`, `{${hdr},"id":${id},"ttl":99,"granted-ttl":100,"keys":null}`],
-    [`lease timetolive ${hexId} --keys`, `{${hdr},"id":${id},"ttl":99,"granted-ttl":100,"keys":["azE=","azI="]}`],
-    ['lease timetolive 77', `{${hdr},"id":119,"ttl":-1,"granted-ttl":0,"keys":null}`],
-    ['lease list', `{${hdr},"leases":[{"id":${id}},{"id":1}]}`],
+    ['lease grant 30', `{${jsonHeader},"ID":${id},"TTL":30,"Error":""}`],
+    [`lease revoke ${hexId}`, `{"header":{${jsonHeader}}}`],
+    [`lease timetolive ${hexId}`, `{${jsonHeader},"id":${id},"ttl":99,"granted-ttl":100,"keys":null}`],
+    [
+      `lease timetolive ${hexId} --keys`,
+      `{${jsonHeader},"id":${id},"ttl":99,"granted-ttl":100,"keys":["azE=","azI="]}`,
+    ],
+    ['lease timetolive 77', `{${jsonHeader},"id":119,"ttl":-1,"granted-ttl":0,"keys":null}`],
+    ['lease list', `{${jsonHeader},"leases":[{"id":${id}},{"id":1}]}`],
     [
       'lease list --wide',
       `{"leases":[{"id":${id},"grantedMs":100000,"leftMs":99000,"keyCount":2,"keys":["azE=","azI="]}]}`,
     ],
-    [`lease keep-alive --once ${hexId}`, `{${hdr},"ID":${id},"TTL":100}`],
-    ['put k v', `{"header":{${hdr}}}`],
+    [`lease keep-alive --once ${hexId}`, `{${jsonHeader},"ID":${id},"TTL":100}`],
+    ['put k v', `{"header":{${jsonHeader}}}`],
     [
       'put k v --prev-kv',
-      `{"header":{${hdr}},"prev_kv":{"key":"azE=","create_revision":9,"mod_revision":10,"version":2,"value":"djI="}}`,
+      `{"header":{${jsonHeader}},"prev_kv":{"key":"azE=","create_revision":9,"mod_revision":10,"version":2,"value":"djI="}}`,
     ],
     [
       'get k --limit=1',
-      `{"header":{${hdr}},"kvs":[{"key":"azI=","create_revision":11,"mod_revision":13,"version":3,"value":"djM=","lease":${id}}],"more":true,"count":2}`,
+      `{"header":{${jsonHeader}},"kvs":[{"key":"azI=","create_revision":11,"mod_revision":13,"version":3,"value":"djM=","lease":${id}}],"more":true,"count":2}`,
     ],
-    ['del k', `{"header":{${hdr}},"deleted":1}`],
+    ['del k', `{"header":{${jsonHeader}},"deleted":1}`],
     [
       'member list',
       '{"header":{"cluster_id":7222109305586615858,"member_id":17767816877210000001,"raft_term":2},"members":[{"ID":17767816877210000001,"name":"e1","peerURLs":["http://127.0.0.1:47380"],"clientURLs":["http://127.0.0.1:47379"]},{"ID":255,"peerURLs":["http://a:1","http://b:2"],"isLearner":true}]}',
@@ -162,7 +165,7 @@ describe('json output', () => {
 
   it('endpoint status and health', async () => {
     expect((await run('-w=json', 'endpoint', 'status')).out).toBe(
-      `[{"Endpoint":"${server.endpoint}","Status":{"header":{${hdr}},"version":"3.4.23","dbSize":20480,"leader":17767816877210000001,"raftIndex":28,"raftTerm":2,"raftAppliedIndex":28,"dbSizeInUse":16384}}]\n`,
+      `[{"Endpoint":"${server.endpoint}","Status":{"header":{${jsonHeader}},"version":"3.4.23","dbSize":20480,"leader":17767816877210000001,"raftIndex":28,"raftTerm":2,"raftAppliedIndex":28,"dbSizeInUse":16384}}]\n`,
     );
     expect((await run('-w=json', 'endpoint', 'health')).out).toMatch(
       /^\[\{"endpoint":"127\.0\.0\.1:\d+","health":true,"took":"[\d.]+ms"\}\]\n$/,
@@ -348,19 +351,26 @@ describe('errors', () => {
       received.push(method);
       return { code: 14, details };
     };
-    const lost = await ScriptedServer.start({
+    const unavailableServer = await ScriptedServer.start({
       Range: unavailable('get', 'etcdserver: no leader'),
       Put: unavailable('put', 'etcdserver: request timed out'),
     });
-    const only = await runLeasectl([`--endpoints=${lost.endpoint}`, '--command-timeout=300ms', 'get', 'a']);
+    const only = await runLeasectl([
+      `--endpoints=${unavailableServer.endpoint}`,
+      '--command-timeout=300ms',
+      'get',
+      'a',
+    ]);
     expect(only).toEqual({ code: 1, out: '', err: 'Error: etcdserver: no leader\n' });
     // Either endpoint may be tried first.
     for (let i = 0; i < 5; i++)
-      expect((await runLeasectl([`--endpoints=${lost.endpoint},${server.endpoint}`, 'get', 'a'])).code).toBe(0);
+      expect(
+        (await runLeasectl([`--endpoints=${unavailableServer.endpoint},${server.endpoint}`, 'get', 'a'])).code,
+      ).toBe(0);
     received.length = 0;
-    const write = await runLeasectl([`--endpoints=${lost.endpoint}`, 'put', 'a', 'b']);
+    const write = await runLeasectl([`--endpoints=${unavailableServer.endpoint}`, 'put', 'a', 'b']);
     expect([write.err, received]).toEqual(['Error: etcdserver: request timed out\n', ['put']]);
-    lost.stop();
+    unavailableServer.stop();
   });
 });
 
@@ -490,9 +500,9 @@ it('any command exits with 5 immediately on Ctrl-C', async () => {
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve));
   const { port } = silent.address() as AddressInfo;
   const argv = [`--endpoints=127.0.0.1:${port}`, '--command-timeout=1h', 'get', 'a'];
-  const never = runLeasectl(argv, {}, '', interrupt.signal);
+  const pending = runLeasectl(argv, {}, '', interrupt.signal);
   interrupt.abort();
-  expect((await never).code).toBe(5);
+  expect((await pending).code).toBe(5);
   silent.close();
 });
 

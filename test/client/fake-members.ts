@@ -116,9 +116,9 @@ export class FakeStream implements StreamCall {
   }
 
   /** Sends one put event per entry. */
-  sendPuts(watchId: bigint, sendPuts: readonly (readonly [key: string, revision: bigint])[], fragment = false): void {
-    const events = sendPuts.map(([key, modRevision]) => ({ kv: { key: Buffer.from(key), modRevision, version: 1n } }));
-    this.send({ watchId, events, fragment, header: { revision: sendPuts.at(-1)?.[1] ?? 0n } });
+  sendPuts(watchId: bigint, puts: readonly (readonly [key: string, revision: bigint])[], fragment = false): void {
+    const events = puts.map(([key, modRevision]) => ({ kv: { key: Buffer.from(key), modRevision, version: 1n } }));
+    this.send({ watchId, events, fragment, header: { revision: puts.at(-1)?.[1] ?? 0n } });
   }
 
   break(grpcCode: number = grpcCodes.unavailable, text = 'connection reset'): void {

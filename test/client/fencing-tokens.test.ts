@@ -23,18 +23,18 @@ test('the row and transaction recipes reject a smaller token', (context) => {
   const [create = '', raise = ''] = transaction.split('\n\n');
   const invoices =
     "create table invoices (id int, state text, fence int); insert into invoices values (42, 'open', 0);";
-  const with$1 = (sql: string): string =>
+  const withEachToken = (sql: string): string =>
     [5, 5, 7, 6, 7].map((token) => `.param set $1 ${token}\n${sql}\nselect changes();\n`).join('');
-  const input = `${invoices}\n${create}\n.param init\n${with$1(row)}${with$1(raise)}`;
+  const input = `${invoices}\n${create}\n.param init\n${withEachToken(row)}${withEachToken(raise)}`;
   const changed = execFileSync('sqlite3', ['-batch', ':memory:'], { input, encoding: 'utf8' });
   expect(changed.trim().split('\n').join('')).toBe('1110111101');
 });
 
 test('the file of a stale holder is not read', () => {
-  const program = (name: string, text: string): void =>
+  const writeScript = (name: string, text: string): void =>
     writeFileSync(join(directory, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
-  program('leasectl', 'shift 3; exec "$@"');
-  program('date', 'echo "by $LEASEHOLD_LOCK_TOKEN"');
+  writeScript('leasectl', 'shift 3; exec "$@"');
+  writeScript('date', 'echo "by $LEASEHOLD_LOCK_TOKEN"');
   const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` };
   const read = ['9', '10', '9'].map((token) =>
     execFileSync('sh', ['-c', blocks('sh').join('')], {

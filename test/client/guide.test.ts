@@ -67,7 +67,7 @@ test('every example compiles, and so do programs for earlier releases', () => {
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: ['a.ts'] }, ts.sys, root);
   const all = [...examples, { code: releasedPrograms }];
   const sources = new Map(all.map(({ code }, i) => [`${root}example-${i}.ts`, `${code}\nexport {};\n`]));
-  sources.set(`${root}around.ts`, globals);
+  sources.set(`${root}globals.ts`, globals);
   const strict = { ...options, incremental: false, noUnusedLocals: false };
   const host = ts.createCompilerHost(strict);
   const { fileExists, readFile, getSourceFile } = host;
@@ -117,16 +117,16 @@ test.each(examples.filter(({ runs }) => runs))('runs as documented: $name', asyn
   };
   const printed: (string | undefined)[] = [];
   const stop = new AbortController();
-  const pass = async (): Promise<void> => {};
+  const noop = async (): Promise<void> => {};
   const values = {
     require: (name: string): unknown => modules[name] ?? require(name),
     exports: {},
     client: cluster.client(),
     signal: stop.signal,
     log: { info: (text: string | undefined) => printed.push(text), warn: () => {} },
-    db: { query: pass },
-    doWork: pass,
-    runScheduler: pass,
+    db: { query: noop },
+    doWork: noop,
+    runScheduler: noop,
   };
   const { outputText } = ts.transpileModule(code, { compilerOptions });
   const run = new AsyncFunction(...Object.keys(values), `{\n${outputText}\n}`);
@@ -138,7 +138,7 @@ test.each(examples.filter(({ runs }) => runs))('runs as documented: $name', asyn
   if (code.includes('client.lock(')) await cluster.until(() => run(...Object.values(values)));
 });
 
-test('the page has examples, and most of them run', () => {
+test('the guides have examples, and most of them run', () => {
   expect(examples.filter(({ runs }) => runs).length).toBeGreaterThanOrEqual(9);
   expect(examples.flatMap(({ code }) => expectedOutput(code)).length).toBeGreaterThanOrEqual(12);
 });

@@ -75,7 +75,7 @@ async function recordOutcome(name: string, step: () => PromiseLike<unknown>): Pr
 }
 
 /** Each scenario runs on short-lived clients and on a long-lived one. `n` makes names unique. */
-const scenarios: readonly (readonly [name: string, deed: (client: Client, n: number) => Promise<unknown>])[] = [
+const scenarios: readonly (readonly [name: string, run: (client: Client, n: number) => Promise<unknown>])[] = [
   ['nothing', () => Promise.resolve()],
   ['lease closed', async (client) => (await client.lease({ ttl, ...settings })).close()],
   [
@@ -193,9 +193,9 @@ const handles = (): number => (process as unknown as { _getActiveHandles(): unkn
 /** Waits, for a bounded time, until resource counts are back at their initial values. */
 async function waitForCleanup(before: Counts, timersBefore: number): Promise<void> {
   const endMs = performance.now() + 10_000;
-  const more = (): boolean =>
+  const hasLeftovers = (): boolean =>
     timers.size > timersBefore || Object.entries(countResources()).some(([kind, left]) => left > (before[kind] ?? 0));
-  while (more() && performance.now() < endMs) await tick();
+  while (hasLeftovers() && performance.now() < endMs) await tick();
 }
 
 async function main(): Promise<LeakReport> {
@@ -211,11 +211,11 @@ async function main(): Promise<LeakReport> {
   for (let tenth = 1; tenth <= 10; tenth++) {
     const worker = async (): Promise<void> => {
       while (n < (cycles * tenth) / 10) {
-        const at = n++;
-        await cycle(at, shared);
-        if (session !== undefined && at % 5 === 0)
+        const index = n++;
+        await cycle(index, shared);
+        if (session !== undefined && index % 5 === 0)
           await recordOutcome('lock in the session', () =>
-            (shared as Client).lock(`x${at}`, { session }, () => undefined),
+            (shared as Client).lock(`x${index}`, { session }, () => undefined),
           );
       }
     };

@@ -19,9 +19,16 @@ const unreachableCycles = cycles / 2;
 const growthMibMax = 2;
 const limitMs = 120_000 + cycles * 200;
 
-async function run(endpoints: readonly string[], cycleCount: number, ...more: string[]): Promise<LeakReport> {
+async function run(endpoints: readonly string[], cycleCount: number, ...extraArgs: string[]): Promise<LeakReport> {
   const script = join(import.meta.dirname, 'leaks-process.ts');
-  const flags = ['--expose-gc', '--import', 'tsx', script, JSON.stringify({ endpoints, cycles: cycleCount }), ...more];
+  const flags = [
+    '--expose-gc',
+    '--import',
+    'tsx',
+    script,
+    JSON.stringify({ endpoints, cycles: cycleCount }),
+    ...extraArgs,
+  ];
   const { stdout } = await promisify(execFile)(process.execPath, flags, { timeout: limitMs });
   return JSON.parse(stdout) as LeakReport;
 }
@@ -60,21 +67,21 @@ test('leaks no handles, timers, listeners, memory or server resources', { timeou
         (all, [, each]) => all + Number(each),
         0,
       );
-    const open = (text: string) => ({
+    const countOpen = (text: string) => ({
       watchers: sum(text, 'etcd_debugging_mvcc_watcher_total'),
       watchStreams: sum(text, 'etcd_debugging_mvcc_watch_stream_total'),
       calls: sum(text, 'grpc_server_started_total') - sum(text, 'grpc_server_handled_total'),
     });
     const client = new Client({ endpoints: target.endpoints });
-    let left: object = {};
+    let remaining: object = {};
     // Abandoned leases expire after their TTL.
     for (let tries = 0; tries < 100; tries++) {
-      left = { ...open(await metrics()), leases: (await client.leases()).length };
-      if (Object.values(left).every((count) => count === 0)) break;
+      remaining = { ...countOpen(await metrics()), leases: (await client.leases()).length };
+      if (Object.values(remaining).every((count) => count === 0)) break;
       await pause(100);
     }
     await client.close();
-    expect(left).toEqual({ watchers: 0, watchStreams: 0, calls: 0, leases: 0 });
+    expect(remaining).toEqual({ watchers: 0, watchStreams: 0, calls: 0, leases: 0 });
   } finally {
     await target.stop();
   }

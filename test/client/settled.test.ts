@@ -21,8 +21,8 @@ test.each(waits)('%s releases a cancelled waiter, and other waiters still get th
     settle = resolve;
   });
   const { signal: never } = new AbortController();
-  const staying = wait(shared, never);
-  const givenUp = ((): WeakRef<object> => {
+  const pending = wait(shared, never);
+  const abandoned = ((): WeakRef<object> => {
     const stop = new AbortController();
     const waiting = wait(shared, stop.signal);
     waiting.catch(() => {});
@@ -31,7 +31,7 @@ test.each(waits)('%s releases a cancelled waiter, and other waiters still get th
   })();
   await new Promise(setImmediate);
   collectGarbage();
-  expect(givenUp.deref()).toBeUndefined();
+  expect(abandoned.deref()).toBeUndefined();
   settle('chosen');
-  expect([await staying, await wait(shared, never)]).toEqual(['chosen', 'chosen']);
+  expect([await pending, await wait(shared, never)]).toEqual(['chosen', 'chosen']);
 });

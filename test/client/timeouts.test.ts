@@ -1,4 +1,4 @@
-/** Operations of several requests keep to one timeout, and permanent errors end them. */
+/** Tests that operations of several requests share one timeout, and that permanent errors end them. */
 import { expect, test } from 'vitest';
 import { Client } from '../../src/client/client.ts';
 import { simulated } from './simulated.ts';
@@ -28,7 +28,7 @@ test('the timeout of a view applies to each page, and an outage ends the call af
     });
   }));
 
-test('proclaim keeps to its timeout and signal behind an earlier call', () =>
+test('proclaim honors its timeout and signal while it waits for an earlier call', () =>
   simulated(async ({ cluster, host, client, other, timed }) => {
     const { value: term } = await client.election('e').campaign('a').next();
     host.isolate();

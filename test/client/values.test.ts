@@ -21,8 +21,8 @@ test('durations', () => {
   expect(['500ms', '10s', '1.5m', '2h', '1d', 7].map((each) => durationMs(each, 'ttl'))).toEqual([
     500, 10_000, 90_000, 7_200_000, 86_400_000, 7,
   ]);
-  for (const wrong of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY])
-    expect(() => durationMs(wrong, 'ttl')).toThrow(/^ttl .* is not a duration/);
+  for (const invalid of ['10', '10 s', '-1s', '', 's', Number.NaN, -1, Number.POSITIVE_INFINITY])
+    expect(() => durationMs(invalid, 'ttl')).toThrow(/^ttl .* is not a duration/);
   expect(['1ms', '1s', '1001ms'].map(ttlSeconds)).toEqual([1n, 1n, 2n]);
   expect(() => ttlSeconds(0)).toThrow(/not positive/);
 });
@@ -34,23 +34,23 @@ test('lease ids', () => {
     255n,
     -1n,
   ]);
-  for (const wrong of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`])
-    expect(() => parseLeaseId(wrong)).toThrow();
+  for (const invalid of ['ff', '', '1.5', '0x', 2n ** 63n, `0x${'f'.repeat(16)}`])
+    expect(() => parseLeaseId(invalid)).toThrow();
   expect(() => parseLeaseId(5 as unknown as bigint)).toThrow(/exceed 2\^53/);
 });
 
 test('converts keys, prefixes and intervals, with or without a namespace', () => {
-  const spaced = bytes('n/');
+  const namespace = bytes('n/');
   expect(wireRange('a', none)).toEqual({ key: bytes('a'), rangeEnd: none });
   expect(wireRange({ prefix: 'a' }, none)).toEqual({ key: bytes('a'), rangeEnd: bytes('b') });
   expect(wireRange({ prefix: bytes('a\xff') }, none)).toEqual({ key: bytes('a\xff'), rangeEnd: bytes('b') });
   expect(wireRange({ prefix: bytes('\xff') }, none)).toEqual({ key: bytes('\xff'), rangeEnd: bytes('\0') });
   expect(wireRange({ prefix: '' }, none)).toEqual({ key: bytes('\0'), rangeEnd: bytes('\0') });
-  expect(wireRange({ all: true }, spaced)).toEqual({ key: bytes('n/'), rangeEnd: bytes('n0') });
-  expect(wireRange({ from: 'a' }, spaced)).toEqual({ key: bytes('n/a'), rangeEnd: bytes('n0') });
-  expect(wireRange({ from: 'a', to: 'c' }, spaced)).toEqual({ key: bytes('n/a'), rangeEnd: bytes('n/c') });
+  expect(wireRange({ all: true }, namespace)).toEqual({ key: bytes('n/'), rangeEnd: bytes('n0') });
+  expect(wireRange({ from: 'a' }, namespace)).toEqual({ key: bytes('n/a'), rangeEnd: bytes('n0') });
+  expect(wireRange({ from: 'a', to: 'c' }, namespace)).toEqual({ key: bytes('n/a'), rangeEnd: bytes('n/c') });
   expect(wireRange({ from: '' }, none)).toEqual({ key: bytes('\0'), rangeEnd: bytes('\0') });
-  expect(wireKey('k', spaced)).toEqual(bytes('n/k'));
+  expect(wireKey('k', namespace)).toEqual(bytes('n/k'));
   expect(() => wireRange('', none)).toThrow(/empty key/);
 });
 
@@ -58,7 +58,7 @@ test('rejects ranges that would mean something else on the wire', () => {
   // On the wire, an empty end means one key and a zero byte means no upper bound, even for a delete.
   for (const to of ['', '\0', new Uint8Array(1)]) expect(() => wireRange({ from: 'a', to }, none)).toThrow(/no key is/);
   expect(() => wireRange({ from: 'a', to: '' }, bytes('n/'))).toThrow(/no key is before/);
-  const wrong: readonly unknown[] = [
+  const invalid: readonly unknown[] = [
     { prefix: 'a/', from: 'a/m' },
     { prefix: 'a/', to: 'a/m' },
     { all: true, prefix: 'a/' },
@@ -67,7 +67,7 @@ test('rejects ranges that would mean something else on the wire', () => {
     7,
     null,
   ];
-  for (const range of wrong)
+  for (const range of invalid)
     expect(() => wireRange(range as KeyRange, none)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
 });
 
@@ -84,8 +84,8 @@ test('hasPrefix', () => {
 
 test('revisions and limits must be non-negative bigints that fit in an int64', () => {
   expect(checkNonNegativeInt64(2n ** 63n - 1n, 'from')).toBe(2n ** 63n - 1n);
-  for (const wrong of [-1n, 2n ** 63n, 5, 1.5, '5'])
-    expect(() => checkNonNegativeInt64(wrong as bigint, 'from')).toThrow(
+  for (const invalid of [-1n, 2n ** 63n, 5, 1.5, '5'])
+    expect(() => checkNonNegativeInt64(invalid as bigint, 'from')).toThrow(
       expect.objectContaining({ code: 'invalid_argument' }),
     );
 });
@@ -97,14 +97,14 @@ test('a missing header reads as zeros, and JSON round-trips', () => {
 });
 
 test('elapsed time is the larger difference of the two clocks', () => {
-  const at = (monotonicMs: number, wallMs: number) => ({
+  const clockAt = (monotonicMs: number, wallMs: number) => ({
     monotonicMs: () => monotonicMs,
     wallMs: () => wallMs,
     after: () => ({ cancel: () => {} }),
     random: () => 0,
   });
-  const then = { monotonicMs: 1_000, wallMs: 50_000 };
-  expect(elapsedMs(at(1_010, 50_010), then)).toBe(10);
-  expect(elapsedMs(at(1_010, 90_000), then)).toBe(40_000);
-  expect(elapsedMs(at(1_010, 10), then)).toBe(10);
+  const start = { monotonicMs: 1_000, wallMs: 50_000 };
+  expect(elapsedMs(clockAt(1_010, 50_010), start)).toBe(10);
+  expect(elapsedMs(clockAt(1_010, 90_000), start)).toBe(40_000);
+  expect(elapsedMs(clockAt(1_010, 10), start)).toBe(10);
 });

@@ -1,7 +1,7 @@
 /** Tests how `npm run compat` compares and reports its results. */
 import { expect, test } from 'vitest';
 import { parseGoTestOutput } from '../../scripts/compat/go-tests.ts';
-import { formatResults, newFailures } from '../../scripts/compat/table.ts';
+import { countNewFailures, formatResults } from '../../scripts/compat/table.ts';
 import { compareChecks } from '../../scripts/compat/verdict.ts';
 
 const gaps = [{ client: /^one$/, check: /^users/, reason: 'there are no users' }];
@@ -44,9 +44,9 @@ test('prints every format; known gaps and skipped clients do not fail the run', 
     { client: 'one', ...about, verdict: known, outputs: '/kept' },
     { client: 'none', ...about, skipped: 'no cargo' },
   ];
-  expect(newFailures(results)).toBe(0);
+  expect(countNewFailures(results)).toBe(0);
   const all = [...results, { client: 'two', ...about, verdict: failing, outputs: '/kept' }];
-  expect(newFailures(all)).toBe(1);
+  expect(countNewFailures(all)).toBe(1);
   expect(formatResults(all, 'simple')).toBe(
     [
       'client  version  what it did  leasehold  etcd',

@@ -31,10 +31,10 @@ test('C12 during a leader change, a reported TTL never exceeds the granted TTL p
     }
     for (const record of calls) {
       expect(isGone(record)).toBe(false);
-      const left = remainingTtlMs(record);
-      if (left === undefined) continue;
+      const remainingMs = remainingTtlMs(record);
+      if (remainingMs === undefined) continue;
       successes++;
-      expect(left).toBeLessThanOrEqual(latestExpiryMs(10_000) + scenario.electionTimeoutMs);
+      expect(remainingMs).toBeLessThanOrEqual(latestExpiryMs(10_000) + scenario.electionTimeoutMs);
     }
   }
   expect(successes).toBeGreaterThan(2_000);
@@ -48,9 +48,9 @@ test('C13 polled every 100 ms, the remaining TTL never rises and the granted TTL
     const record = scenario.timeToLive(scenario.sim.members[step % 3] as SimMember, 7n);
     if (isGone(record)) break;
     const { result } = record;
-    if (result?.type === 'lease' && result.answer.type === 'alive') {
-      expect(result.answer.grantedMs).toBe(10_000);
-      seen.push(Math.trunc(result.answer.remainingMs / 1_000));
+    if (result?.type === 'lease' && result.response.type === 'alive') {
+      expect(result.response.grantedMs).toBe(10_000);
+      seen.push(Math.trunc(result.response.remainingMs / 1_000));
     }
     scenario.sim.run(95);
   }
@@ -69,8 +69,8 @@ test('C14 a lease granted through a follower is immediately visible on all membe
     scenario.grant(7n, 10_000, first);
     for (const member of [second, scenario.leader])
       for (const type of ['keepAlive', 'timeToLive'] as const) {
-        const left = remainingTtlMs(scenario.call(member, { type, id: 7n }));
-        expect(left).toBeGreaterThan(9_000);
+        const remainingMs = remainingTtlMs(scenario.call(member, { type, id: 7n }));
+        expect(remainingMs).toBeGreaterThan(9_000);
       }
   }
 });
@@ -139,10 +139,10 @@ test('C34 a half-elapsed one-hour TTL is not reset by three leader changes and a
   scenario.sim.run(1_800_000 + 185_000);
   const spacingMs = ttlMs / 20;
   const check = (): void => {
-    const left = remainingTtlMs(scenario.timeToLive(scenario.leader, 7n));
-    const trueLeftMs = grantedAtMs + ttlMs - scenario.nowMs;
-    expect(left).toBeGreaterThanOrEqual(trueLeftMs - 1);
-    expect(left).toBeLessThanOrEqual(trueLeftMs * 1.006 + spacingMs + 5_000);
+    const remainingMs = remainingTtlMs(scenario.timeToLive(scenario.leader, 7n));
+    const trueRemainingMs = grantedAtMs + ttlMs - scenario.nowMs;
+    expect(remainingMs).toBeGreaterThanOrEqual(trueRemainingMs - 1);
+    expect(remainingMs).toBeLessThanOrEqual(trueRemainingMs * 1.006 + spacingMs + 5_000);
   };
   for (let changes = 0; changes < 3; changes++) {
     scenario.transfer();
@@ -199,8 +199,8 @@ test.each([3, 5])(
   (members) => {
     const scenario = new Scenario(37, members);
     for (let id = 1n; id <= 10n; id++) scenario.grant(id, 20_000);
-    const stuck = scenario.leader;
-    stuck.diskStalledUntilMs = scenario.nowMs + 30_000;
+    const stalled = scenario.leader;
+    stalled.diskStalledUntilMs = scenario.nowMs + 30_000;
     const others = scenario.followers;
     for (let step = 0; step < 45; step++) {
       for (let id = 1n; id <= 10n; id++)
@@ -216,19 +216,19 @@ test('C38 renewals acknowledged by a stalled leader are honored, and another mem
   for (let seed = 1; seed <= 5; seed++) {
     const scenario = new Scenario(seed);
     scenario.grant(7n, 20_000);
-    const stuck = scenario.leader;
-    const stuckMs = scenario.nowMs;
-    stuck.diskStalledUntilMs = stuckMs + 30_000;
+    const stalled = scenario.leader;
+    const stalledAtMs = scenario.nowMs;
+    stalled.diskStalledUntilMs = stalledAtMs + 30_000;
     scenario.put('k', 0n, scenario.followers[0]);
     let failed: CallRecord | undefined;
-    while (failed === undefined && scenario.nowMs < stuckMs + 15_000) {
-      const record = scenario.keepAlive(stuck, 7n, 1_500);
+    while (failed === undefined && scenario.nowMs < stalledAtMs + 15_000) {
+      const record = scenario.keepAlive(stalled, 7n, 1_500);
       if (remainingTtlMs(record) === undefined) failed = record;
       scenario.sim.run(300);
     }
-    const elsewhere = scenario.sim.members.find((member) => member !== stuck) as SimMember;
+    const elsewhere = scenario.sim.members.find((member) => member !== stalled) as SimMember;
     expect(remainingTtlMs(scenario.keepAlive(elsewhere, 7n))).toBe(20_000);
-    expect(scenario.nowMs - stuckMs).toBeLessThan(20_000);
+    expect(scenario.nowMs - stalledAtMs).toBeLessThan(20_000);
     // Run until the lease expires, so that the invariant checks see the expiry time.
     scenario.sim.run(45_000);
     expect(scenario.hasLease(7n)).toBe(false);
@@ -253,11 +253,11 @@ test('C39 a full restart preserves ids, TTLs and keys, and nothing expires befor
   scenario.waitForPrimary();
   for (const [id, ttlMs] of leases) {
     const { result } = scenario.timeToLive(scenario.leader, id);
-    if (result?.type !== 'lease' || result.answer.type !== 'alive') throw new Error(`${id} is gone`);
-    expect(result.answer.grantedMs).toBe(ttlMs);
-    expect(result.answer.remainingMs).toBeGreaterThanOrEqual(ttlMs - 500);
-    expect(result.answer.remainingMs).toBeLessThanOrEqual(latestExpiryMs(ttlMs) + scenario.electionTimeoutMs);
-    expect(scenario.keysOf(id)).toEqual([`k${id}`]);
+    if (result?.type !== 'lease' || result.response.type !== 'alive') throw new Error(`${id} is gone`);
+    expect(result.response.grantedMs).toBe(ttlMs);
+    expect(result.response.remainingMs).toBeGreaterThanOrEqual(ttlMs - 500);
+    expect(result.response.remainingMs).toBeLessThanOrEqual(latestExpiryMs(ttlMs) + scenario.electionTimeoutMs);
+    expect(scenario.leaseKeys(id)).toEqual([`k${id}`]);
   }
 });
 
@@ -284,8 +284,8 @@ test('C41 a grant, put or revoke is atomic across a crash at any point, and dura
         ] as const,
     ),
   ];
-  let done = 0;
-  let undone = 0;
+  let appliedCount = 0;
+  let lostCount = 0;
   for (const [when, crash] of crashPoints) {
     for (const what of ['grant', 'put', 'revoke'] as const) {
       const scenario = new Scenario(41, 1);
@@ -308,12 +308,12 @@ test('C41 a grant, put or revoke is atomic across a crash at any point, and dura
       const happened = JSON.stringify(state) === JSON.stringify(after);
       expect(happened || JSON.stringify(state) === JSON.stringify(before), `${what}, ${when}: ${state}`).toBe(true);
       if (record.outcome === 'ok') expect(happened, `${what}, ${when}`).toBe(true);
-      if (happened) done++;
-      else undone++;
+      if (happened) appliedCount++;
+      else lostCount++;
     }
   }
-  expect(done).toBeGreaterThan(10);
-  expect(undone).toBeGreaterThan(10);
+  expect(appliedCount).toBeGreaterThan(10);
+  expect(lostCount).toBeGreaterThan(10);
 });
 
 test('C42 an isolated leader stops renewing within 2 election timeouts; the majority keeps renewed leases and expires the others', () => {
@@ -499,7 +499,7 @@ test('C69 a follower that installs a snapshot and becomes leader has exactly the
   const fromMs = scenario.nowMs;
   sim.run(2_000);
   late.crash();
-  scenario.do(scenario.leader, { type: 'revoke', id: 2n });
+  scenario.execute(scenario.leader, { type: 'revoke', id: 2n });
   scenario.grant(4n, 400_000);
   scenario.put('k4', 4n);
   scenario.put('k1', 4n);
@@ -512,14 +512,14 @@ test('C69 a follower that installs a snapshot and becomes leader has exactly the
   scenario.settle();
   scenario.transfer(late);
   expect(scenario.leader).toBe(late);
-  expect([1n, 3n, 4n].map((id) => scenario.keysOf(id))).toEqual([[], ['k3'], ['k1', 'k4']]);
+  expect([1n, 3n, 4n].map((id) => scenario.leaseKeys(id))).toEqual([[], ['k3'], ['k1', 'k4']]);
   expect(isGone(scenario.timeToLive(late, 2n))).toBe(true);
   for (const id of [1n, 3n, 4n]) {
-    const left = remainingTtlMs(scenario.timeToLive(late, id)) ?? 0;
+    const remainingMs = remainingTtlMs(scenario.timeToLive(late, id)) ?? 0;
     const livedMs = scenario.nowMs - fromMs;
-    expect(left).toBeGreaterThan(100_000 * Number(id) - livedMs - 500);
+    expect(remainingMs).toBeGreaterThan(100_000 * Number(id) - livedMs - 500);
     // The last one was granted two seconds later.
-    expect(left).toBeLessThanOrEqual(latestExpiryMs(100_000 * Number(id)) - livedMs + 3_000);
+    expect(remainingMs).toBeLessThanOrEqual(latestExpiryMs(100_000 * Number(id)) - livedMs + 3_000);
   }
 });
 

@@ -35,18 +35,18 @@ export class Scenario {
     return this.sim.members.filter((member) => member !== this.sim.leader);
   }
 
-  /** Runs until a leader other than `not` is primary, and returns the time. */
-  waitForPrimary(not?: SimMember, limitMs = 30_000): number {
+  /** Runs until a leader other than `excluded` is primary, and returns the time. */
+  waitForPrimary(excluded?: SimMember, timeoutMs = 30_000): number {
     const hasPrimary = (): boolean => {
       const { leader } = this.sim;
-      return leader !== undefined && leader !== not && leader.node?.status().isPrimary === true;
+      return leader !== undefined && leader !== excluded && leader.node?.status().isPrimary === true;
     };
-    if (!this.sim.runUntil(hasPrimary, limitMs)) throw new Error('there is no primary');
+    if (!this.sim.runUntil(hasPrimary, timeoutMs)) throw new Error('there is no primary');
     return this.nowMs;
   }
 
-  until(what: string, done: () => boolean, limitMs: number): number {
-    if (!this.sim.runUntil(done, limitMs)) throw new Error(`timed out waiting until ${what}`);
+  until(what: string, done: () => boolean, timeoutMs: number): number {
+    if (!this.sim.runUntil(done, timeoutMs)) throw new Error(`timed out waiting until ${what}`);
     return this.nowMs;
   }
 
@@ -63,17 +63,17 @@ export class Scenario {
   }
 
   /** Runs a command that must succeed. */
-  do(member: SimMember, command: Extract<ClientCall, { type: 'command' }>['command']): void {
+  execute(member: SimMember, command: Extract<ClientCall, { type: 'command' }>['command']): void {
     const { outcome } = this.call(member, { type: 'command', command, serverId: false });
     if (outcome !== 'ok') throw new Error(`${command.type} failed: ${outcome}`);
   }
 
-  grant(id: bigint, ttlMs: number, by = this.leader): void {
-    this.do(by, { type: 'grant', id, ttlMs });
+  grant(id: bigint, ttlMs: number, member = this.leader): void {
+    this.execute(member, { type: 'grant', id, ttlMs });
   }
 
-  put(key: string, lease = 0n, by = this.leader): void {
-    this.do(by, putCommand(key, lease));
+  put(key: string, lease = 0n, member = this.leader): void {
+    this.execute(member, putCommand(key, lease));
   }
 
   keepAlive(member: SimMember, id: bigint, timeoutMs = 5_000): CallRecord {
@@ -97,7 +97,7 @@ export class Scenario {
   }
 
   /** The keys of a lease, as the leader has applied them. */
-  keysOf(id: bigint): string[] {
+  leaseKeys(id: bigint): string[] {
     return (this.leader.node?.machine.lessor.keysOf(id) ?? []).map((key) => Buffer.from(key).toString());
   }
 
@@ -120,9 +120,9 @@ export function putCommand(key: string, lease = 0n, valueBytes = 1): Extract<Com
 
 /** Returns the remaining TTL in a response, or undefined if the request failed or the lease does not exist. */
 export function remainingTtlMs({ result }: CallRecord): number | undefined {
-  return result?.type === 'lease' && result.answer.type === 'alive' ? result.answer.remainingMs : undefined;
+  return result?.type === 'lease' && result.response.type === 'alive' ? result.response.remainingMs : undefined;
 }
 
 export function isGone({ result }: CallRecord): boolean {
-  return result?.type === 'lease' && result.answer.type === 'gone';
+  return result?.type === 'lease' && result.response.type === 'gone';
 }

@@ -44,56 +44,59 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-const caller = (i: number): TestClient => callers[i % 3] as TestClient;
-const firstCaller = (): TestClient => caller(0);
+const callerAt = (i: number): TestClient => callers[i % 3] as TestClient;
+const firstCaller = (): TestClient => callerAt(0);
 const notFound = { code: 5, text: 'etcdserver: requested lease not found' };
 const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
 
 // ── RPC helpers that return more response fields ──
 
-async function grant(by: TestClient, ttl: bigint, id = 0n): Promise<{ id: bigint; ttl: number; revision: number }> {
+async function grant(caller: TestClient, ttl: bigint, id = 0n): Promise<{ id: bigint; ttl: number; revision: number }> {
   const request = { TTL: toInt64(ttl), ID: toInt64(id) };
   const path = '/etcdserverpb.Lease/LeaseGrant';
-  const response = await by.client.call(path, wire.LeaseGrantRequest, wire.LeaseGrantResponse, request);
+  const response = await caller.client.call(path, wire.LeaseGrantRequest, wire.LeaseGrantResponse, request);
   return { id: toBigInt(response.ID), ttl: toNumber(response.TTL), revision: toNumber(response.header?.revision ?? 0) };
 }
 
-async function revoke(by: TestClient, id: bigint): Promise<number> {
+async function revoke(caller: TestClient, id: bigint): Promise<number> {
   const path = '/etcdserverpb.Lease/LeaseRevoke';
   const request = { ID: toInt64(id) };
-  const response = await by.client.call(path, wire.LeaseRevokeRequest, wire.LeaseRevokeResponse, request);
+  const response = await caller.client.call(path, wire.LeaseRevokeRequest, wire.LeaseRevokeResponse, request);
   return toNumber(response.header?.revision ?? 0);
 }
 
-async function put(by: TestClient, message: Parameters<typeof wire.PutRequest.encode>[0]): Promise<number> {
-  const response = await by.client.call('/etcdserverpb.KV/Put', wire.PutRequest, wire.PutResponse, message);
+async function put(caller: TestClient, message: Parameters<typeof wire.PutRequest.encode>[0]): Promise<number> {
+  const response = await caller.client.call('/etcdserverpb.KV/Put', wire.PutRequest, wire.PutResponse, message);
   return toNumber(response.header?.revision ?? 0);
 }
 
-function range(by: TestClient, message: Parameters<typeof wire.RangeRequest.encode>[0]) {
-  return by.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, message);
+function range(caller: TestClient, message: Parameters<typeof wire.RangeRequest.encode>[0]) {
+  return caller.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, message);
 }
 
-function txn(by: TestClient, message: Sparse<TxnRequest>) {
-  return by.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, message);
+function txn(caller: TestClient, message: Sparse<TxnRequest>) {
+  return caller.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, message);
 }
 
-const revision = async (by = firstCaller()): Promise<number> =>
-  toNumber((await range(by, { key: bytes('none') })).header?.revision ?? 0);
+const revision = async (caller = firstCaller()): Promise<number> =>
+  toNumber((await range(caller, { key: bytes('none') })).header?.revision ?? 0);
 
 /** Reads a key linearizably. Returns undefined if it does not exist. */
 async function keyOf(
-  by: TestClient,
+  caller: TestClient,
   key: string,
 ): Promise<{ value: string; lease: bigint; version: number } | undefined> {
-  const kv = (await range(by, { key: bytes(key) })).kvs[0];
+  const kv = (await range(caller, { key: bytes(key) })).kvs[0];
   return kv && { value: text(kv.value), lease: toBigInt(kv.lease), version: toNumber(kv.version) };
 }
 
 /** Creates a watcher and returns a function that awaits its next response. */
-async function startWatch(by: TestClient, create: Sparse<WatchCreateRequest>): Promise<() => Promise<WatchResponse>> {
-  const stream = by.client.watch();
+async function startWatch(
+  caller: TestClient,
+  create: Sparse<WatchCreateRequest>,
+): Promise<() => Promise<WatchResponse>> {
+  const stream = caller.client.watch();
   stream.send({ createRequest: create });
   expect((await stream.next()).created).toBe(true);
   return () => stream.next();
@@ -104,7 +107,13 @@ const putOp = (key: string, more: object = {}): Sparse<RequestOp> => ({
 });
 
 /** Attaches `count` keys to a lease, 128 per txn. */
-async function fill(by: TestClient, prefix: string, count: number, valueBytes: number, lease: bigint): Promise<void> {
+async function attachKeys(
+  caller: TestClient,
+  prefix: string,
+  count: number,
+  valueBytes: number,
+  lease: bigint,
+): Promise<void> {
   const value = Buffer.alloc(valueBytes, 'x');
   const nameOf = (i: number): string => `${prefix}${String(i).padStart(6, '0')}`;
   const batches = Array.from({ length: Math.ceil(count / 128) }, (_, batch) =>
@@ -113,64 +122,65 @@ async function fill(by: TestClient, prefix: string, count: number, valueBytes: n
     ),
   );
   for (let i = 0; i < batches.length; i += 8)
-    await Promise.all(batches.slice(i, i + 8).map((success) => txn(by, { success })));
+    await Promise.all(batches.slice(i, i + 8).map((success) => txn(caller, { success })));
 }
 
 // ── grant, revoke, time to live ──────────────────────────────────────────────────────────────────────────────────────
 
-test('C1 TTLs of 0, below 0 and 1 become 2; 2 and 60 stay', async () => {
-  for (const by of callers) {
-    const ttls = await Promise.all([0n, -5n, 1n, int64Min, 2n, 60n].map((ttl) => grant(by, ttl)));
+test('C1 TTLs below 2 seconds are raised to 2, and others are unchanged', async () => {
+  for (const caller of callers) {
+    const ttls = await Promise.all([0n, -5n, 1n, int64Min, 2n, 60n].map((ttl) => grant(caller, ttl)));
     expect(ttls.map(({ ttl }) => ttl)).toEqual([2, 2, 2, 2, 2, 60]);
   }
 });
 
 test('C2 id 0 gets a unique positive id on every member, without a new revision', async () => {
   const before = await revision();
-  const granted = await Promise.all(Array.from({ length: 60 }, (_, i) => grant(caller(i), 60n)));
+  const granted = await Promise.all(Array.from({ length: 60 }, (_, i) => grant(callerAt(i), 60n)));
   expect(new Set(granted.map(({ id }) => id)).size).toBe(60);
   for (const { id, revision: header } of granted) {
     expect(id > 0n).toBe(true);
     expect(header).toBe(before);
   }
-  for (const by of callers) expect(await revision(by)).toBe(before);
+  for (const caller of callers) expect(await revision(caller)).toBe(before);
   await Promise.all(granted.map(({ id }) => firstCaller().revoke(id)));
 });
 
 test('C3 a duplicate id is rejected, and the existing lease is unchanged', async () => {
   await grant(firstCaller(), 40n, 73n);
   await firstCaller().put('c3/k', 'x', 73n);
-  for (const by of callers)
-    await expect(grant(by, 100n, 73n)).rejects.toEqual({ code: 9, text: 'etcdserver: lease already exists' });
+  for (const caller of callers)
+    await expect(grant(caller, 100n, 73n)).rejects.toEqual({ code: 9, text: 'etcdserver: lease already exists' });
   const { ttl, granted, keys } = await firstCaller().timeToLive(73n);
   expect([granted, keys]).toEqual([40, ['c3/k']]);
   expect(ttl).toBeLessThanOrEqual(40);
   expect(ttl).toBeGreaterThan(30);
 });
 
-test('C6 revoke of an unknown id and of 0: NotFound, same revision', async () => {
+test('C6 revoking an unknown or zero id returns NotFound and creates no revision', async () => {
   const before = await revision();
-  for (const by of callers) for (const id of [66_666n, 0n]) await expect(revoke(by, id)).rejects.toEqual(notFound);
+  for (const caller of callers)
+    for (const id of [66_666n, 0n]) await expect(revoke(caller, id)).rejects.toEqual(notFound);
   expect(await revision()).toBe(before);
 });
 
-test('C7 revoke of a lease without keys: OK, same revision, no event', async () => {
+test('C7 revoking a lease without keys creates no revision and no event', async () => {
   const before = await revision();
-  const next = await startWatch(caller(1), { key: bytes('\0'), rangeEnd: bytes('\0'), startRevision: before + 1 });
+  const next = await startWatch(callerAt(1), { key: bytes('\0'), rangeEnd: bytes('\0'), startRevision: before + 1 });
   const { id } = await grant(firstCaller(), 60n);
-  expect(await revoke(caller(2), id)).toBe(before);
+  expect(await revoke(callerAt(2), id)).toBe(before);
   const marked = await put(firstCaller(), { key: bytes('c7/mark') });
   expect(marked).toBe(before + 1);
   const { events } = await next();
   expect(events.map(({ kv }) => text(kv?.key ?? bytes('')))).toEqual(['c7/mark']);
 });
 
-/** Ends a lease with the keys c, a and b, and returns the watch events in a comparable form. */
+/** Attaches the keys c, a and b to a lease, lets it expire or be revoked, and returns the watch events in a comparable form. */
 async function leaseEndEvents(prefix: string, end: (id: bigint) => Promise<void>): Promise<unknown> {
-  const by = caller(1);
-  const { id } = await grant(by, 2n);
-  for (const name of ['c', 'a', 'b']) await by.put(prefix + name, name, id);
-  const before = await revision(by);
+  const caller = callerAt(1);
+  const { id } = await grant(caller, 2n);
+  for (const name of ['c', 'a', 'b']) await caller.put(prefix + name, name, id);
+  const before = await revision(caller);
   const create = { key: bytes(prefix), rangeEnd: bytes(`${prefix}~`), startRevision: before + 1, prevKv: true };
   const responses = await Promise.all(callers.map(async (each) => startWatch(each, create)));
   const ended = end(id);
@@ -183,7 +193,7 @@ async function leaseEndEvents(prefix: string, end: (id: bigint) => Promise<void>
       expect(toBigInt(event.prevKv?.lease ?? 0)).toBe(id);
     }
   }
-  expect(await revision(by)).toBe(before + 1);
+  expect(await revision(caller)).toBe(before + 1);
   // Encode each event without the fields that must differ.
   const shapes = seen.map(({ events }) =>
     events.map((event) => {
@@ -201,14 +211,14 @@ async function leaseEndEvents(prefix: string, end: (id: bigint) => Promise<void>
 }
 
 test('C8 a revoke deletes keys in byte order, in one revision and one watch response, with the lease in prev_kv', async () => {
-  const shape = (await leaseEndEvents('c8/', async (id) => void (await revoke(caller(2), id)))) as string[];
+  const shape = (await leaseEndEvents('c8/', async (id) => void (await revoke(callerAt(2), id)))) as string[];
   expect(shape.map((line) => line.slice(0, 3))).toEqual(['a a', 'b b', 'c c']);
   // Type DELETE, and a key of one byte with nothing else in it.
   for (const line of shape) expect(line).toMatch(/^\w \w 5a07080112030a01\w\w$/);
 });
 
-test('C9 expiry: the same events as a revoke, byte for byte', async () => {
-  const byRevoke = await leaseEndEvents('c9r/', async (id) => void (await revoke(caller(2), id)));
+test('C9 an expiry produces the same events as a revoke, byte for byte', async () => {
+  const byRevoke = await leaseEndEvents('c9r/', async (id) => void (await revoke(callerAt(2), id)));
   expect(await leaseEndEvents('c9e/', async () => {})).toEqual(byRevoke);
 });
 
@@ -217,23 +227,23 @@ test('C10 TimeToLive of an unknown, revoked or zero id returns TTL -1, granted T
   await firstCaller().put('c10/k', 'x', id);
   await firstCaller().revoke(id);
   for (const gone of [id, 0n, 987_654n, int64Max])
-    for (const by of callers) expect(await by.timeToLive(gone)).toEqual({ ttl: -1, granted: 0, keys: [] });
+    for (const caller of callers) expect(await caller.timeToLive(gone)).toEqual({ ttl: -1, granted: 0, keys: [] });
 });
 
-test('C11 time to live of a missing lease through followers: the members stay up', async () => {
+test('C11 TimeToLive of a missing lease does not crash a follower', async () => {
   const leader = await cluster.leader();
   for (const [i, member] of cluster.members.entries()) {
     if (member === leader) continue;
-    for (let times = 0; times < 5; times++) expect((await caller(i).timeToLive(4_711n)).granted).toBe(0);
+    for (let times = 0; times < 5; times++) expect((await callerAt(i).timeToLive(4_711n)).granted).toBe(0);
     expect(member.running).toBe(true);
   }
 });
 
 // ── keys on leases ───────────────────────────────────────────────────────────────────────────────────────────────────
 
-test('C17 a put on an unknown lease: NotFound, no key, same revision, all members up', async () => {
+test('C17 a put with an unknown lease returns NotFound, changes nothing and crashes no member', async () => {
   const before = await revision();
-  for (const by of callers) await expect(by.put('c17/k', 'x', 171_717n)).rejects.toEqual(notFound);
+  for (const caller of callers) await expect(caller.put('c17/k', 'x', 171_717n)).rejects.toEqual(notFound);
   expect(await keyOf(firstCaller(), 'c17/k')).toBeUndefined();
   expect(await revision()).toBe(before);
   expect(cluster.members.every(({ running }) => running)).toBe(true);
@@ -241,11 +251,11 @@ test('C17 a put on an unknown lease: NotFound, no key, same revision, all member
 
 test('C18 a key put on another lease belongs to that one alone', async () => {
   const [first, second] = [await grant(firstCaller(), 60n), await grant(firstCaller(), 60n)];
-  await caller(0).put('c18/k', 'x', first.id);
-  await caller(1).put('c18/k', 'x', second.id);
-  for (const by of callers) {
-    expect((await by.timeToLive(first.id)).keys).toEqual([]);
-    expect((await by.timeToLive(second.id)).keys).toEqual(['c18/k']);
+  await callerAt(0).put('c18/k', 'x', first.id);
+  await callerAt(1).put('c18/k', 'x', second.id);
+  for (const caller of callers) {
+    expect((await caller.timeToLive(first.id)).keys).toEqual([]);
+    expect((await caller.timeToLive(second.id)).keys).toEqual(['c18/k']);
   }
   await firstCaller().revoke(first.id);
   expect((await keyOf(firstCaller(), 'c18/k'))?.lease).toBe(second.id);
@@ -253,11 +263,11 @@ test('C18 a key put on another lease belongs to that one alone', async () => {
   expect(await keyOf(firstCaller(), 'c18/k')).toBeUndefined();
 });
 
-test('C19 a put without a lease detaches', async () => {
+test('C19 a put without a lease detaches the key from its lease', async () => {
   const { id } = await grant(firstCaller(), 60n);
   await firstCaller().put('c19/k', 'x', id);
-  await caller(1).put('c19/k', 'y');
-  await caller(2).revoke(id);
+  await callerAt(1).put('c19/k', 'y');
+  await callerAt(2).revoke(id);
   expect(await keyOf(firstCaller(), 'c19/k')).toEqual({ value: 'y', lease: 0n, version: 2 });
 });
 
@@ -265,9 +275,9 @@ test('C20 plain, keys-only, historical and serializable reads all return a key�
   const { id } = await grant(firstCaller(), 60n);
   const at = await put(firstCaller(), { key: bytes('c20/k'), value: bytes('x'), lease: toInt64(id) });
   const request = { key: bytes('c20/k') };
-  for (const by of callers)
+  for (const caller of callers)
     for (const more of [{}, { keysOnly: true }, { revision: at }, { serializable: true }]) {
-      const { kvs } = await range(by, { ...request, ...more });
+      const { kvs } = await range(caller, { ...request, ...more });
       expect(kvs.map(({ lease }) => toBigInt(lease))).toEqual([id]);
     }
   const counted = await range(firstCaller(), { ...request, countOnly: true });
@@ -280,10 +290,10 @@ test('C21 ignore_lease keeps the lease, ignore_value moves the key to another, a
   const [first, second] = [await grant(firstCaller(), 60n), await grant(firstCaller(), 60n)];
   const key = bytes('c21/k');
   await put(firstCaller(), { key, value: bytes('v'), lease: toInt64(first.id) });
-  await put(caller(1), { key, value: bytes('w'), ignoreLease: true });
-  expect(await keyOf(caller(2), 'c21/k')).toEqual({ value: 'w', lease: first.id, version: 2 });
-  const expectRejected = async (message: object, why: string): Promise<void> =>
-    expect(put(firstCaller(), { key, ...message })).rejects.toEqual({ code: 3, text: `etcdserver: ${why}` });
+  await put(callerAt(1), { key, value: bytes('w'), ignoreLease: true });
+  expect(await keyOf(callerAt(2), 'c21/k')).toEqual({ value: 'w', lease: first.id, version: 2 });
+  const expectRejected = async (message: object, errorText: string): Promise<void> =>
+    expect(put(firstCaller(), { key, ...message })).rejects.toEqual({ code: 3, text: `etcdserver: ${errorText}` });
   await expectRejected({ value: bytes('x'), ignoreLease: true, lease: toInt64(second.id) }, 'lease is provided');
   await expectRejected({ key: bytes('c21/missing'), ignoreLease: true }, 'key not found');
   await expectRejected({ value: bytes('x'), ignoreValue: true }, 'value is provided');
@@ -295,19 +305,19 @@ test('C21 ignore_lease keeps the lease, ignore_value moves the key to another, a
 
 test('C24 a keep-alive concurrent with a 10,000-key revoke returns TTL 0 or a revision before the revoke', async () => {
   const { id } = await grant(firstCaller(), 120n);
-  await fill(firstCaller(), 'c24/', 10_000, 10, id);
-  const responses = await renewWhile(id, () => revoke(caller(1), id));
+  await attachKeys(firstCaller(), 'c24/', 10_000, 10, id);
+  const responses = await renewWhile(id, () => revoke(callerAt(1), id));
   expect(responses.ended).toBeGreaterThan(0);
   for (const at of responses.alive) expect(at).toBeLessThan(responses.revision);
   expect(await firstCaller().count('c24/', 'c240')).toBe(0);
-  expect((await keepAlive(caller(2).client, [id]))[0]).toBe(0);
+  expect((await keepAlive(callerAt(2).client, [id]))[0]).toBe(0);
 });
 
 test('C25 a key that is deleted and recreated without its lease outlives the lease', async () => {
   const { id } = await grant(firstCaller(), 60n);
   await firstCaller().put('c25/k', 'x', id);
-  expect(await caller(1).delete('c25/k')).toBe(1);
-  await caller(2).put('c25/k', 'y');
+  expect(await callerAt(1).delete('c25/k')).toBe(1);
+  await callerAt(2).put('c25/k', 'y');
   await firstCaller().revoke(id);
   expect(await keyOf(firstCaller(), 'c25/k')).toEqual({ value: 'y', lease: 0n, version: 1 });
 });
@@ -315,10 +325,10 @@ test('C25 a key that is deleted and recreated without its lease outlives the lea
 test('C26 a txn fails without effect if its chosen branch uses an unknown lease; the other branch is not checked', async () => {
   const before = await revision();
   const unknown = putOp('c26/b', { lease: 262_626 });
-  for (const by of callers) {
-    await expect(txn(by, { success: [putOp('c26/a'), unknown] })).rejects.toEqual(notFound);
+  for (const caller of callers) {
+    await expect(txn(caller, { success: [putOp('c26/a'), unknown] })).rejects.toEqual(notFound);
     const never = [{ key: bytes('c26/a'), target: 0, result: 0, version: 77 }];
-    await expect(txn(by, { compare: never, failure: [putOp('c26/a'), unknown] })).rejects.toEqual(notFound);
+    await expect(txn(caller, { compare: never, failure: [putOp('c26/a'), unknown] })).rejects.toEqual(notFound);
   }
   const inside = { requestTxn: { success: [putOp('c26/c'), unknown], failure: [] } };
   await expect(txn(firstCaller(), { success: [putOp('c26/a'), inside] })).rejects.toEqual(notFound);
@@ -329,7 +339,8 @@ test('C26 a txn fails without effect if its chosen branch uses an unknown lease;
 
 test('C27 duplicate keys are rejected; lease compares treat missing keys as 0 and cover all keys of a range', async () => {
   const twice = { code: 3, text: 'etcdserver: duplicate key given in txn request' };
-  for (const by of callers) await expect(txn(by, { success: [putOp('c27/x'), putOp('c27/x')] })).rejects.toEqual(twice);
+  for (const caller of callers)
+    await expect(txn(caller, { success: [putOp('c27/x'), putOp('c27/x')] })).rejects.toEqual(twice);
   const { id } = await grant(firstCaller(), 60n, 2_727n);
   await firstCaller().put('c27/k', 'x', id);
   await firstCaller().put('c27/l', 'x', id);
@@ -349,21 +360,21 @@ test('C27 duplicate keys are rejected; lease compares treat missing keys as 0 an
       holds('c27/', equal, 2_727, 'c270'),
     ]),
   ).toEqual([true, false, true, true, true, false, true]);
-  await caller(1).put('c27/m', 'x');
+  await callerAt(1).put('c27/m', 'x');
   expect(await holds('c27/', equal, 2_727, 'c270')).toBe(false);
 });
 
 test('C29 after a linearizable read, every member lists exactly the existing leases and their keys', async () => {
   const before = new Set(await firstCaller().leases());
-  const ids = await Promise.all(Array.from({ length: 40 }, (_, i) => caller(i).grant(600)));
-  for (const by of callers) {
-    await by.count('c29');
-    expect(new Set(await by.leases())).toEqual(new Set([...before, ...ids]));
+  const ids = await Promise.all(Array.from({ length: 40 }, (_, i) => callerAt(i).grant(600)));
+  for (const caller of callers) {
+    await caller.count('c29');
+    expect(new Set(await caller.leases())).toEqual(new Set([...before, ...ids]));
   }
   const id = ids[0] as bigint;
-  await Promise.all(['z', 'y', 'x'].map((name, i) => caller(i).put(`c29/${name}`, 'v', id)));
-  for (const by of callers)
-    expect(new Set((await by.timeToLive(id)).keys)).toEqual(new Set(['c29/x', 'c29/y', 'c29/z']));
+  await Promise.all(['z', 'y', 'x'].map((name, i) => callerAt(i).put(`c29/${name}`, 'v', id)));
+  for (const caller of callers)
+    expect(new Set((await caller.timeToLive(id)).keys)).toEqual(new Set(['c29/x', 'c29/y', 'c29/z']));
   await Promise.all(ids.map((each) => firstCaller().revoke(each)));
 });
 
@@ -428,18 +439,18 @@ test('C30 unknown, zero and live ids get TTL 0, 0 and the full TTL, in order, an
 test('C61 under load, a successful keep-alive has a revision before the revoke of its lease', async () => {
   let loading = true;
   const load = Promise.all(
-    callers.map(async (by) => {
-      for (let i = 0; loading; i++) await by.put(`c61/load/${i % 50}`);
+    callers.map(async (caller) => {
+      for (let i = 0; loading; i++) await caller.put(`c61/load/${i % 50}`);
     }),
   );
   let seen = 0;
   await Promise.all(
     Array.from({ length: 12 }, async (_, i) => {
-      const { id } = await grant(caller(i), 60n);
-      await caller(i).put(`c61/k/${i}`, 'x', id);
+      const { id } = await grant(callerAt(i), 60n);
+      await callerAt(i).put(`c61/k/${i}`, 'x', id);
       const { alive, revision: at } = await renewWhile(id, async () => {
         await pause(100 + 30 * i);
-        return revoke(caller(i + 1), id);
+        return revoke(callerAt(i + 1), id);
       });
       for (const header of alive) expect(header).toBeLessThan(at);
       seen += alive.length;
@@ -452,8 +463,8 @@ test('C61 under load, a successful keep-alive has a revision before the revoke o
 
 test('C75 a retried revoke returns NotFound, and a retried grant with an explicit id is rejected', async () => {
   await grant(firstCaller(), 60n, 7_575n);
-  await expect(grant(caller(1), 60n, 7_575n)).rejects.toMatchObject({ code: 9 });
-  await revoke(caller(2), 7_575n);
+  await expect(grant(callerAt(1), 60n, 7_575n)).rejects.toMatchObject({ code: 9 });
+  await revoke(callerAt(2), 7_575n);
   await expect(revoke(firstCaller(), 7_575n)).rejects.toEqual(notFound);
   expect(await grant(firstCaller(), 60n, 7_575n)).toMatchObject({ id: 7_575n });
   await firstCaller().revoke(7_575n);
@@ -461,40 +472,43 @@ test('C75 a retried revoke returns NotFound, and a retried grant with an explici
 
 test('C76 after compacting at a revoke’s revision, earlier watches are canceled and earlier reads are rejected', async () => {
   const { id } = await grant(firstCaller(), 60n);
-  await caller(1).put('c76/a', 'x', id);
-  await caller(2).put('c76/b', 'x', id);
+  await callerAt(1).put('c76/a', 'x', id);
+  await callerAt(2).put('c76/b', 'x', id);
   const at = await revoke(firstCaller(), id);
   const path = '/etcdserverpb.KV/Compact';
-  await caller(1).client.call(path, wire.CompactionRequest, wire.CompactionResponse, { revision: at, physical: true });
+  await callerAt(1).client.call(path, wire.CompactionRequest, wire.CompactionResponse, {
+    revision: at,
+    physical: true,
+  });
   const keys = { key: bytes('c76/'), rangeEnd: bytes('c760') };
-  for (const by of callers) {
-    await by.count('c76');
-    const watch = by.client.watch();
+  for (const caller of callers) {
+    await caller.count('c76');
+    const watch = caller.client.watch();
     watch.send({ createRequest: { ...keys, startRevision: at - 1 } });
     expect((await watch.next()).created).toBe(true);
     const ended = await watch.next();
     expect([ended.canceled, toNumber(ended.compactRevision), ended.events]).toEqual([true, at, []]);
     watch.raw.cancel();
-    await expect(range(by, { ...keys, revision: at - 1 })).rejects.toEqual({
+    await expect(range(caller, { ...keys, revision: at - 1 })).rejects.toEqual({
       code: 11,
       text: 'etcdserver: mvcc: required revision has been compacted',
     });
-    expect(toNumber((await range(by, { ...keys, revision: at })).count)).toBe(0);
+    expect(toNumber((await range(caller, { ...keys, revision: at })).count)).toBe(0);
   }
 });
 
 test('C77 revoking 20,000 keys sends fragments of one revision, and reads see all keys or none', async () => {
   const count = 20_000;
   const { id } = await grant(firstCaller(), 300n);
-  await fill(firstCaller(), 'c77/', count, 200, id);
+  await attachKeys(firstCaller(), 'c77/', count, 200, id);
   const before = await revision();
   const keys = { key: bytes('c77/'), rangeEnd: bytes('c770') };
-  const next = await startWatch(caller(1), { ...keys, startRevision: before + 1, prevKv: true, fragment: true });
+  const next = await startWatch(callerAt(1), { ...keys, startRevision: before + 1, prevKv: true, fragment: true });
   const counts = new Set<number>();
   let reading = true;
   const readers = Promise.all(
-    callers.map(async (by) => {
-      while (reading) counts.add(await by.count('c77/', 'c770'));
+    callers.map(async (caller) => {
+      while (reading) counts.add(await caller.count('c77/', 'c770'));
     }),
   );
   await revoke(firstCaller(), id);
@@ -529,32 +543,33 @@ async function untilQueued(name: string, count: number): Promise<void> {
 }
 
 test('C70 Lock: key format, FIFO order, reentry, unlocking a missing key, lease 0 and an unknown lease', async () => {
-  const call = (by: TestClient, method: string, fields: Fields) => plainCall(by.client, `Lock/${method}`, fields);
+  const call = (caller: TestClient, method: string, fields: Fields) =>
+    plainCall(caller.client, `Lock/${method}`, fields);
   const leases = [];
   for (let i = 0; i < 4; i++) leases.push(await firstCaller().grant(60, 0x7000n + BigInt(i)));
   const keyOf = (lease: bigint): string => `c70/${lease.toString(16)}`;
   const [holder, ...others] = leases as [bigint, ...bigint[]];
-  for (const by of callers)
-    expect(await call(by, 'Lock', { name: 'c70', lease: Number(holder) })).toMatchObject({ key: keyOf(holder) });
+  for (const caller of callers)
+    expect(await call(caller, 'Lock', { name: 'c70', lease: Number(holder) })).toMatchObject({ key: keyOf(holder) });
   const order: string[] = [];
   const waiting: Promise<void>[] = [];
   for (const [i, lease] of others.entries()) {
-    const locked = call(caller(i), 'Lock', { name: 'c70', lease: Number(lease) });
+    const locked = call(callerAt(i), 'Lock', { name: 'c70', lease: Number(lease) });
     waiting.push(
       locked.then(async (response) => {
         order.push((response as { key: string }).key);
-        await call(caller(i + 1), 'Unlock', { key: keyOf(lease) });
+        await call(callerAt(i + 1), 'Unlock', { key: keyOf(lease) });
       }),
     );
     await untilQueued('c70', i + 2);
   }
   expect(order).toEqual([]);
-  expect(await call(caller(2), 'Unlock', { key: keyOf(holder) })).toMatchObject({ header: {} });
+  expect(await call(callerAt(2), 'Unlock', { key: keyOf(holder) })).toMatchObject({ header: {} });
   await Promise.all(waiting);
   expect(order).toEqual(others.map(keyOf));
   expect(await call(firstCaller(), 'Unlock', { key: 'c70/none' })).toMatchObject({ header: {} });
   expect(await call(firstCaller(), 'Lock', { name: 'c70', lease: 70_707 })).toEqual({ code: 2, text: notFound.text });
-  const { key } = (await call(caller(1), 'Lock', { name: 'c70z', lease: 0 })) as { key: string };
+  const { key } = (await call(callerAt(1), 'Lock', { name: 'c70z', lease: 0 })) as { key: string };
   const own = BigInt(`0x${key.split('/')[1]}`);
   expect((await firstCaller().timeToLive(own)).granted).toBe(60);
   await firstCaller().revoke(own);
@@ -566,39 +581,40 @@ test('C56, C58 a waiter fails as soon as its lease is revoked, and an abandoned 
     await firstCaller().grant(60),
     await firstCaller().grant(60),
   ] as const;
-  const lock = (by: TestClient, lease: bigint, timeoutMs?: number) =>
-    plainCall(by.client, 'Lock/Lock', { name: 'c56', lease: toInt64(lease) }, timeoutMs);
+  const lock = (caller: TestClient, lease: bigint, timeoutMs?: number) =>
+    plainCall(caller.client, 'Lock/Lock', { name: 'c56', lease: toInt64(lease) }, timeoutMs);
   await lock(firstCaller(), holder);
-  const waiting = lock(caller(1), dying);
+  const waiting = lock(callerAt(1), dying);
   await untilQueued('c56', 2);
-  await revoke(caller(2), dying);
+  await revoke(callerAt(2), dying);
   expect(await waiting).toEqual({ code: 2, text: 'mutex: session is expired' });
-  expect(await lock(caller(2), late, 300)).toMatchObject({ code: 4 });
+  expect(await lock(callerAt(2), late, 300)).toMatchObject({ code: 4 });
   await untilQueued('c56', 1);
   const campaign = { name: 'c58', lease: toInt64(late), value: 'v' };
   await plainCall(firstCaller().client, 'Election/Campaign', { ...campaign, lease: toInt64(holder) });
-  expect(await plainCall(caller(1).client, 'Election/Campaign', campaign, 300)).toMatchObject({ code: 4 });
+  expect(await plainCall(callerAt(1).client, 'Election/Campaign', campaign, 300)).toMatchObject({ code: 4 });
   await untilQueued('c58', 1);
   for (const lease of [holder, late]) await firstCaller().revoke(lease);
 });
 
-test('C71 Election: in order, no leader, stale leaders, every change observed', async () => {
-  const call = (by: TestClient, method: string, fields: Fields) => plainCall(by.client, `Election/${method}`, fields);
+test('C71 candidates are elected in order, former leaders have no effect, and Observe reports every change', async () => {
+  const call = (caller: TestClient, method: string, fields: Fields) =>
+    plainCall(caller.client, `Election/${method}`, fields);
   const [first, second] = [await firstCaller().grant(60), await firstCaller().grant(60)] as const;
-  const now = (by: TestClient) => call(by, 'Leader', { name: 'c71' });
+  const now = (caller: TestClient) => call(caller, 'Leader', { name: 'c71' });
   expect(await now(firstCaller())).toEqual({ code: 2, text: 'election: no leader' });
-  const observer = observe(caller(2).client, 'c71');
+  const observer = observe(callerAt(2).client, 'c71');
   const seen = async (): Promise<string> => (await observer.next()).replace(/^.*=(.*) c.*$/, '$1');
-  const campaign = async (by: TestClient, lease: bigint, value: string) =>
-    (await call(by, 'Campaign', { name: 'c71', lease: toInt64(lease), value })) as { leader: Fields };
+  const campaign = async (caller: TestClient, lease: bigint, value: string) =>
+    (await call(caller, 'Campaign', { name: 'c71', lease: toInt64(lease), value })) as { leader: Fields };
   const { leader } = await campaign(firstCaller(), first, 'one');
   const held: Fields = { ...leader, lease: toInt64(first) };
   expect(await seen()).toBe('one');
-  const waiting = campaign(caller(1), second, 'two');
+  const waiting = campaign(callerAt(1), second, 'two');
   await untilQueued('c71', 2);
-  await call(caller(1), 'Proclaim', { leader: held, value: 'again' });
+  await call(callerAt(1), 'Proclaim', { leader: held, value: 'again' });
   expect(await seen()).toBe('again');
-  expect(await call(caller(2), 'Resign', { leader: held })).toMatchObject({ header: {} });
+  expect(await call(callerAt(2), 'Resign', { leader: held })).toMatchObject({ header: {} });
   await waiting;
   expect(await seen()).toBe('two');
   expect(await call(firstCaller(), 'Proclaim', { leader: held, value: 'late' })).toEqual({
@@ -606,7 +622,7 @@ test('C71 Election: in order, no leader, stale leaders, every change observed', 
     text: 'election: not leader',
   });
   expect(await call(firstCaller(), 'Resign', { leader: held })).toMatchObject({ header: {} });
-  for (const by of callers) expect(await now(by)).toMatchObject({ kv: { value: 'two' } });
+  for (const caller of callers) expect(await now(caller)).toMatchObject({ kv: { value: 'two' } });
   observer.raw.cancel();
   for (const lease of [first, second]) await firstCaller().revoke(lease);
 });
@@ -628,27 +644,27 @@ test('C50 NOSPACE rejects grants and puts but allows deletes, revokes and keep-a
   await firstCaller().put('c50/expiring', 'x', expiring);
   await alarm(activate, noSpace);
   const full = { code: 8, text: 'etcdserver: mvcc: database space exceeded' };
-  for (const by of callers) {
-    await expect(by.grant(60)).rejects.toEqual(full);
-    await expect(by.put('c50/more')).rejects.toEqual(full);
-    await expect(txn(by, { success: [putOp('c50/more')] })).rejects.toEqual(full);
+  for (const caller of callers) {
+    await expect(caller.grant(60)).rejects.toEqual(full);
+    await expect(caller.put('c50/more')).rejects.toEqual(full);
+    await expect(txn(caller, { success: [putOp('c50/more')] })).rejects.toEqual(full);
   }
-  expect(await keepAlive(caller(1).client, [kept])).toEqual([60]);
-  await caller(2).revoke(revoked);
+  expect(await keepAlive(callerAt(1).client, [kept])).toEqual([60]);
+  await callerAt(2).revoke(revoked);
   for (let tries = 0; (await firstCaller().count('c50/expiring')) > 0 && tries < 300; tries++) await pause(20);
   expect((await firstCaller().timeToLive(expiring)).granted).toBe(0);
-  expect(await caller(1).delete('c50/kept')).toBe(1);
+  expect(await callerAt(1).delete('c50/kept')).toBe(1);
   await alarm(deactivate, noSpace);
   await firstCaller().put('c50/more', 'x', kept);
   await alarm(activate, corrupt);
   const damaged = { code: 15, text: 'etcdserver: corrupt cluster' };
-  for (const by of callers) {
-    await expect(by.put('c50/more')).rejects.toEqual(damaged);
-    await expect(by.revoke(kept)).rejects.toEqual(damaged);
+  for (const caller of callers) {
+    await expect(caller.put('c50/more')).rejects.toEqual(damaged);
+    await expect(caller.revoke(kept)).rejects.toEqual(damaged);
   }
-  expect(await keepAlive(caller(1).client, [kept])).toEqual([60]);
+  expect(await keepAlive(callerAt(1).client, [kept])).toEqual([60]);
   await alarm(deactivate, corrupt);
-  await caller(2).revoke(kept);
+  await callerAt(2).revoke(kept);
 });
 
 // ── faults and overload ──
@@ -691,7 +707,7 @@ async function moveLeader(leader: MemberProcess): Promise<void> {
   const target = members.find(({ name }) => name === cluster.members[(from + 1) % 3]?.name);
   const request = { targetID: target?.ID ?? 0 };
   const move = '/etcdserverpb.Maintenance/MoveLeader';
-  await caller(from).client.call(move, wire.MoveLeaderRequest, wire.MoveLeaderResponse, request);
+  await callerAt(from).client.call(move, wire.MoveLeaderRequest, wire.MoveLeaderResponse, request);
 }
 
 test('C49 a 1 MiB POST to /leases on the peer port closes the connection without leaking memory', async () => {
@@ -752,7 +768,7 @@ test('C68 after the preceding tests, all members have the same state, also after
   expect(digest).toMatch(/^[0-9a-f]+$/);
 }, 120_000);
 
-test('C5 leases -1 and the smallest int64 come back with their keys after a restart of all, and can be revoked', async () => {
+test('C5 leases with negative ids survive a full restart with their keys, and can be revoked', async () => {
   for (const id of [-1n, int64Min]) {
     await insist(() => firstCaller().grant(600, id));
     await insist(() => firstCaller().put(`c5/${id}`, 'x', id));
@@ -761,15 +777,15 @@ test('C5 leases -1 and the smallest int64 come back with their keys after a rest
   for (const member of cluster.members) member.start();
   await cluster.ready(60_000);
   expect((await settledDigests(cluster)).size).toBe(1);
-  for (const by of callers) {
-    await insist(() => by.count('c5'));
-    const listed = await by.leases();
+  for (const caller of callers) {
+    await insist(() => caller.count('c5'));
+    const listed = await caller.leases();
     for (const id of [-1n, int64Min]) {
       expect(listed).toContain(id);
-      expect((await insist(() => by.timeToLive(id))).keys).toEqual([`c5/${id}`]);
+      expect((await insist(() => caller.timeToLive(id))).keys).toEqual([`c5/${id}`]);
     }
   }
-  for (const id of [-1n, int64Min]) await insist(() => caller(1).revoke(id));
+  for (const id of [-1n, int64Min]) await insist(() => callerAt(1).revoke(id));
   expect(await insist(() => firstCaller().count('c5/', 'c50'))).toBe(0);
 }, 120_000);
 
@@ -800,6 +816,6 @@ test('C59 without a leader, hasleader streams fail with "no leader" after 3 elec
   for (const member of others) member.start();
   await cluster.ready(60_000);
   expect(survivor.running).toBe(true);
-  await insist(() => caller(1).put('c59', 'x'));
+  await insist(() => callerAt(1).put('c59', 'x'));
   expect((await ordinary.watch.next()).events).toHaveLength(1);
 }, 120_000);

@@ -38,11 +38,11 @@ export class Example {
     for (;;) {
       const found = this.lines.slice(from).find((line) => pattern.test(line));
       if (found !== undefined) return found;
-      const leftMs = endMs - performance.now();
-      if (leftMs <= 0 || this.#exited)
+      const remainingMs = endMs - performance.now();
+      if (remainingMs <= 0 || this.#exited)
         throw new Error(`${this.#name} did not print ${pattern}, but:\n${this.lines.join('\n')}`);
       await new Promise<void>((resolve) => {
-        const timer = setTimeout(resolve, leftMs);
+        const timer = setTimeout(resolve, remainingMs);
         this.#waiting.add(() => {
           clearTimeout(timer);
           resolve();

@@ -10,10 +10,10 @@ import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
 export async function fuzz(input: Buffer): Promise<void> {
-  const [head, ...records] = splitRecords(input);
+  const [headerRecord, ...records] = splitRecords(input);
   const chunks = records.filter(({ length }) => length > 0);
   checkScanner(chunks);
-  const [start, ...headers] = head.toString('latin1').split('\n');
+  const [start, ...headers] = headerRecord.toString('latin1').split('\n');
   const body = chunks.flatMap((chunk) => [chunk.length.toString(16), chunk.toString('latin1')]);
   const lines = [
     `${start} HTTP/1.1`,

@@ -19,9 +19,9 @@ export async function fuzz(input: Buffer): Promise<void> {
   const reads = [[Buffer.from(preface), encodeFrame(record(frameTypes.settings, 0, 0, []))]];
   for (const each of splitRecords(input)) {
     const bytes = each[0] & raw ? each.subarray(1) : encodeFrame(each);
-    const at = each[0] & splitsRead ? bytes.length >> 1 : bytes.length;
-    reads.at(-1).push(bytes.subarray(0, at));
-    if (each[0] & (endsRead | splitsRead)) reads.push([bytes.subarray(at)]);
+    const offset = each[0] & splitsRead ? bytes.length >> 1 : bytes.length;
+    reads.at(-1).push(bytes.subarray(0, offset));
+    if (each[0] & (endsRead | splitsRead)) reads.push([bytes.subarray(offset)]);
   }
   checkOutput(
     await runConnection(
@@ -40,15 +40,15 @@ function encodeFrame(record: Buffer): Buffer {
 function checkOutput(output: Buffer): void {
   const decoder = new HpackDecoder();
   const states = new Map<number, 'open' | 'closed'>();
-  for (let at = 0, end = 0; at < output.length; at = end) {
-    end = at + 9 + output.readUIntBE(at, 3);
-    assert(end <= output.length && end - at <= 9 + 16_384, 'a truncated or oversized frame');
-    const [type, frameFlags, id] = [output[at + 3], output[at + 4], output.readUInt32BE(at + 5)];
+  for (let offset = 0, end = 0; offset < output.length; offset = end) {
+    end = offset + 9 + output.readUIntBE(offset, 3);
+    assert(end <= output.length && end - offset <= 9 + 16_384, 'a truncated or oversized frame');
+    const [type, frameFlags, id] = [output[offset + 3], output[offset + 4], output.readUInt32BE(offset + 5)];
     if (type === frameTypes.resetStream) states.set(id, 'closed');
     if (type !== frameTypes.data && type !== frameTypes.headers) continue;
     assert.notEqual(states.get(id), 'closed', 'a frame after the end of its stream');
     if (type === frameTypes.data) assert(states.has(id), 'DATA before HEADERS');
-    else decoder.read(output, at + 9, end, { field() {} });
+    else decoder.read(output, offset + 9, end, { field() {} });
     states.set(id, frameFlags & flags.endStream ? 'closed' : 'open');
   }
 }

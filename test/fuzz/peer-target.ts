@@ -33,13 +33,13 @@ import { joinRecords, splitRecords } from './records.ts';
 import { failOnUncaught } from './uncaught.ts';
 
 const self = 2n;
-const facts = localPeerInfo(2, 'http://127.0.0.1:2380');
+const info = localPeerInfo(2, 'http://127.0.0.1:2380');
 const identity = { clusterId: 7n, boot: 2, token: 5n };
-const hello = { protocol: 2, member: 1n, target: self, purpose: 'messages', ...identity, ...facts };
-const checks = {
+const hello = { protocol: 2, member: 1n, target: self, purpose: 'messages', ...identity, ...info };
+const local = {
   ...identity,
   self,
-  info: facts,
+  info,
   dataFormat: 2,
   isMember: (member) => member <= 3n,
   highestBoot: () => 2,
@@ -57,7 +57,8 @@ export function fuzz(input: Buffer): Promise<void> {
     if (mode % 2 === 0) channel.open(defaultTimings);
     channel.consume((frame) => decoders[frame.type]?.(frame));
     const readBytes = mode >> 1 || bytes.length;
-    for (let at = 0; at < bytes.length; at += readBytes) socket.push(bytes.subarray(at, at + readBytes));
+    for (let offset = 0; offset < bytes.length; offset += readBytes)
+      socket.push(bytes.subarray(offset, offset + readBytes));
     await nextTurn();
     channel.end('end of input');
   });
@@ -75,8 +76,8 @@ const decoders: Record<string, (frame: Frame) => unknown> = {
   hello({ body }) {
     const received = readHello(body);
     if ('reason' in received) return;
-    checkDialer(received, checks);
-    checkAcceptor(received, { ...hello, member: self, target: 1n }, checks);
+    checkDialer(received, local);
+    checkAcceptor(received, { ...hello, member: self, target: 1n }, local);
     if (isPeerUrl(received.url)) peerUrlHost(received.url);
   },
   message({ body, owned }) {

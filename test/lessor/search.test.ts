@@ -13,13 +13,13 @@ test.each([1, 2])(
 );
 
 test('leases are ordered by unsigned id and can be filtered by key range or lack of keys', () => {
-  const feeder = new MachineDriver(new StateMachine());
-  for (const id of [-1n, 5n, 2n, -(2n ** 63n)]) feeder.do({ type: 'grant', id, ttlMs: 1_000 });
-  for (const key of ['b/2', 'a/1', 'b/1']) feeder.do(put(key, '', { lease: 5n }));
-  feeder.do(put('b/3', '', { lease: -1n }));
-  const find = (more: object) => {
+  const driver = new MachineDriver(new StateMachine());
+  for (const id of [-1n, 5n, 2n, -(2n ** 63n)]) driver.do({ type: 'grant', id, ttlMs: 1_000 });
+  for (const key of ['b/2', 'a/1', 'b/1']) driver.do(put(key, '', { lease: 5n }));
+  driver.do(put('b/3', '', { lease: -1n }));
+  const find = (overrides: object) => {
     const all = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 2 };
-    const { leases, next } = runToCompletion(feeder.machine.findLeases({ ...all, ...more }));
+    const { leases, next } = runToCompletion(driver.machine.findLeases({ ...all, ...overrides }));
     return [...leases.map(({ id, keyCount, keys }) => [id, keyCount, keys.map(({ key }) => key)]), next];
   };
   expect(find({ countMax: 2 })).toEqual([[2n, 0, []], [5n, 3, ['a/1', 'b/1']], 5n]);
@@ -29,13 +29,13 @@ test('leases are ordered by unsigned id and can be filtered by key range or lack
 });
 
 test('a page ends once its keys reach a megabyte, and the next continues after it', () => {
-  const feeder = new MachineDriver(new StateMachine());
+  const driver = new MachineDriver(new StateMachine());
   for (const id of [1n, 2n, 3n]) {
-    feeder.do({ type: 'grant', id, ttlMs: 1_000 });
-    for (const n of [1, 2]) feeder.do(put(`${id}${n}`.padEnd(600_000, '.'), '', { lease: id }));
+    driver.do({ type: 'grant', id, ttlMs: 1_000 });
+    for (const n of [1, 2]) driver.do(put(`${id}${n}`.padEnd(600_000, '.'), '', { lease: id }));
   }
   const search = { keys: undefined, after: 0n, countMax: 10, withoutKeys: false, keysMax: 10 };
-  const first = runToCompletion(feeder.machine.findLeases(search));
+  const first = runToCompletion(driver.machine.findLeases(search));
   expect([first.leases.length, first.next]).toEqual([1, 1n]);
-  expect(runToCompletion(feeder.machine.findLeases({ ...search, after: 2n })).leases.map(({ id }) => id)).toEqual([3n]);
+  expect(runToCompletion(driver.machine.findLeases({ ...search, after: 2n })).leases.map(({ id }) => id)).toEqual([3n]);
 });

@@ -7,19 +7,20 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { tempDir } from '../support/temp.ts';
 import { bounds, compile, findCompiler, guards, search } from './runs.ts';
 
-const name = findCompiler();
-if (name === undefined) process.stderr.write('the lease model is not run: there is no g++ or clang++ on the PATH\n');
+const compiler = findCompiler();
+if (compiler === undefined)
+  process.stderr.write('the lease model is not run: there is no g++ or clang++ on the PATH\n');
 
-describe.skipIf(name === undefined)('the lease model', () => {
+describe.skipIf(compiler === undefined)('the lease model', () => {
   const folder = tempDir('lease-model-');
   let program = '';
   beforeAll(() => {
-    program = compile(name ?? '', folder);
+    program = compile(compiler ?? '', folder);
   });
 
   const short = [...bounds, ...guards].filter((run) => run.short);
-  it.each(short)('$words: $expected', async ({ words, expected }) => {
-    const { outcome, output } = await search(program, `seconds=50 bits=18 ${words}`);
+  it.each(short)('$args: $expected', async ({ args, expected }) => {
+    const { outcome, output } = await search(program, `seconds=50 bits=18 ${args}`);
     expect(outcome, output).toBe(expected);
   });
 });

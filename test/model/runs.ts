@@ -10,7 +10,7 @@ const source: string = fileURLToPath(new URL('lease.cpp', import.meta.url));
 
 /** The arguments of one search and its expected outcome: `holds`, or the first invariant violated. */
 export interface Run {
-  readonly words: string;
+  readonly args: string;
   readonly expected: 'holds' | 'L1' | 'L2' | 'L3' | 'L8' | 'R4';
   /** Set if the search takes only seconds and is part of the test suite. */
   readonly short?: true;
@@ -32,19 +32,19 @@ export function findCompiler(): string | undefined {
 }
 
 /** Compiles the model into `folder` and returns the program's path. */
-export function compile(name: string, folder: string): string {
+export function compile(compiler: string, folder: string): string {
   const program = join(folder, 'lease');
-  const { status, stderr } = spawnSync(name, ['-O1', '-std=c++17', '-Wall', '-o', program, source], {
+  const { status, stderr } = spawnSync(compiler, ['-O1', '-std=c++17', '-Wall', '-o', program, source], {
     encoding: 'utf8',
   });
-  if (status !== 0) throw new Error(`${name} does not compile ${source}:\n${stderr}`);
+  if (status !== 0) throw new Error(`${compiler} failed to compile ${source}:\n${stderr}`);
   return program;
 }
 
 /** Runs one search to its end. */
-export function search(program: string, words: string): Promise<SearchResult> {
+export function search(program: string, args: string): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, words.split(' ').filter(Boolean), { stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(program, args.split(' ').filter(Boolean), { stdio: ['ignore', 'pipe', 'pipe'] });
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));
     child.stderr.on('data', (chunk: Buffer) => (output += chunk.toString()));
@@ -61,41 +61,41 @@ export function search(program: string, words: string): Promise<SearchResult> {
 
 /** Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with `slowest=1`. */
 export const bounds: readonly Run[] = [
-  { words: 'log=3 checkpoints=0 clears=0', expected: 'holds', short: true },
-  { words: 'log=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0', expected: 'holds', short: true },
-  { words: 'log=3 slowest=1 empties=1 handOvers=2 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'log=3', expected: 'holds' },
-  { words: 'log=4 slowest=1', expected: 'holds' },
-  { words: 'log=3 slowest=2 units=2 fastest=3 handOvers=0', expected: 'holds' },
-  { words: 'log=4 slowest=1 revokes=1 grants=1 clears=0 handOvers=0', expected: 'holds' },
-  { words: 'log=3 slowest=1 lag=1 handOvers=0', expected: 'holds' },
-  { words: 'log=3 slowest=1 empties=1 renewals=2 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'log=3 slowest=1 lateAnswers=1 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'log=4 handOvers=0', expected: 'holds' },
-  { words: 'log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=3 checkpoints=0 clears=0', expected: 'holds', short: true },
+  { args: 'log=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0', expected: 'holds', short: true },
+  { args: 'log=3 slowest=1 empties=1 handOvers=2 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=3', expected: 'holds' },
+  { args: 'log=4 slowest=1', expected: 'holds' },
+  { args: 'log=3 slowest=2 units=2 fastest=3 handOvers=0', expected: 'holds' },
+  { args: 'log=4 slowest=1 revokes=1 grants=1 clears=0 handOvers=0', expected: 'holds' },
+  { args: 'log=3 slowest=1 lag=1 handOvers=0', expected: 'holds' },
+  { args: 'log=3 slowest=1 empties=1 renewals=2 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=3 slowest=1 lateAnswers=1 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=4 handOvers=0', expected: 'holds' },
+  { args: 'log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
   {
-    words: 'log=3 terms=2 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
+    args: 'log=3 terms=2 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
     expected: 'holds',
     short: true,
   },
-  { words: 'log=4 slowest=1 puts=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'log=4 slowest=1 puts=1 grants=1 clears=0 handOvers=0', expected: 'holds' },
-  { words: 'log=4 terms=2 slowest=1 puts=1 grants=1 handOvers=0', expected: 'holds' },
+  { args: 'log=4 slowest=1 puts=1 grants=1 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=4 slowest=1 puts=1 grants=1 clears=0 handOvers=0', expected: 'holds' },
+  { args: 'log=4 terms=2 slowest=1 puts=1 grants=1 handOvers=0', expected: 'holds' },
   {
-    words: 'log=3 slowest=1 puts=1 grants=1 lag=1 lateAnswers=1 checkpoints=0 clears=0 handOvers=0',
+    args: 'log=3 slowest=1 puts=1 grants=1 lag=1 lateAnswers=1 checkpoints=0 clears=0 handOvers=0',
     expected: 'holds',
   },
-  { words: 'log=3 terms=2 slowest=1 handOvers=0', expected: 'holds', short: true },
-  { words: 'log=3 terms=2 slowest=1 empties=1 lag=1 handOvers=0', expected: 'holds' },
-  { words: 'log=5 terms=2 slowest=1 checkpoints=2 clears=2 expires=0 handOvers=0', expected: 'holds' },
-  { words: 'log=4 terms=2 slowest=1 revokes=1 grants=1 handOvers=0', expected: 'holds' },
-  { words: 'log=4 notes=0 handOvers=0', expected: 'holds' },
-  { words: 'members=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'members=4 voters=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'members=4 changes=2 log=4 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
-  { words: 'members=4 changes=1 log=3 ttl=1 slowest=1 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'log=3 terms=2 slowest=1 handOvers=0', expected: 'holds', short: true },
+  { args: 'log=3 terms=2 slowest=1 empties=1 lag=1 handOvers=0', expected: 'holds' },
+  { args: 'log=5 terms=2 slowest=1 checkpoints=2 clears=2 expires=0 handOvers=0', expected: 'holds' },
+  { args: 'log=4 terms=2 slowest=1 revokes=1 grants=1 handOvers=0', expected: 'holds' },
+  { args: 'log=4 notes=0 handOvers=0', expected: 'holds' },
+  { args: 'members=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'members=4 voters=4 changes=1 log=3 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'members=4 changes=2 log=4 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'members=4 changes=1 log=3 ttl=1 slowest=1 checkpoints=0 clears=0', expected: 'holds' },
   {
-    words: 'members=4 changes=1 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0',
+    args: 'members=4 changes=1 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0',
     expected: 'holds',
     short: true,
   },
@@ -104,61 +104,60 @@ export const bounds: readonly Run[] = [
 /** Each run removes one guard. The last three guards are redundant, so the invariants still hold. */
 export const guards: readonly Run[] = [
   {
-    words: 'without=learnerRounds members=4 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
+    args: 'without=learnerRounds members=4 log=2 terms=2 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
     expected: 'L1',
     short: true,
   },
   {
-    words:
-      'without=newestVoters members=4 changes=2 log=4 terms=2 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
+    args: 'without=newestVoters members=4 changes=2 log=4 terms=2 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0 only=L1',
     expected: 'L1',
   },
-  { words: 'without=oneChange members=4 changes=2 log=3 slowest=1', expected: 'R4', short: true },
-  { words: 'without=ownFirst members=4 voters=4 changes=2 log=3 slowest=1', expected: 'R4', short: true },
-  { words: 'without=learnerCopies members=4 log=3 slowest=1', expected: 'R4', short: true },
-  { words: 'without=directory log=3 slowest=1', expected: 'R4', short: true },
-  { words: 'without=noteEnds log=4 slowest=1 handOvers=0 only=L1', expected: 'L1' },
-  { words: 'without=noteBegins log=3 slowest=1 handOvers=0 only=L1', expected: 'L1', short: true },
-  { words: 'without=pause log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1', short: true },
-  { words: 'without=pauseCommitted log=3 slowest=1 empties=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=lastEntry log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1', short: true },
-  { words: 'without=lastTerm log=4 slowest=1 empties=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=toldStamp log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=round log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=freshRound log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=ownEntry log=3 slowest=1 lag=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=pendingExpire log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=pendingCheckpoint log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
-  { words: 'without=pendingRevoke log=3 slowest=1 revokes=1 checkpoints=0 clears=0', expected: 'L2' },
+  { args: 'without=oneChange members=4 changes=2 log=3 slowest=1', expected: 'R4', short: true },
+  { args: 'without=ownFirst members=4 voters=4 changes=2 log=3 slowest=1', expected: 'R4', short: true },
+  { args: 'without=learnerCopies members=4 log=3 slowest=1', expected: 'R4', short: true },
+  { args: 'without=directory log=3 slowest=1', expected: 'R4', short: true },
+  { args: 'without=noteEnds log=4 slowest=1 handOvers=0 only=L1', expected: 'L1' },
+  { args: 'without=noteBegins log=3 slowest=1 handOvers=0 only=L1', expected: 'L1', short: true },
+  { args: 'without=pause log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1', short: true },
+  { args: 'without=pauseCommitted log=3 slowest=1 empties=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=lastEntry log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1', short: true },
+  { args: 'without=lastTerm log=4 slowest=1 empties=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=toldStamp log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=round log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=freshRound log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=ownEntry log=3 slowest=1 lag=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=pendingExpire log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=pendingCheckpoint log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
+  { args: 'without=pendingRevoke log=3 slowest=1 revokes=1 checkpoints=0 clears=0', expected: 'L2' },
   {
-    words: 'without=readIndex log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
+    args: 'without=readIndex log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0',
     expected: 'L2',
     short: true,
   },
   {
-    words: 'without=stamp log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0 only=L8',
+    args: 'without=stamp log=3 slowest=1 puts=1 grants=1 checkpoints=0 clears=0 handOvers=0 only=L8',
     expected: 'L8',
     short: true,
   },
-  { words: 'without=goneIndex log=2 terms=1 slowest=1 revokes=1 grants=1 handOvers=0', expected: 'L2', short: true },
-  { words: 'without=clearCommitted log=3 terms=2 slowest=1 handOvers=0 only=L1', expected: 'L1', short: true },
-  { words: 'without=clearStamp log=5 terms=2 slowest=1 checkpoints=2 clears=2 expires=0 handOvers=0', expected: 'L3' },
-  { words: 'without=record log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
-  { words: 'without=lookAgain log=5 slowest=1 checkpoints=2 handOvers=0 only=L1', expected: 'L1' },
-  { words: 'without=leadership log=3 slowest=1 lag=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=oneStep log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=goneIndex log=2 terms=1 slowest=1 revokes=1 grants=1 handOvers=0', expected: 'L2', short: true },
+  { args: 'without=clearCommitted log=3 terms=2 slowest=1 handOvers=0 only=L1', expected: 'L1', short: true },
+  { args: 'without=clearStamp log=5 terms=2 slowest=1 checkpoints=2 clears=2 expires=0 handOvers=0', expected: 'L3' },
+  { args: 'without=record log=3 slowest=1 handOvers=0 only=L1', expected: 'L1' },
+  { args: 'without=lookAgain log=5 slowest=1 checkpoints=2 handOvers=0 only=L1', expected: 'L1' },
+  { args: 'without=leadership log=3 slowest=1 lag=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=oneStep log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
   {
-    words: 'without=laterDeadline log=3 slowest=1 renewals=2 handOvers=0 checkpoints=0 clears=0 only=L1',
+    args: 'without=laterDeadline log=3 slowest=1 renewals=2 handOvers=0 checkpoints=0 clears=0 only=L1',
     expected: 'L1',
   },
-  { words: 'without=dutyEnds log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=stamp log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=decision log=3 slowest=1 outbox=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=margin log=3 ttl=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0 only=L1', expected: 'L1' },
-  { words: 'without=noteApplied log=4 slowest=1 handOvers=0', expected: 'holds' },
-  { words: 'without=leftRaised log=3 slowest=1 raised=1 checkpoints=0 clears=0', expected: 'holds' },
+  { args: 'without=dutyEnds log=3 slowest=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=stamp log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=decision log=3 slowest=1 outbox=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=margin log=3 ttl=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: 'without=noteApplied log=4 slowest=1 handOvers=0', expected: 'holds' },
+  { args: 'without=leftRaised log=3 slowest=1 raised=1 checkpoints=0 clears=0', expected: 'holds' },
   {
-    words: 'without=votersAtEnd members=4 changes=1 log=3 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0',
+    args: 'without=votersAtEnd members=4 changes=1 log=3 ttl=1 slowest=1 handOvers=0 checkpoints=0 clears=0',
     expected: 'holds',
   },
 ];

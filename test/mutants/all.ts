@@ -10,7 +10,7 @@ import { expiryMutants } from './catalog/expiry.ts';
 import { healthMutants } from './catalog/health.ts';
 import { leaseStateMutants } from './catalog/lease-state.ts';
 import { lockMutants } from './catalog/lock.ts';
-import { memberMutants } from './catalog/membership.ts';
+import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
 import { raftMutants } from './catalog/raft.ts';
 import { rareMutants } from './catalog/rare.ts';
@@ -24,7 +24,7 @@ import type { Mutant } from './mutant.ts';
 
 export const mutants: readonly Mutant[] = [
   ...raftMutants,
-  ...memberMutants,
+  ...membershipMutants,
   ...storageMutants,
   ...walMutants,
   ...renewalMutants,
@@ -45,5 +45,5 @@ export const mutants: readonly Mutant[] = [
   ...healthMutants,
 ];
 
-/** Ids of the fastest, as measured by `npm run mutants`. */
+/** The ids of the mutants that are caught fastest, as measured by `npm run mutants`. */
 export const fastest: readonly string[] = ['M05', 'M01', 'M22', 'M45', 'M43'];

@@ -25,7 +25,7 @@ test('ids are unique, and the pair of each equivalent mutant exists', () => {
 test.each(fastest)('%s is caught', { timeout: 60_000 }, async (id) => {
   const mutant = mutants.find((one) => one.id === id);
   if (mutant === undefined) throw new Error(`${id} is not a mutant`);
-  const result = await runner.hunt(mutant, { firstSeed: 1, seeds: 200, seconds: 20 });
+  const result = await runner.test(mutant, { firstSeed: 1, seeds: 200, seconds: 20 });
   expect(result).toMatchObject({ outcome: 'caught', good: true });
   expect(mutant.caughtBy).toContain(result.invariant);
 });

@@ -54,7 +54,7 @@ interface SearchTotals {
 export class MutantRunner {
   readonly #tree = new TreeCopy();
 
-  async hunt(mutant: Mutant, limits: SearchLimits): Promise<MutantResult> {
+  async test(mutant: Mutant, limits: SearchLimits): Promise<MutantResult> {
     const startMs = performance.now();
     const makeResult = (rest: Partial<MutantResult>): MutantResult => {
       const outcome = rest.outcome ?? 'survived';
@@ -73,44 +73,44 @@ export class MutantRunner {
       };
     };
     const totals: SearchTotals = { seeds: 0, crashes: 0, line: '', violation: undefined };
-    for (const hunt of mutant.searches) {
+    for (const test of mutant.searches) {
       const secondsLeft = (): number => limits.seconds - (performance.now() - startMs) / 1_000;
-      const patchError = await this.#search(mutant, hunt, limits, secondsLeft, totals);
+      const patchError = await this.#runUntilCaught(mutant, test, limits, secondsLeft, totals);
       if (patchError !== undefined) return makeResult({ outcome: 'misfit', line: patchError.message });
       const { violation, seeds, crashes, line } = totals;
       if (violation !== undefined)
-        return makeResult({ outcome: 'caught', invariant: violation.invariant, hunt, seeds, crashes, line });
+        return makeResult({ outcome: 'caught', invariant: violation.invariant, hunt: test, seeds, crashes, line });
     }
     const outcome = mutant.equivalent === undefined ? 'survived' : 'harmless';
     return makeResult({ outcome, seeds: totals.seeds, crashes: totals.crashes, line: totals.line });
   }
 
   /** Runs one search until it finds a violation that the unmodified code does not have with the same seed. */
-  async #search(
+  async #runUntilCaught(
     mutant: Mutant,
-    hunt: SearchName,
+    test: SearchName,
     limits: SearchLimits,
     secondsLeft: () => number,
     totals: SearchTotals,
   ): Promise<Error | undefined> {
-    let { firstSeed, seeds } = { ...limits, seeds: Math.min(limits.seeds, seedsMax(hunt)) };
+    let { firstSeed, seeds } = { ...limits, seeds: Math.min(limits.seeds, seedsMax(test)) };
     while (seeds > 0 && secondsLeft() > 0) {
       const revert = this.#tree.plant(mutant);
       if (revert instanceof Error) return revert;
-      const all = await this.run(hunt, { firstSeed, seeds, seconds: secondsLeft() });
+      const events = await this.run(test, { firstSeed, seeds, seconds: secondsLeft() });
       revert();
-      const caught = all.find(({ type }) => type === 'caught');
-      const last = all.findLast(({ type }) => type !== 'end');
-      totals.crashes += all.filter(({ type }) => type === 'crash').length;
-      totals.seeds += all.find(({ type }) => type === 'end')?.seeds ?? 0;
+      const caught = events.find(({ type }) => type === 'caught');
+      const last = events.findLast(({ type }) => type !== 'end');
+      totals.crashes += events.filter(({ type }) => type === 'crash').length;
+      totals.seeds += events.find(({ type }) => type === 'end')?.seeds ?? 0;
       if (last !== undefined) totals.line = firstLine(last.message ?? '');
       if (caught?.seed === undefined) return undefined;
-      const clean = await this.run(hunt, { firstSeed: caught.seed, seeds: 1, seconds: 60 });
+      const clean = await this.run(test, { firstSeed: caught.seed, seeds: 1, seconds: 60 });
       if (clean.every(({ type }) => type === 'end')) {
         totals.violation = caught;
         return undefined;
       }
-      totals.line = `the clean tree fails with seed ${caught.seed} of ${hunt} as well`;
+      totals.line = `the clean tree fails with seed ${caught.seed} of ${test} as well`;
       seeds -= caught.seed + 1 - firstSeed;
       firstSeed = caught.seed + 1;
     }
@@ -137,13 +137,13 @@ export class MutantRunner {
     return new Promise((resolve) => {
       const child = spawn(process.execPath, args, { cwd: this.#tree.path, stdio: ['ignore', 'pipe', 'pipe'] });
       // Kill the process if a seed never finishes.
-      const guard = setTimeout(() => child.kill('SIGKILL'), (seconds + 60) * 1_000);
+      const killTimer = setTimeout(() => child.kill('SIGKILL'), (seconds + 60) * 1_000);
       const out: Buffer[] = [];
       const errors: Buffer[] = [];
       child.stdout.on('data', (chunk: Buffer) => out.push(chunk));
       child.stderr.on('data', (chunk: Buffer) => errors.push(chunk));
       child.on('close', () => {
-        clearTimeout(guard);
+        clearTimeout(killTimer);
         const events = Buffer.concat(out)
           .toString()
           .split('\n')

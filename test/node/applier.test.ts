@@ -8,8 +8,8 @@ import { NodeHarness } from './harness.ts';
 
 test.each([
   { host: 'has no clock', longFrom: undefined, steps: applyStepsPerTurnMax },
-  { host: 'finds the turn long after three steps', longFrom: 3, steps: 3 },
-  { host: 'finds it long from the start', longFrom: 0, steps: 1 },
+  { host: 'runs out of time after three steps', longFrom: 3, steps: 3 },
+  { host: 'is out of time from the start', longFrom: 0, steps: 1 },
 ])('if the host $host, a turn takes $steps steps', ({ longFrom, steps }) => {
   let stepCount = 0;
   const applier = new Applier(function* (): Steps<void> {
@@ -22,8 +22,8 @@ test.each([
 
 test.each([
   { host: 'has no clock', longFrom: undefined, steps: 1 },
-  { host: 'finds the turn long after three steps', longFrom: 3, steps: 3 },
-  { host: 'never finds it long', longFrom: 99, steps: 10 },
+  { host: 'runs out of time after three steps', longFrom: 3, steps: 3 },
+  { host: 'never runs out of time', longFrom: 99, steps: 10 },
 ])('if the host $host, a tick takes $steps of ten deferred hashing steps', ({ longFrom, steps }) => {
   let stepCount = 0;
   const applier = new Applier(() => expect.unreachable());
@@ -41,7 +41,7 @@ test('deferred hashing continues on every tick, not only on Raft ticks', () => {
 
 test('the first steps of a process are small, and later ones have the default size', () => {
   const changes = 4 * changesPerStep * applyStepsPerTurnMax;
-  const turnsOfTxns = (coldSteps: number): number[] => {
+  const countTurnsPerTxn = (coldSteps: number): number[] => {
     const harness = new NodeHarness({ coldSteps }).lead().ack();
     return ['a', 'b'].map((name) => {
       const before = harness.turns;
@@ -57,7 +57,7 @@ test('the first steps of a process are small, and later ones have the default si
       return harness.turns - before;
     });
   };
-  const [[first = 0, second], [baseline = 0]] = [turnsOfTxns(changes / changesPerColdStep), turnsOfTxns(0)];
+  const [[first = 0, second], [baseline = 0]] = [countTurnsPerTxn(changes / changesPerColdStep), countTurnsPerTxn(0)];
   expect(first).toBeGreaterThan(3 * baseline);
   expect(second).toBe(baseline);
 });

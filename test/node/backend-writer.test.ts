@@ -19,13 +19,13 @@ function setup(tail = 0) {
   const written: Index[] = [];
   const dropped: Index[] = [];
   const machine = new StateMachine();
-  const lengthOf = (entriesMax: number, bytesMax: number): number =>
+  const tailLength = (entriesMax: number, bytesMax: number): number =>
     entriesMax === logTrailingEntriesMax && bytesMax > 0 ? tail : Math.floor(bytesMax / entryBytes);
   const raft = {
     persistedIndex: 0,
     base: { index: 0, term: 0 },
     indexBeforeTail: (entriesMax: number, bytesMax: number) =>
-      entriesMax === logWaitingEntriesMax ? 0 : machine.appliedIndex - lengthOf(entriesMax, bytesMax),
+      entriesMax === logWaitingEntriesMax ? 0 : machine.appliedIndex - tailLength(entriesMax, bytesMax),
     compact: (index: Index) => (raft.base = { index, term: 1 }),
     reportSnapshot: () => undefined,
     followers: [] as { readonly member: bigint; match: Index; silentTicks: number }[],
@@ -156,8 +156,8 @@ test.each([
   const { raft, machine, applyAndFlush } = setupLaggingFollower(stateBytes);
   for (let round = 1; round <= 30; round++) {
     applyAndFlush(round);
-    const isHeld = machine.appliedIndex - 10 <= entries;
-    expect(raft.base.index).toBe(Math.min(machine.appliedIndex - 5, isHeld ? 10 : Number.POSITIVE_INFINITY));
+    const isRetained = machine.appliedIndex - 10 <= entries;
+    expect(raft.base.index).toBe(Math.min(machine.appliedIndex - 5, isRetained ? 10 : Number.POSITIVE_INFINITY));
   }
 });
 

@@ -7,26 +7,27 @@ import type { Entry, EntryKind } from '../../src/storage/format/entry.ts';
 
 const entry = (kind: EntryKind, payload: Uint8Array, index = 2): Entry => ({ index, term: 1, kind, payload });
 const origin = { member: 1n, boot: 1, seq: 1 };
-const revokes = (id: bigint): Uint8Array => packCommands([encodeCommand({ origin, command: { type: 'revoke', id } })]);
-const validPayload = revokes(7n);
-const passes = (...entries: Entry[]): boolean => new CommandDecoder().validateAll(entries);
+const revokePayload = (id: bigint): Uint8Array =>
+  packCommands([encodeCommand({ origin, command: { type: 'revoke', id } })]);
+const validPayload = revokePayload(7n);
+const areValid = (...entries: Entry[]): boolean => new CommandDecoder().validateAll(entries);
 
 test('valid entries are accepted', () => {
-  expect(passes(entry('commands', validPayload))).toBe(true);
-  expect(passes(entry('commands', packCommands([])))).toBe(true);
-  expect(passes(entry('empty', new Uint8Array(0)))).toBe(true);
-  expect(passes()).toBe(true);
+  expect(areValid(entry('commands', validPayload))).toBe(true);
+  expect(areValid(entry('commands', packCommands([])))).toBe(true);
+  expect(areValid(entry('empty', new Uint8Array(0)))).toBe(true);
+  expect(areValid()).toBe(true);
 });
 
 test('truncated commands, unknown formats and garbage are rejected', () => {
   for (let length = 0; length < validPayload.length; length++) {
     // The format byte alone is a valid entry without commands.
-    expect(passes(entry('commands', validPayload.subarray(0, length))), `${length} bytes`).toBe(length === 1);
+    expect(areValid(entry('commands', validPayload.subarray(0, length))), `${length} bytes`).toBe(length === 1);
   }
-  expect(passes(entry('commands', Buffer.concat([Buffer.of(77), validPayload.subarray(1)])))).toBe(false);
-  expect(passes(entry('commands', Buffer.from([1, 0, 0, 0, 1, 0xc0])))).toBe(false);
-  expect(passes(entry('commands', Buffer.from([1, 0xff, 0xff, 0xff, 0xff])))).toBe(false);
-  expect(passes(entry('commands', validPayload), entry('commands', Buffer.of(77), 3))).toBe(false);
+  expect(areValid(entry('commands', Buffer.concat([Buffer.of(77), validPayload.subarray(1)])))).toBe(false);
+  expect(areValid(entry('commands', Buffer.from([1, 0, 0, 0, 1, 0xc0])))).toBe(false);
+  expect(areValid(entry('commands', Buffer.from([1, 0xff, 0xff, 0xff, 0xff])))).toBe(false);
+  expect(areValid(entry('commands', validPayload), entry('commands', Buffer.of(77), 3))).toBe(false);
 });
 
 describe('the cache of decoded commands', () => {
@@ -40,7 +41,7 @@ describe('the cache of decoded commands', () => {
 
   test('misses for a different entry at the same index (D1)', () => {
     const decoder = new CommandDecoder();
-    const [first, second] = [entry('commands', revokes(1n)), entry('commands', revokes(2n))];
+    const [first, second] = [entry('commands', revokePayload(1n)), entry('commands', revokePayload(2n))];
     decoder.validateAll([first]);
     decoder.validateAll([second]);
     expect(decoder.takeCached(first)).toBeUndefined();

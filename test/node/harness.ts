@@ -46,13 +46,13 @@ export class NodeHarness {
   #writing = false;
   #backendIndex: Index | undefined;
 
-  /** `extra` overrides the default options. With `needsSnapshot`, the node starts without its backend. */
-  constructor(extra: Partial<NodeOptions> = {}, needsSnapshot = false) {
+  /** With `needsSnapshot`, the node starts without its backend. */
+  constructor(overrides: Partial<NodeOptions> = {}, needsSnapshot = false) {
     const machine = new StateMachine();
     const raft = initialState(3, [], { hardState: { term: 1, vote: 0n, commit: 1 }, applied: 0, needsSnapshot });
     const options = { member: 1n, boot: 1, tickMs, ticksPerRaftTick: 1, electionTicks: 10, seed: 1n, quotaBytes: 1e9 };
     this.node = new Node(
-      { ...options, ...extra },
+      { ...options, ...overrides },
       { raft, machine },
       {
         wake: () => (this.wantsTurn = true),
@@ -68,7 +68,7 @@ export class NodeHarness {
         snapshots: {
           send: (to) => this.snapshotTargets.push(to),
           install: () => this.node.enqueue({ type: 'snapshotInstalled' }),
-          discard: (damage) => this.discarded.push(damage),
+          discard: (corruption) => this.discarded.push(corruption),
         },
         report: (diagnostic) => this.diagnostics.push(diagnostic),
       },

@@ -17,14 +17,14 @@ function startCluster(members = 3): Simulation {
 
 function propose(sim: Simulation, member: SimMember, command: Command, timeoutMs = 5_000): ProposalResponse {
   let response: ProposalResponse | undefined;
-  member.enqueue({ type: 'propose', command, timeoutMs, reply: (a) => (response = a) });
+  member.enqueue({ type: 'propose', command, timeoutMs, reply: (received) => (response = received) });
   expect(sim.runUntil(() => response !== undefined, timeoutMs + 1_000)).toBe(true);
   return response as ProposalResponse;
 }
 
 function query(sim: Simulation, member: SimMember, kind: 'keepAlive' | 'timeToLive', id: bigint): ClientLeaseResponse {
   let response: ClientLeaseResponse | undefined;
-  member.enqueue({ type: 'leaseQuery', kind, id, timeoutMs: 5_000, reply: (a) => (response = a) });
+  member.enqueue({ type: 'leaseQuery', kind, id, timeoutMs: 5_000, reply: (received) => (response = received) });
   expect(sim.runUntil(() => response !== undefined, 6_000)).toBe(true);
   return response as ClientLeaseResponse;
 }
@@ -85,7 +85,7 @@ test('commands of one turn that exceed the entry size are split over several ent
       type: 'propose',
       command: put(`big${i}`, 0n, 300_000),
       timeoutMs: 5_000,
-      reply: (a) => responses.push(a),
+      reply: (received) => responses.push(received),
     });
   }
   expect(sim.runUntil(() => responses.length === 40, 6_000)).toBe(true);
@@ -97,9 +97,20 @@ test('V3: without a quorum, every request fails with noLeader or timedOut', () =
   const leader = sim.leader as SimMember;
   sim.network.isolate(leader.index);
   const responses: unknown[] = [];
-  leader.enqueue({ type: 'propose', command: put('x', 0n), timeoutMs: 3_000, reply: (a) => responses.push(a) });
-  leader.enqueue({ type: 'barrier', timeoutMs: 3_000, reply: (a) => responses.push(a) });
-  leader.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id: 1n, timeoutMs: 3_000, reply: (a) => responses.push(a) });
+  leader.enqueue({
+    type: 'propose',
+    command: put('x', 0n),
+    timeoutMs: 3_000,
+    reply: (received) => responses.push(received),
+  });
+  leader.enqueue({ type: 'barrier', timeoutMs: 3_000, reply: (received) => responses.push(received) });
+  leader.enqueue({
+    type: 'leaseQuery',
+    kind: 'keepAlive',
+    id: 1n,
+    timeoutMs: 3_000,
+    reply: (received) => responses.push(received),
+  });
   sim.run(3_500);
   expect(responses).toHaveLength(3);
   expect(responses).toContainEqual({ type: 'unavailable', reason: 'timedOut' });
@@ -110,9 +121,14 @@ test('stop fails pending requests and rejects new ones', () => {
   const sim = startCluster();
   const member = sim.members[0] as SimMember;
   const responses: unknown[] = [];
-  member.enqueue({ type: 'propose', command: put('x', 0n), timeoutMs: 3_000, reply: (a) => responses.push(a) });
+  member.enqueue({
+    type: 'propose',
+    command: put('x', 0n),
+    timeoutMs: 3_000,
+    reply: (received) => responses.push(received),
+  });
   member.enqueue({ type: 'stop' });
-  member.enqueue({ type: 'barrier', timeoutMs: 3_000, reply: (a) => responses.push(a) });
+  member.enqueue({ type: 'barrier', timeoutMs: 3_000, reply: (received) => responses.push(received) });
   sim.run(10);
   expect(responses).toEqual([
     { type: 'unavailable', reason: 'stopped' },
@@ -127,7 +143,13 @@ test('L12: a leader that stalls for 30 s expires no lease whose renewals are que
     propose(sim, member, { type: 'grant', id: 1n, ttlMs: 5_000 });
     let last: ClientLeaseResponse | undefined;
     const renew = (): void => {
-      member.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id: 1n, timeoutMs: 60_000, reply: (a) => (last = a) });
+      member.enqueue({
+        type: 'leaseQuery',
+        kind: 'keepAlive',
+        id: 1n,
+        timeoutMs: 60_000,
+        reply: (received) => (last = received),
+      });
     };
     member.pause(30_000, frozen);
     for (let i = 0; i < 18; i++) {

@@ -6,7 +6,7 @@ import type { Command } from '../../src/state/commands/command.ts';
 import { NodeHarness } from './harness.ts';
 
 const count = 5;
-/** Two of them do not fit one entry. */
+/** A put so large that two do not fit in one entry. */
 const large: Command = {
   type: 'put',
   key: Buffer.from('a'),

@@ -193,7 +193,7 @@ test('L14: a mass expiry is split into entries of a thousand leases and applied 
   expect(left.at(-1)).toBe(0);
 });
 
-test('L4: with more slots to move in the wheel than one turn does, turns follow each other without a tick', {
+test('L4: if the timer wheel has more work than fits in one turn, the next turn follows without a tick', {
   tags: ['slow'],
 }, () => {
   const harness = new NodeHarness().lead().ack();
@@ -215,7 +215,7 @@ test('R11: after a snapshot, sent commands are unknown, watchers continue and ne
   const key = Buffer.from('k');
   const spec = { key, rangeEnd: new Uint8Array(0), startRevision: 0, noPut: false, noDelete: false, prevKv: false };
   const watcher = harness.node.watchHub.watch(spec, () => wakes++);
-  if (!(watcher instanceof Watcher)) throw new Error('refused');
+  if (!(watcher instanceof Watcher)) throw new Error('the watch was rejected');
 
   const ahead = new StateMachine();
   for (const entry of initialState(3).entries) ahead.apply(entry);
@@ -305,12 +305,12 @@ test('R11: the node is idle while it waits for snapshot records from disk', () =
   const { ahead, header, records } = snapshotAhead(10, 1);
   let isRead = false;
   let polls = 0;
-  const slowly = function* () {
+  const slowRecords = function* () {
     yield* records.slice(0, 5);
     for (; !isRead && polls < 100; polls++) yield undefined;
     yield* records.slice(5);
   };
-  harness.node.enqueue({ type: 'snapshotStaged', header, records: slowly() });
+  harness.node.enqueue({ type: 'snapshotStaged', header, records: slowRecords() });
   harness.turn();
   expect([polls, harness.node.machine.keyCount]).toEqual([0, 0]);
   isRead = true;
@@ -353,13 +353,13 @@ test('S5: the limit on waiting bytes counts the values that ignoreValue writes a
     .propose({ type: 'put', key, value, ignoreValue: false, ...flags })
     .ack();
   expect(harness.takeResponses()).toEqual(['outcome']);
-  const again: Command = { type: 'put', key, value: Buffer.alloc(0), ignoreValue: true, ...flags };
-  const fit = waitingBytesMax / value.length;
-  for (let i = 0; i < fit; i++) harness.propose(again);
+  const rewrite: Command = { type: 'put', key, value: Buffer.alloc(0), ignoreValue: true, ...flags };
+  const capacity = waitingBytesMax / value.length;
+  for (let i = 0; i < capacity; i++) harness.propose(rewrite);
   expect(harness.takeResponses()).toEqual([]);
-  expect(harness.propose(again).takeResponses()).toEqual(['overloaded']);
-  expect(harness.ack().takeResponses()).toEqual(Array(fit).fill('outcome'));
-  expect(harness.propose(again).takeResponses()).toEqual([]);
+  expect(harness.propose(rewrite).takeResponses()).toEqual(['overloaded']);
+  expect(harness.ack().takeResponses()).toEqual(Array(capacity).fill('outcome'));
+  expect(harness.propose(rewrite).takeResponses()).toEqual([]);
 });
 
 test('W9: a compaction in the same turn cancels only the watchers that would miss events', () => {
@@ -371,7 +371,7 @@ test('W9: a compaction in the same turn cancels only the watchers that would mis
     const filters = { noPut: false, noDelete: false, prevKv: false };
     const spec = { key: Buffer.from(text), rangeEnd: new Uint8Array(0), startRevision: 0, ...filters };
     const watcher = harness.node.watchHub.watch(spec, () => woken.push(text));
-    if (!(watcher instanceof Watcher)) throw new Error('refused');
+    if (!(watcher instanceof Watcher)) throw new Error('the watch was rejected');
     return watcher;
   };
   const [unaffected, affected, late] = [watch('other'), watch('a'), watch('b')];

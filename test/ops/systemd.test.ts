@@ -46,13 +46,13 @@ test('falls back to systemd-notify, and warns if that is missing too', async () 
   const log = { warn: (line: string) => void warnings.push(line) };
   writeFileSync(
     join(home, 'systemd-notify'),
-    `#!/bin/sh\necho "$NOTIFY_SOCKET $1" > ${home}/told.new; mv ${home}/told.new ${home}/told\n`,
+    `#!/bin/sh\necho "$NOTIFY_SOCKET $1" > ${home}/state.new; mv ${home}/state.new ${home}/state\n`,
   );
   chmodSync(join(home, 'systemd-notify'), 0o755);
   const env = { NOTIFY_SOCKET: '/socket', PATH: `${home}:${process.env['PATH']}` };
   createNotifier(env, log, missing)('READY=1');
-  await until(() => existsSync(join(home, 'told')));
-  expect(readFileSync(join(home, 'told'), 'utf8')).toBe('/socket READY=1\n');
+  await until(() => existsSync(join(home, 'state')));
+  expect(readFileSync(join(home, 'state'), 'utf8')).toBe('/socket READY=1\n');
   createNotifier({ ...env, PATH: '/nowhere' }, log, missing)('READY=1');
   await until(() => warnings.some((line) => line.includes('Type=exec')));
 });

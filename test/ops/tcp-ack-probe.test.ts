@@ -21,7 +21,7 @@ test('concurrent queries share one read per second, and each gets the row of its
     },
     () => new Promise<void>((resolve) => void pauses.push(resolve)),
   );
-  const query = (here: number, there: number) => probe.isAcknowledged({ local: here, remote: there });
+  const query = (local: number, remote: number) => probe.isAcknowledged({ local, remote });
   const results = [query(2379, 50_000), query(50_000, 2379), query(2379, 50_001), query(50_000, 2380)];
   expect(await Promise.all(results)).toEqual([false, true, undefined, undefined]);
   const later = Promise.all(Array.from({ length: 500 }, () => query(50_000, 2379)));
@@ -40,10 +40,10 @@ test('data sent to a process that does not read is still acknowledged', { tags: 
   const { connect } = await import('node:net');
   const client = connect(typeof address === 'object' ? (address?.port ?? 0) : 0, '127.0.0.1').pause();
   try {
-    const { localPort: here = 0, remotePort: there = 0 } = (await accepted).on('error', () => {});
+    const { localPort: local = 0, remotePort: remote = 0 } = (await accepted).on('error', () => {});
     (await accepted).write('are you there?');
-    await expect.poll(() => new TcpAckProbe().isAcknowledged({ local: here, remote: there })).toBe(true);
-    expect(await new TcpAckProbe().isAcknowledged({ local: here, remote: 1 })).toBeUndefined();
+    await expect.poll(() => new TcpAckProbe().isAcknowledged({ local, remote })).toBe(true);
+    expect(await new TcpAckProbe().isAcknowledged({ local, remote: 1 })).toBeUndefined();
   } finally {
     client.destroy();
     server.close();

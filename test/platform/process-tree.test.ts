@@ -16,37 +16,37 @@ const row = (pid, parent, session, env = '', started = pid) => ({
   started,
   environment: () => env,
 });
-const pidsOf = (tree) => tree.scan().map(({ pid }) => pid);
+const scanPids = (tree) => tree.scan().map(({ pid }) => pid);
 
 /** Scans each table in turn. The owner is 10 in session 5, and the command is 20. */
-function scans(...tables) {
+function scanTables(...tables) {
   const remaining = [...tables];
   const tree = new UnixProcessTree({ name: 'tree', owner: 10, root: 20 }, () => [row(10, 5, 5), ...remaining.shift()]);
-  return tables.map(() => pidsOf(tree));
+  return tables.map(() => scanPids(tree));
 }
 
 test("descendants are members, and other processes in the owner's session are not", () => {
   expect(
-    scans([row(22, 21, 5), row(21, 20, 5), row(20, 10, 5), row(23, 5, 5), row(24, 1, 5), row(25, 10, 25)]),
+    scanTables([row(22, 21, 5), row(21, 20, 5), row(20, 10, 5), row(23, 5, 5), row(24, 1, 5), row(25, 10, 25)]),
   ).toEqual([[20, 21, 22]]);
 });
 
 test('orphans are found by their session or their environment', () => {
-  expect(scans([row(21, 1, 20), row(22, 1, 22, 'X=outer tree'), row(23, 1, 22), row(24, 1, 24, 'X=other')])).toEqual([
-    [21, 22, 23],
-  ]);
+  expect(
+    scanTables([row(21, 1, 20), row(22, 1, 22, 'X=outer tree'), row(23, 1, 22), row(24, 1, 24, 'X=other')]),
+  ).toEqual([[21, 22, 23]]);
 });
 
 test('a member stays one when it is orphaned, but a reused PID is not a member', () => {
   const reused = [row(20, 1, 20, '', 98), row(21, 1, 5, '', 99)];
-  expect(scans([row(20, 10, 5), row(21, 20, 5)], [row(21, 1, 5)], reused)).toEqual([[20, 21], [21], []]);
+  expect(scanTables([row(20, 10, 5), row(21, 20, 5)], [row(21, 1, 5)], reused)).toEqual([[20, 21], [21], []]);
 });
 
 test('known members remain if the process table cannot be read', () => {
   const tree = new UnixProcessTree({ name: 'tree', owner: process.ppid, root: process.pid }, () => {
     throw new Error('EAGAIN');
   });
-  expect(pidsOf(tree)).toEqual([process.pid]);
+  expect(scanPids(tree)).toEqual([process.pid]);
 });
 
 test('on Windows, orphans of the command are members, but children of other users of its PID are not', () => {
@@ -60,7 +60,7 @@ test('on Windows, orphans of the command are members, but children of other user
     { pid: root, parent: 4, started: 2_000 },
     { pid: 20, parent: root, started: 2_100 },
   ];
-  expect(pidsOf(new WindowsProcessTree({ root, startedMs: 1_000 }, () => table))).toEqual([12, 8]);
+  expect(scanPids(new WindowsProcessTree({ root, startedMs: 1_000 }, () => table))).toEqual([12, 8]);
 });
 
 test('on Windows, a member remains if the table is unavailable, but not if its PID is reused', () => {
@@ -73,11 +73,11 @@ test('on Windows, a member remains if the table is unavailable, but not if its P
   ];
   const tables = [[member], [member], [], reused];
   const tree = new WindowsProcessTree({ root, startedMs: 1_000 }, () => tables.shift());
-  expect([...tables].map(() => pidsOf(tree))).toEqual([[pid], [pid], [pid], [8]]);
+  expect([...tables].map(() => scanPids(tree))).toEqual([[pid], [pid], [pid], [8]]);
 });
 
 test('a session that the command creates between scans belongs to the tree', () => {
-  expect(scans([row(20, 10, 5)], [row(21, 1, 20)])).toEqual([[20], [21]]);
+  expect(scanTables([row(20, 10, 5)], [row(21, 1, 20)])).toEqual([[20], [21]]);
 });
 
 test('ps, as used on macOS, finds a detached process by its environment', async (ctx) => {
@@ -88,12 +88,12 @@ test('ps, as used on macOS, finds a detached process by its environment', async 
   const child = spawn(process.execPath, ['-e', 'console.log(); process.stdin.resume()'], options);
   await once(child.stdout, 'data');
   const tree = new UnixProcessTree({ name, owner: process.pid }, readPs);
-  expect(pidsOf(tree)).toEqual([child.pid]);
+  expect(scanPids(tree)).toEqual([child.pid]);
   tree.terminate();
   expect(await once(child, 'exit')).toEqual([null, 'SIGTERM']);
-  expect(pidsOf(tree)).toEqual([]);
+  expect(scanPids(tree)).toEqual([]);
 });
 
 test('a session is forgotten after two empty scans, but not after one', () => {
-  expect(scans([], [row(21, 1, 20)], [], [], [row(22, 1, 20)])).toEqual([[], [21], [], [], []]);
+  expect(scanTables([], [row(21, 1, 20)], [], [], [row(22, 1, 20)])).toEqual([[], [21], [], [], []]);
 });

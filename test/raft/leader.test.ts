@@ -22,7 +22,7 @@ const appendsTo = (member: RaftHarness, to: bigint): Append[] =>
   member.sent.filter((message): message is Append => message.type === 'append' && message.to === to);
 
 describe('leader', () => {
-  test('R8: nothing of an older term is committed before the empty entry of the own term (M05)', () => {
+  test('R8: entries of older terms are not committed before the empty entry of the current term (M05)', () => {
     const member = new RaftHarness(initialState(3, [entry(2, 1), entry(3, 1)]));
     member.lead([2n, 3n]);
     member.ack(2n, 3);
@@ -49,7 +49,7 @@ describe('leader', () => {
     expect(member.turn().length).toBeGreaterThan(0);
   });
 
-  test('all proposals of a turn leave in one append, and share one write', () => {
+  test('all proposals of a turn share one append and one write', () => {
     const member = leader();
     const writes = member.writes.length;
     for (const text of ['a', 'b', 'c']) propose(member, text);

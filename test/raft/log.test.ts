@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { RaftLog } from '../../src/raft/log.ts';
 import { entry } from './support/harness.ts';
 
-function logOf(...terms: number[]): RaftLog {
+function createLog(...terms: number[]): RaftLog {
   const log = new RaftLog({ index: 0, term: 0 }, []);
   log.append(terms.map((term, i) => entry(i + 1, term)));
   return log;
@@ -11,7 +11,7 @@ function logOf(...terms: number[]): RaftLog {
 
 describe('RaftLog', () => {
   test('a write in flight does not mark truncated entries as persisted', () => {
-    const log = logOf(1, 1, 1);
+    const log = createLog(1, 1, 1);
     expect(log.takeUnwritten(1e6)).toHaveLength(3);
     log.truncateFrom(2);
     log.append([entry(2, 2)]);
@@ -23,7 +23,7 @@ describe('RaftLog', () => {
   });
 
   test('an entry that is truncated and appended again during a write must be rewritten', () => {
-    const log = logOf(1, 1);
+    const log = createLog(1, 1);
     log.takeUnwritten(1e6);
     log.truncateFrom(2);
     log.append([entry(2, 1)]);
@@ -33,7 +33,7 @@ describe('RaftLog', () => {
   });
 
   test('truncation lowers the written and persisted indexes', () => {
-    const log = logOf(1, 1, 1);
+    const log = createLog(1, 1, 1);
     log.takeUnwritten(1e6);
     log.finishWrite();
     log.truncateFrom(2);
@@ -41,7 +41,7 @@ describe('RaftLog', () => {
   });
 
   test('up to date: the later term wins, then the longer log (Raft thesis 3.6.1)', () => {
-    const log = logOf(1, 2, 2);
+    const log = createLog(1, 2, 2);
     expect(log.isUpToDate(3, 2)).toBe(true);
     expect(log.isUpToDate(2, 2)).toBe(false);
     expect(log.isUpToDate(1, 3)).toBe(true);
@@ -56,7 +56,7 @@ describe('RaftLog', () => {
         fc.integer({ min: 0, max: 7 }),
         (steps, index, term) => {
           const terms = [...steps].sort((a, b) => a - b);
-          const log = logOf(...terms);
+          const log = createLog(...terms);
           let expected = Math.min(index, terms.length);
           while (expected > 0 && (terms[expected - 1] as number) > term) expected--;
           expect(log.findConflictByTerm(index, term)).toBe(expected);
@@ -75,7 +75,7 @@ describe('RaftLog', () => {
   });
 
   test('compaction keeps the term of the base and requires durable entries', () => {
-    const log = logOf(1, 1, 2);
+    const log = createLog(1, 1, 2);
     expect(() => log.compact({ index: 2, term: 1 })).toThrow('not on disk');
     log.takeUnwritten(1e6);
     log.finishWrite();
@@ -85,10 +85,10 @@ describe('RaftLog', () => {
   });
 
   test('restore keeps the suffix only if the entry at the new base matches', () => {
-    const same = logOf(1, 1, 2);
+    const same = createLog(1, 1, 2);
     same.restore({ index: 2, term: 1 });
     expect([same.lastIndex, same.persisted]).toEqual([3, 3]);
-    const other = logOf(1, 1, 2);
+    const other = createLog(1, 1, 2);
     other.restore({ index: 2, term: 2 });
     expect([other.lastIndex, other.lastTerm, other.persisted]).toEqual([2, 2, 2]);
   });

@@ -11,15 +11,15 @@ test('a quorum is more than half of the voters, ignoring learners', () => {
 });
 
 test('the committed index is the highest that a quorum has', () => {
-  const held = new Map([
+  const matchIndexes = new Map([
     [1n, 9],
     [2n, 4],
     [3n, 7],
     [4n, 4],
     [5n, 2],
   ]);
-  const of = (count: number): number => committedIndex(voters(count), (id) => held.get(id) ?? 0);
-  expect([of(1), of(2), of(3), of(4), of(5)]).toEqual([9, 4, 7, 4, 4]);
+  const commitWith = (count: number): number => committedIndex(voters(count), (id) => matchIndexes.get(id) ?? 0);
+  expect([commitWith(1), commitWith(2), commitWith(3), commitWith(4), commitWith(5)]).toEqual([9, 4, 7, 4, 4]);
 });
 
 test('a vote is open until the missing responses cannot change it', () => {

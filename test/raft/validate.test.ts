@@ -40,7 +40,7 @@ describe('validate', () => {
     for (const message of valid) expect(check(message)).toBeUndefined();
   });
 
-  test('a sender outside our configuration passes, as it may know a newer one', () => {
+  test('a sender outside our configuration is accepted, because it may belong to a newer one', () => {
     expect(check(append({ from: 9n }))).toBeUndefined();
   });
 

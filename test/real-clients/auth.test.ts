@@ -42,7 +42,7 @@ interface Reply {
 }
 
 /** A connection to one cluster, with a token for each user. */
-class Side {
+class ClusterClient {
   readonly #connection: GrpcConnection;
   readonly #tokens = new Map<string, string>();
 
@@ -53,9 +53,9 @@ class Side {
   async call(path: string, message: object, user = ''): Promise<Reply> {
     const name = path.slice(path.lastIndexOf('/') + 1);
     const type = path.includes('.Auth/') && !name.startsWith('Auth') ? `Auth${name}` : name;
-    const own: Record<string, string> = { LeaseGrant: 'LeaseGrant', Compact: 'Compaction' };
-    const request = wireType<object>(`etcdserverpb.${own[type] ?? type}Request`);
-    const response = wireType<{ header?: unknown }>(`etcdserverpb.${own[type] ?? type}Response`);
+    const typeNames: Record<string, string> = { LeaseGrant: 'LeaseGrant', Compact: 'Compaction' };
+    const request = wireType<object>(`etcdserverpb.${typeNames[type] ?? type}Request`);
+    const response = wireType<{ header?: unknown }>(`etcdserverpb.${typeNames[type] ?? type}Response`);
     const token = this.#tokens.get(user);
     try {
       const metadata = token === undefined ? {} : { token };
@@ -83,9 +83,9 @@ class Side {
 
 describe('random calls', { tags: ['etcd'] }, () => {
   test('have the same codes, messages and responses', async () => {
-    const sides = targets.map((target) => new Side(target));
-    const both = async (step: (side: Side) => Promise<Reply>, label: string): Promise<Reply> => {
-      const [ours, etcd] = await Promise.all(sides.map(step));
+    const clients = targets.map((target) => new ClusterClient(target));
+    const both = async (step: (client: ClusterClient) => Promise<Reply>, label: string): Promise<Reply> => {
+      const [ours, etcd] = await Promise.all(clients.map(step));
       expect(ours, label).toEqual(etcd);
       return ours as Reply;
     };
@@ -133,18 +133,18 @@ describe('random calls', { tags: ['etcd'] }, () => {
     let done = 0;
     for (let i = 0; i < 1_000; i++) {
       const user = prng.pick(['root', 'root', 'u1', 'u2', 'u3']);
-      const status = await both((side) => side.call(auth('AuthStatus'), {}), `${i} status`);
+      const status = await both((client) => client.call(auth('AuthStatus'), {}), `${i} status`);
       // Log in each time, because token lifetimes differ: in leasehold, a token survives unrelated changes, but not a password change.
       if ((status.body as { enabled?: boolean }).enabled === true)
-        await both((side) => side.login(user, 'p'), `${i} ${user}`);
+        await both((client) => client.login(user, 'p'), `${i} ${user}`);
       const [path, message] = prng.pick(generators)();
       const reply = await both(
-        (side) => side.call(path, message, user),
+        (client) => client.call(path, message, user),
         `${i} ${user} ${path} ${JSON.stringify(message)}`,
       );
       if (reply.code === 'OK') done++;
     }
-    for (const side of sides) side.close();
+    for (const client of clients) client.close();
     expect(done).toBeGreaterThan(300);
   }, 120_000);
 });

@@ -37,7 +37,7 @@ const ours = (): Target => (targets as NonNullable<typeof targets>).ours;
 const etcd = (): Target => (targets as NonNullable<typeof targets>).etcd;
 
 /** One of the two clusters under comparison. */
-class Side {
+class EtcdctlRunner {
   readonly #target: Target;
   readonly mask: Mask;
   #next = 0;
@@ -85,8 +85,11 @@ class Side {
   }
 }
 
-async function expectSame(observe: (side: Side) => Promise<unknown>): Promise<unknown> {
-  const [one, other] = await Promise.all([observe(new Side(ours(), true)), observe(new Side(etcd(), false))]);
+async function expectSame(observe: (runner: EtcdctlRunner) => Promise<unknown>): Promise<unknown> {
+  const [one, other] = await Promise.all([
+    observe(new EtcdctlRunner(ours(), true)),
+    observe(new EtcdctlRunner(etcd(), false)),
+  ]);
   expect(one).toEqual(other);
   return one;
 }
@@ -181,41 +184,41 @@ const txnScript = [
 ];
 
 test('leases: the same output and exit codes', async () => {
-  await expectSame((side) => side.transcript(leaseScript));
+  await expectSame((runner) => runner.transcript(leaseScript));
 });
 
 test('keys: every option of put, get and del, in every format', async () => {
-  await expectSame((side) => side.transcript(keyScript));
+  await expectSame((runner) => runner.transcript(keyScript));
 });
 
 test('transactions, from standard input', async () => {
-  await expectSame((side) => side.transcript(txnScript));
+  await expectSame((runner) => runner.transcript(txnScript));
 });
 
 test('a lease is kept alive until the command is interrupted, and expires soon after', async () => {
-  const seen = await expectSame(async (side) => {
-    await side.run('lease grant 2');
-    await side.run('put kept x --lease=$L');
-    const keeping = new RunningCommand(side.endpoint, ['lease', 'keep-alive', side.lease]);
-    await keeping.waitForOutput(/(keepalived with TTL\(2\)\n(.|\n)*){4}/);
-    const kept = await side.run('get kept');
-    await keeping.interrupt();
-    for (let tries = 0; (await side.run('get kept')).out !== '' && tries < 100; tries++) await pause(50);
-    return [kept, side.mask.apply(keeping.out.split('\n')[0] ?? ''), await side.run('get kept')];
+  const seen = await expectSame(async (runner) => {
+    await runner.run('lease grant 2');
+    await runner.run('put kept x --lease=$L');
+    const keepAlive = new RunningCommand(runner.endpoint, ['lease', 'keep-alive', runner.lease]);
+    await keepAlive.waitForOutput(/(keepalived with TTL\(2\)\n(.|\n)*){4}/);
+    const kept = await runner.run('get kept');
+    await keepAlive.interrupt();
+    for (let tries = 0; (await runner.run('get kept')).out !== '' && tries < 100; tries++) await pause(50);
+    return [kept, runner.mask.apply(keepAlive.out.split('\n')[0] ?? ''), await runner.run('get kept')];
   });
   expect(JSON.stringify(seen)).toContain('kept\\nx');
 });
 
 test('watches: start revision, prefix, previous values, commands and interactive mode', async () => {
-  await expectSame(async (side) => {
-    const first = await side.run('put w/a 1 -w json');
+  await expectSame(async (runner) => {
+    const first = await runner.run('put w/a 1 -w json');
     const revision = Number(/"revision":(\d+)/.exec(first.out)?.[1]);
-    await side.run('lease grant 60');
-    await side.run('put w/b 2 --lease=$L');
-    await side.run('put w/c 2 --lease=$L');
-    await side.run('lease revoke $L');
-    await side.run('put w/end x');
-    const endpoint = side.endpoint;
+    await runner.run('lease grant 60');
+    await runner.run('put w/b 2 --lease=$L');
+    await runner.run('put w/c 2 --lease=$L');
+    await runner.run('lease revoke $L');
+    await runner.run('put w/end x');
+    const endpoint = runner.endpoint;
     const watches: Record<string, readonly string[]> = {
       prefix: ['watch', 'w/', '--prefix', `--rev=${revision}`, '--prev-kv'],
       json: ['watch', 'w/', '--prefix', `--rev=${revision}`, '-w', 'json'],
@@ -238,7 +241,7 @@ test('watches: start revision, prefix, previous values, commands and interactive
       // Wait for the last event, or for the command that it triggers.
       await watch.waitForOutput(name === 'run' ? /ETCD_WATCH_KEY="w\/end"\nETCD_WATCH_VALUE="x"\n/ : /w\/end|dy9lbmQ=/);
       await watch.waitForOutput(/x\n|eA==|"x"/);
-      seen[name] = side.mask.apply((await watch.interrupt()).out);
+      seen[name] = runner.mask.apply((await watch.interrupt()).out);
     }
     const interactive = new RunningCommand(endpoint, ['watch', '-i']);
     interactive.write(`watch w/a --rev=${revision}\n`);
@@ -247,84 +250,84 @@ test('watches: start revision, prefix, previous values, commands and interactive
     await interactive.waitForOutput(/progress notify: \d+/);
     interactive.write('nonsense\n');
     interactive.child.stdin.end();
-    seen['by hand'] = side.mask.apply((await interactive.ended).out).replace(/notify: \d+/, 'notify');
+    seen['by hand'] = runner.mask.apply((await interactive.ended).out).replace(/notify: \d+/, 'notify');
     return seen;
   });
 });
 
 test('compaction: reads and watches before and after the compacted revision', async () => {
-  await expectSame(async (side) => {
-    const revisionOf = ({ out }: Run): number => Number(/"revision":(\d+)/.exec(out)?.[1]);
-    const first = revisionOf(await side.run('put c/a 1 -w json'));
-    await side.run('put c/a 2');
-    await side.run('del c/a');
-    await side.run('put c/a 3');
-    const { out } = await side.run(`compaction ${first + 2}`);
+  await expectSame(async (runner) => {
+    const parseRevision = ({ out }: Run): number => Number(/"revision":(\d+)/.exec(out)?.[1]);
+    const first = parseRevision(await runner.run('put c/a 1 -w json'));
+    await runner.run('put c/a 2');
+    await runner.run('del c/a');
+    await runner.run('put c/a 3');
+    const { out } = await runner.run(`compaction ${first + 2}`);
     const results = [
       out.replace(String(first + 2), '<revision>'),
-      await side.run(`get c/a --rev=${first + 1}`),
-      await side.run(`get c/a --rev=${first + 2}`),
-      await side.run('get c/a'),
-      await side.run(`compaction ${first + 2}`),
-      await side.run('compaction 1000000'),
-      await side.run('compaction x'),
-      (await side.run(`compaction ${first + 3} --physical`)).code,
+      await runner.run(`get c/a --rev=${first + 1}`),
+      await runner.run(`get c/a --rev=${first + 2}`),
+      await runner.run('get c/a'),
+      await runner.run(`compaction ${first + 2}`),
+      await runner.run('compaction 1000000'),
+      await runner.run('compaction x'),
+      (await runner.run(`compaction ${first + 3} --physical`)).code,
     ];
-    const watch = new RunningCommand(side.endpoint, ['watch', 'c/a', `--rev=${first}`]);
+    const watch = new RunningCommand(runner.endpoint, ['watch', 'c/a', `--rev=${first}`]);
     const ended = await watch.ended;
     return [results, ended.out.replace(/\d+/g, '#'), ended.code];
   });
 });
 
 test('alarms: listing, rejected requests and disarming', async () => {
-  await expectSame(async (side) => {
-    const raised = await fetch(`http://${side.endpoint}/v3/maintenance/alarm`, {
+  await expectSame(async (runner) => {
+    const raised = await fetch(`http://${runner.endpoint}/v3/maintenance/alarm`, {
       method: 'POST',
       body: '{"action":"ACTIVATE","memberID":"5","alarm":"NOSPACE"}',
     });
     const seen = [
       raised.status,
-      await side.run('alarm list'),
-      await side.run('put alarmed x'),
-      await side.run('lease grant 60'),
+      await runner.run('alarm list'),
+      await runner.run('put alarmed x'),
+      await runner.run('lease grant 60'),
     ];
-    seen.push(await side.run('del alarmed'), await side.run('get alarmed'), await side.run('endpoint health'));
-    seen.push(await side.run('alarm disarm'), await side.run('alarm list'), await side.run('put alarmed x'));
-    return seen.map((each) => (typeof each === 'number' ? each : [side.mask.apply(each.out), each.code]));
+    seen.push(await runner.run('del alarmed'), await runner.run('get alarmed'), await runner.run('endpoint health'));
+    seen.push(await runner.run('alarm disarm'), await runner.run('alarm list'), await runner.run('put alarmed x'));
+    return seen.map((each) => (typeof each === 'number' ? each : [runner.mask.apply(each.out), each.code]));
   });
 });
 
 test('locks: holding, waiting and releasing', async () => {
-  await expectSame(async (side) => {
-    const holding = new RunningCommand(side.endpoint, ['lock', 'door', '--ttl=5']);
-    await holding.waitForOutput(/^door\/[0-9a-f]+\n/);
-    const waiting = new RunningCommand(side.endpoint, [
+  await expectSame(async (runner) => {
+    const holder = new RunningCommand(runner.endpoint, ['lock', 'mutex', '--ttl=5']);
+    await holder.waitForOutput(/^mutex\/[0-9a-f]+\n/);
+    const waiter = new RunningCommand(runner.endpoint, [
       'lock',
-      'door',
+      'mutex',
       'sh',
       '-c',
       'echo "$ETCD_LOCK_KEY $ETCD_LOCK_REV"; exit 3',
     ]);
     for (
       let tries = 0;
-      (await side.run('get door --prefix --keys-only')).out.trim().split('\n\n').length < 2 && tries < 100;
+      (await runner.run('get mutex --prefix --keys-only')).out.trim().split('\n\n').length < 2 && tries < 100;
     )
       tries++;
-    const before = waiting.out;
-    const held = await holding.interrupt();
-    const { out, code } = await waiting.ended;
-    const left = await side.run('get door --prefix');
-    return [/^door\/[0-9a-f]+\n$/.test(held.out), held.code, before, /^door\/[0-9a-f]+ \d+\n/.test(out), code, left];
+    const before = waiter.out;
+    const held = await holder.interrupt();
+    const { out, code } = await waiter.ended;
+    const left = await runner.run('get mutex --prefix');
+    return [/^mutex\/[0-9a-f]+\n$/.test(held.out), held.code, before, /^mutex\/[0-9a-f]+ \d+\n/.test(out), code, left];
   });
 });
 
 test('elections: a leader, a candidate, an observer', async () => {
-  await expectSame(async (side) => {
-    const observer = new RunningCommand(side.endpoint, ['elect', 'chair', '-l']);
-    const one = new RunningCommand(side.endpoint, ['elect', 'chair', 'one']);
+  await expectSame(async (runner) => {
+    const observer = new RunningCommand(runner.endpoint, ['elect', 'chair', '-l']);
+    const one = new RunningCommand(runner.endpoint, ['elect', 'chair', 'one']);
     await one.waitForOutput(/^chair\/[0-9a-f]+\none\n/);
     await observer.waitForOutput('one\n');
-    const two = new RunningCommand(side.endpoint, ['elect', 'chair', 'two']);
+    const two = new RunningCommand(runner.endpoint, ['elect', 'chair', 'two']);
     await pause(300);
     const before = two.out;
     await one.interrupt();
@@ -332,20 +335,20 @@ test('elections: a leader, a candidate, an observer', async () => {
     await observer.waitForOutput('two\n');
     await two.interrupt();
     const watched = await observer.interrupt();
-    return [before, watched.out.replace(/chair\/[0-9a-f]+/g, '<key>'), await side.run('get chair --prefix')];
+    return [before, watched.out.replace(/chair\/[0-9a-f]+/g, '<key>'), await runner.run('get chair --prefix')];
   });
 });
 
 test('members and endpoints: lists, health, status, hashes', async () => {
-  await expectSame(async (side) => {
-    const list = (await side.run('member list', '', side.all)).out
+  await expectSame(async (runner) => {
+    const list = (await runner.run('member list', '', runner.all)).out
       .trim()
       .split('\n')
       .map((line) => line.replace(/^[0-9a-f]+, |http:\/\/127\.0\.0\.1:\d+/g, ''))
       .sort();
     const formats = await Promise.all(
       ['table', 'json', 'fields'].map(async (format) =>
-        (await side.run(`member list -w ${format}`)).out
+        (await runner.run(`member list -w ${format}`)).out
           .replace(/\b\d{4,}\b|\b[0-9a-f]{14,16}\b/g, '#')
           .replace(/"raft_term":\d+|"RaftTerm" : \d+/g, 'raft term')
           .replace(/ +|-+/g, ' ')
@@ -353,18 +356,18 @@ test('members and endpoints: lists, health, status, hashes', async () => {
       ),
     );
     const health = async (args: string): Promise<string> => {
-      const { out, code } = await side.run(args, '', side.all);
-      return `${side.mask.apply(out).trim().split('\n').sort().join('\n')} exit ${code}`;
+      const { out, code } = await runner.run(args, '', runner.all);
+      return `${runner.mask.apply(out).trim().split('\n').sort().join('\n')} exit ${code}`;
     };
-    const hashes = (await side.run('endpoint hashkv', '', side.all)).out.trim().split('\n');
-    const status = await side.run('endpoint status', '', side.all);
+    const hashes = (await runner.run('endpoint hashkv', '', runner.all)).out.trim().split('\n');
+    const status = await runner.run('endpoint status', '', runner.all);
     return {
       list,
       formats,
       health: [await health('endpoint health'), await health('endpoint health --cluster')],
       hashes: [hashes.length, new Set(hashes.map((line) => line.split(', ')[1])).size],
       leaders: status.out.split('\n').filter((line) => line.split(', ')[4] === 'true').length,
-      alarms: await side.run('alarm list'),
+      alarms: await runner.run('alarm list'),
     };
   });
 });
@@ -391,21 +394,21 @@ test('per-endpoint commands accept URLs', async () => {
 
 test('defrag and snapshot save work, and etcdctl reads a leasehold snapshot', async () => {
   const folder = tempDir();
-  await expectSame(async (side) => {
-    const file = join(folder, side.endpoint.replace(/\D/g, ''));
-    await side.run('put kept x');
-    const defrags = await side.run('defrag', '', side.all);
-    const saved = await side.run(`snapshot save ${file}`);
+  await expectSame(async (runner) => {
+    const file = join(folder, runner.endpoint.replace(/\D/g, ''));
+    await runner.run('put kept x');
+    const defrags = await runner.run('defrag', '', runner.all);
+    const saved = await runner.run(`snapshot save ${file}`);
     // The file consists of whole sectors, followed by their SHA-256.
     const bytes = readFileSync(file);
     const sum = createHash('sha256').update(bytes.subarray(0, -32)).digest();
     return [
-      side.mask.apply(defrags.out).split('\n').sort(),
+      runner.mask.apply(defrags.out).split('\n').sort(),
       defrags.code,
       [saved.out.replaceAll(file, '<file>'), saved.code],
       [bytes.length % 512, sum.equals(bytes.subarray(-32))],
-      await side.run('snapshot save', ''),
-      (await side.run(`snapshot save ${file}`, '', side.all)).code,
+      await runner.run('snapshot save', ''),
+      (await runner.run(`snapshot save ${file}`, '', runner.all)).code,
     ];
   });
   const own = join(folder, 'own');
@@ -414,8 +417,8 @@ test('defrag and snapshot save work, and etcdctl reads a leasehold snapshot', as
 });
 
 test('move-leader: to a follower, to an unknown member, and through a follower', async () => {
-  await expectSame(async (side) => {
-    const status = (await side.run('endpoint status -w json', '', side.all)).out;
+  await expectSame(async (runner) => {
+    const status = (await runner.run('endpoint status -w json', '', runner.all)).out;
     const members = JSON.parse(status.replace(/("(?:member_id|leader)":)(\d+)/g, '$1"$2"')) as {
       readonly Endpoint: string;
       readonly Status: { readonly header: { readonly member_id: string }; readonly leader: string };
@@ -426,13 +429,13 @@ test('move-leader: to a follower, to an unknown member, and through a follower',
     const hex = (id: string): string => BigInt(id).toString(16);
     const target = hex(followerStatus.Status.header.member_id);
     const seen = [
-      await side.run('move-leader 1234', '', leaderStatus.Endpoint),
-      await side.run(`move-leader ${target}`, '', followerStatus.Endpoint),
-      await side.run('move-leader', '', leaderStatus.Endpoint),
-      await side.run(`move-leader ${target}`, '', side.all),
+      await runner.run('move-leader 1234', '', leaderStatus.Endpoint),
+      await runner.run(`move-leader ${target}`, '', followerStatus.Endpoint),
+      await runner.run('move-leader', '', leaderStatus.Endpoint),
+      await runner.run(`move-leader ${target}`, '', runner.all),
     ];
     return seen.map(({ out, code }) => [
-      side.mask
+      runner.mask
         .apply(out.replaceAll(target, '<target>').replaceAll(hex(leaderStatus.Status.leader), '<leader>'))
         .replace(/<member \d>/, '<member>'),
       code,

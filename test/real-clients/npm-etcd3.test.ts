@@ -53,37 +53,37 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
   },
   'a lock: one at a time, released, acquired after a revocation': {
     run: async (client, record) => {
-      let inside = 0;
-      let most = 0;
-      let refused = 0;
+      let holders = 0;
+      let holdersMax = 0;
+      let rejections = 0;
       const contend = async (): Promise<void> => {
         for (let done = false, tries = 0; !done && tries < 400; tries++) {
           done = await client
-            .lock('door')
+            .lock('mutex')
             .do(async () => {
-              most = Math.max(most, ++inside);
+              holdersMax = Math.max(holdersMax, ++holders);
               await pause(5);
-              inside--;
+              holders--;
               return true;
             })
             .catch(async (error: unknown) => {
               if (!(error instanceof EtcdLockFailedError)) throw error;
-              refused++;
+              rejections++;
               await pause(10);
               return false;
             });
         }
       };
       await Promise.all(Array.from({ length: 6 }, contend));
-      record(`at most ${most} at a time, refused meanwhile: ${refused > 0}`);
-      const dead = client.lock('door').ttl(2);
+      record(`at most ${holdersMax} at a time, contended: ${rejections > 0}`);
+      const dead = client.lock('mutex').ttl(2);
       await dead.acquire();
       const id = (await dead.leaseId()) as string;
       await client.leaseClient.leaseRevoke({ ID: id });
-      await client.lock('door').acquire();
+      await client.lock('mutex').acquire();
       record('acquired after a revocation');
     },
-    expected: ['at most 1 at a time, refused meanwhile: true', 'acquired after a revocation'],
+    expected: ['at most 1 at a time, contended: true', 'acquired after a revocation'],
   },
   'an election: in order, observed, resigned': {
     run: async (client, record) => {
@@ -174,7 +174,7 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       record(JSON.stringify(await client.getAll().prefix('account/').numbers()));
       const abandoned = client.stm({ retries: 1 }).transact(async (tx) => {
         await tx.put('account/a').value('0');
-        throw new Error('thought better of it');
+        throw new Error('aborted by the caller');
       });
       record(
         await abandoned.then(
@@ -184,7 +184,7 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       );
       record(`a: ${await client.get('account/a').number()}`);
     },
-    expected: ['{"account/a":100,"account/b":100,"account/c":100}', 'thought better of it', 'a: 100'],
+    expected: ['{"account/a":100,"account/b":100,"account/c":100}', 'aborted by the caller', 'a: 100'],
   },
   'namespaces and transactions: nothing is seen from outside, branches and leases work inside': {
     run: async (client, record) => {
@@ -201,7 +201,7 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
         .then(inner.put('k').value('again'), inner.get('k'), inner.delete().key('none'))
         .else(inner.put('k').value('wrong'))
         .commit();
-      record(`${result.succeeded}, ${result.responses.length} answers, now ${await inner.get('k').string()}`);
+      record(`${result.succeeded}, ${result.responses.length} responses, now ${await inner.get('k').string()}`);
       const lease = inner.lease(60);
       await lease.put('leased').value('x').exec();
       record(`inside ${await inner.get('leased').string()}, outside ${await client.get('leased').string()}`);
@@ -218,7 +218,7 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       'outer, inner',
       '{"inner/k":"inner","k":"outer"}',
       'space/inner/k space/k',
-      'true, 3 answers, now again',
+      'true, 3 responses, now again',
       'inside x, outside null',
       'watched: seen',
       'left: 0',

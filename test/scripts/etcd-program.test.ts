@@ -27,7 +27,7 @@ const versionScript = (version: string): string => `echo 'etcd Version: ${versio
 /** Returns a PATH with only a fake `go`, which records its arguments and builds programs that report version 3.7.9. */
 function withGo(version: string, build = ''): NodeJS.ProcessEnv {
   const defaultBuild = `printf '#!/bin/sh\\n%s\\n' "${versionScript('3.7.9')}" >"$3"; /bin/chmod +x "$3"`;
-  const calls = `echo "$@" >>${folder}/asked`;
+  const calls = `echo "$@" >>${folder}/calls`;
   const dispatch = `case $1 in version) echo go version go${version} linux/amd64;; build) ${build || defaultBuild};; esac`;
   script(join(folder, 'bin', 'go'), `${calls}\n${dispatch}`);
   return { PATH: join(folder, 'bin') };
@@ -49,11 +49,11 @@ describe('the reference etcd', () => {
     const program = join(cache, 'etcd-3.7', 'etcd');
     expect(findEtcd(env, cache)).toEqual({ program, version: '3.7.9' });
     expect(existsSync(join(cache, 'etcd-3.7', 'etcdctl'))).toBe(true);
-    const calls = readFileSync(join(folder, 'asked'), 'utf8');
+    const calls = readFileSync(join(folder, 'calls'), 'utf8');
     const modules = ['server', 'etcdctl', 'etcdutl'].map((name) => `go.etcd.io/etcd/${name}/v3@v3.7`);
     expect(calls).toContain(`get ${modules.join(' ')}\n`);
     expect(findEtcd({ PATH: '' }, cache)).toEqual({ program, version: '3.7.9' });
-    expect(readFileSync(join(folder, 'asked'), 'utf8')).toBe(calls);
+    expect(readFileSync(join(folder, 'calls'), 'utf8')).toBe(calls);
   });
 
   it('comes from BENCH_ETCD without needing Go', () => {

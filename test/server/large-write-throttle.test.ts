@@ -19,7 +19,7 @@ afterEach(() => void vi.useRealTimers());
 const mebibyte = 2 ** 20;
 const requestTimeoutMs = 7_000;
 const unused = (): never => {
-  throw new Error('no test asks for this');
+  throw new Error('unexpected call');
 };
 
 function put(key: string, bytes: number): Extract<Command, { type: 'put' }> {
@@ -34,11 +34,11 @@ function preparedTxn(operation: TxnOp): Txn {
 }
 
 class Harness {
-  readonly lone = new NodeHarness().lead().ack();
+  readonly leader = new NodeHarness().lead().ack();
   /** Names of the completed commands in order, with the reason for each failure. */
   readonly completed: string[] = [];
   failures = 0;
-  readonly #member = new LocalMember(this.lone.node, {
+  readonly #member = new LocalMember(this.leader.node, {
     name: 'n1',
     clusterId: 1n,
     maxTxnOps: 128,
@@ -51,22 +51,22 @@ class Harness {
 
   /** Starts with one backend write in flight and `backlog` MiB waiting for the next. */
   constructor(backlog = backlogBytesMax / mebibyte) {
-    for (let n = 0; n <= backlog; n++) this.lone.propose(put('before', mebibyte)).ack();
+    for (let n = 0; n <= backlog; n++) this.leader.propose(put('before', mebibyte)).ack();
   }
 
   propose(name: string, command: Command, timeoutMs?: number, { signal } = new AbortController()): void {
     this.#member.propose(command, { timeoutMs, signal }).then(
       () => this.completed.push(name),
-      (error: UnavailableError) => this.completed.push(`${name}: ${error.why}`),
+      (error: UnavailableError) => this.completed.push(`${name}: ${error.reason}`),
     );
   }
 
   /** Advances time, commits what has been proposed, and returns the commands that completed. */
   async after(ms: number): Promise<readonly string[]> {
     await vi.advanceTimersByTimeAsync(ms);
-    this.lone.turn();
-    this.lone.nowMs += 2;
-    this.lone.turn().ack();
+    this.leader.turn();
+    this.leader.nowMs += 2;
+    this.leader.turn().ack();
     await vi.advanceTimersByTimeAsync(0);
     return this.completed.splice(0);
   }
@@ -87,7 +87,7 @@ test('V6: large writes wait for the backend in order, while small writes, grants
   harness.propose('delete', { type: 'deleteRange', key: Buffer.from('c'), rangeEnd: Buffer.alloc(0), prevKv: false });
   expect(await harness.after(0)).toEqual(['small', 'grant', 'delete']);
   expect(await harness.after(1_000)).toEqual([]);
-  harness.lone.finishBackendWrite();
+  harness.leader.finishBackendWrite();
   harness.propose('third', put('d', largeBytesMin));
   expect(await harness.after(10)).toEqual(['first', 'second', 'third']);
   expect(vi.getTimerCount()).toBe(0);
@@ -96,7 +96,7 @@ test('V6: large writes wait for the backend in order, while small writes, grants
 test('waiting writes are released in batches', async () => {
   const harness = new Harness();
   for (const name of 'abcde') harness.propose(name, put(name, batchBytes / 2));
-  harness.lone.finishBackendWrite();
+  harness.leader.finishBackendWrite();
   expect([await harness.after(1), await harness.after(1), await harness.after(1)]).toEqual([
     ['a', 'b'],
     ['c', 'd'],
@@ -131,19 +131,19 @@ test.each([
 
 test('a hung backend delays a write by half its timeout, but does not fail it', async () => {
   const harness = new Harness();
-  harness.propose('patient', put('a', mebibyte));
-  harness.propose('hurried', put('b', mebibyte), 1_000);
+  harness.propose('no deadline', put('a', mebibyte));
+  harness.propose('short deadline', put('b', mebibyte), 1_000);
   expect(await harness.after(490)).toEqual([]);
-  expect(await harness.after(20)).toEqual(['hurried']);
+  expect(await harness.after(20)).toEqual(['short deadline']);
   expect(await harness.after(requestTimeoutMs / 2 - 520)).toEqual([]);
-  expect(await harness.after(20)).toEqual(['patient']);
+  expect(await harness.after(20)).toEqual(['no deadline']);
 });
 
 test('the wait counts against the client’s deadline, but not the server’s timeout', async () => {
   const harness = new Harness();
-  const enqueue = vi.spyOn(harness.lone.node, 'enqueue');
-  harness.propose('hurried', put('a', mebibyte), 1_000);
-  harness.propose('patient', put('b', mebibyte));
+  const enqueue = vi.spyOn(harness.leader.node, 'enqueue');
+  harness.propose('short deadline', put('a', mebibyte), 1_000);
+  harness.propose('no deadline', put('b', mebibyte));
   await vi.advanceTimersByTimeAsync(requestTimeoutMs);
   expect(enqueue.mock.calls).toMatchObject([[{ timeoutMs: 500 }], [{ timeoutMs: requestTimeoutMs }]]);
 });
@@ -155,21 +155,21 @@ test('a canceled write is not applied after the client’s next write', async ()
   call.abort();
   harness.propose('later', put('a', 5));
   expect(await harness.after(requestTimeoutMs)).toEqual(['cancelled: timedOut', 'later']);
-  expect(harness.lone.node.machine.valueBytes(Buffer.from('a'))).toBe(5);
+  expect(harness.leader.node.machine.valueBytes(Buffer.from('a'))).toBe(5);
 });
 
 test('a put with ignoreValue is large if the existing value is', async () => {
   const harness = new Harness();
   harness.propose('keeps', { ...put('before', 0), ignoreValue: true });
   expect(await harness.after(10)).toEqual([]);
-  harness.lone.finishBackendWrite();
+  harness.leader.finishBackendWrite();
   expect(await harness.after(10)).toEqual(['keeps']);
 });
 
 test('a stopping member rejects waiting writes immediately', async () => {
   const harness = new Harness();
   harness.propose('waits', put('a', mebibyte));
-  harness.lone.node.enqueue({ type: 'stop' });
-  harness.lone.turn();
+  harness.leader.node.enqueue({ type: 'stop' });
+  harness.leader.turn();
   expect(await harness.after(10)).toEqual(['waits: stopped']);
 });

@@ -62,16 +62,16 @@ test('only the node retains the state and entries loaded at startup', async () =
   ]);
 });
 
-test.for(['removed', 'told to stop'])('a member that is %s during startup opens no client port', async (how) => {
+test.for(['removed', 'stopped'])('a member that is %s during startup opens no client port', async (how) => {
   const stop = new AbortController();
   const { openPeerPort } = peerPorts;
   const opened = vi.spyOn(peerPorts, 'openPeerPort').mockImplementation(async (...args) => {
     const port = await openPeerPort(...args);
     return {
       ...port,
-      start(booted, user) {
-        port.start(booted, user);
-        setImmediate(() => (how === 'removed' ? user.onRemoved() : stop.abort()));
+      start(booted, host) {
+        port.start(booted, host);
+        setImmediate(() => (how === 'removed' ? host.onRemoved() : stop.abort()));
       },
     };
   });

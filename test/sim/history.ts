@@ -39,11 +39,11 @@ export function offeredIds(command: Command): LeaseId[] {
 export type CallResult =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   | { readonly type: 'range'; readonly revision: number; readonly result: RangeResult }
-  | { readonly type: 'rangeRefused'; readonly revision: number; readonly refusal: RejectionReason }
+  | { readonly type: 'rangeRejected'; readonly revision: number; readonly reason: RejectionReason }
   | {
       readonly type: 'lease';
       readonly revision: number;
-      readonly answer: Exclude<ClientLeaseResponse, { type: 'unavailable' }>;
+      readonly response: Exclude<ClientLeaseResponse, { type: 'unavailable' }>;
     }
   | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
 
@@ -130,15 +130,15 @@ export interface LockRecord {
   /** Create revision of the key. */
   readonly token: number;
   /** The revision at which the member found the key at the head of the queue. */
-  readonly foundAt: number;
+  readonly foundRevision: number;
   /** The highest revision applied anywhere when the member requested its read barrier, or 0 if the enqueueing txn acquired the lock. */
-  readonly barrierAt: number;
+  readonly barrierRevision: number;
   readonly atMs: number;
 }
 
 /** The complete history of a run. @public */
 export interface History {
   readonly calls: readonly CallRecord[];
-  readonly truth: readonly CommittedEntry[];
+  readonly committedLog: readonly CommittedEntry[];
   readonly watches: readonly WatchRecord[];
 }

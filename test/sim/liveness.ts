@@ -73,7 +73,7 @@ export function checkCallsServed({ clients, members }: Simulation, { fromMs, boo
 
 /** V2: all recoverable members reach the same applied index within 30 s. The observer compares their states. */
 export function awaitConvergence(sim: Simulation, core: readonly SimMember[]): void {
-  const equal = (): boolean => {
+  const hasConverged = (): boolean => {
     const recoverable = core.filter(({ isUnrecoverable }) => !isUnrecoverable);
     const [first] = recoverable;
     return recoverable.every(
@@ -81,9 +81,9 @@ export function awaitConvergence(sim: Simulation, core: readonly SimMember[]): v
         node !== undefined && !backendLost && node.machine.appliedIndex === first?.node?.machine.appliedIndex,
     );
   };
-  if (!sim.runUntil(equal, convergeMsMax)) {
-    const where = core.map(({ name, node }) => `${name} ${node?.machine.appliedIndex ?? 'down'}`);
-    throw new Violation('V2', `the core did not reach one applied index: ${where.join(', ')}`);
+  if (!sim.runUntil(hasConverged, convergeMsMax)) {
+    const positions = core.map(({ name, node }) => `${name} ${node?.machine.appliedIndex ?? 'down'}`);
+    throw new Violation('V2', `the core did not reach one applied index: ${positions.join(', ')}`);
   }
 }
 
@@ -100,7 +100,7 @@ export function checkCorruptionRepaired(core: readonly SimMember[]): void {
 /** W11: the maximum delay between applying an event and delivering it to a watcher. */
 export const catchUpMsMax = 5_000;
 /** Clients that read more slowly than this are expected to lag. */
-const promptMsMax = 20;
+const readDelayMsMax = 20;
 
 /** Returns the revision that the whole core has applied, or 0 for an empty core. Later revisions keep appearing as leases expire. */
 export function appliedByAll(core: readonly SimMember[]): number {
@@ -115,7 +115,7 @@ export function checkWatchesCaughtUp(
 ): void {
   const isDue = ({ endedMs, slowMs, connections }: WatchRecord): boolean => {
     const last = connections.at(-1);
-    if (endedMs !== undefined || slowMs > promptMsMax || last === undefined) return false;
+    if (endedMs !== undefined || slowMs > readDelayMsMax || last === undefined) return false;
     return core.some(({ index }) => index === last.member);
   };
   observer.watchesDue(clients.watches.filter(isDue), revision);
@@ -140,8 +140,8 @@ export function checkLogsTruncated(
     const before = backends.get(index);
     if (node === undefined || before === undefined) continue;
     const { backendIndex, raft } = node.status();
-    const mayKeep = before - schedule.noise.logTailEntriesMax;
-    if (backendIndex > before && raft.base.index < mayKeep)
+    const baseIndexMin = before - schedule.noise.logTailEntriesMax;
+    if (backendIndex > before && raft.base.index < baseIndexMin)
       throw new Violation(
         'V6',
         `${name} keeps its log from ${raft.base.index} on, its backend was at ${before} long ago`,
@@ -158,7 +158,7 @@ export function checkQuiescent(sim: Simulation, core: readonly SimMember[]): voi
     if (node === undefined) continue;
     const waits = [...sim.waits].filter(({ member }) => member.name === name).length;
     if (waits > 0) throw new Violation('V3', `${waits} clients wait in a queue at ${name} for ever`);
-    if (pendingReplies > 0) throw new Violation('V3', `${name} never answered ${pendingReplies} calls`);
+    if (pendingReplies > 0) throw new Violation('V3', `${name} never responded to ${pendingReplies} calls`);
     if (node.status().waiting > 0) throw new Violation('V6', `${name} still holds ${node.status().waiting} requests`);
     if (node.watchHub.count > watching)
       throw new Violation('V6', `${name} keeps ${node.watchHub.count} of ${watching} watchers`);

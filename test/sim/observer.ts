@@ -59,13 +59,13 @@ export interface Observer {
   /** After a crash. `member.node` is already undefined. */
   crashed(member: ObservedMember): void;
   /** After every turn. */
-  turned(member: ObservedMember): void;
-  /** The member reported a finding about the integrity of its own or a peer's state. */
-  found(finding: Diagnostic, member: ObservedMember): void;
+  afterTurn(member: ObservedMember): void;
+  /** The member reported a diagnostic about the integrity of its own or a peer's state. */
+  diagnosticReported(diagnostic: Diagnostic, member: ObservedMember): void;
   /** The member sent a peer message. */
   sent(message: PeerMessage, member: ObservedMember): void;
   /** Before the turn that handles the message. The returned function runs after that turn. */
-  stepping(message: PeerMessage, member: ObservedMember): (() => void) | undefined;
+  beforeMessage(message: PeerMessage, member: ObservedMember): (() => void) | undefined;
   /** The connection to `peer` broke. Called before the turn that handles this, in order with the messages. */
   linkLost(peer: MemberId, member: ObservedMember): void;
   /** A WAL write has started. */
@@ -77,25 +77,25 @@ export interface Observer {
   /** The state machine was loaded from the backend at boot, or from a snapshot. */
   restored(member: ObservedMember): void;
   /** A client sent a call. */
-  called(call: CallRecord): void;
+  callSent(call: CallRecord): void;
   /** The call reached its member, possibly long after the client gave up. */
-  reached(call: CallRecord): void;
+  callReceived(call: CallRecord): void;
   /** The member that received the call has responded or crashed. */
-  settled(call: CallRecord): void;
+  callSettled(call: CallRecord): void;
   /** The client received a response or gave up. */
-  answered(call: CallRecord): void;
+  callEnded(call: CallRecord): void;
   watchOpened(watch: WatchRecord): void;
   /** The client received these events. The record already includes them and their revision. */
-  watched(watch: WatchRecord, events: readonly EventView[], member: ObservedMember): void;
+  eventsDelivered(watch: WatchRecord, events: readonly EventView[], member: ObservedMember): void;
   watchEnded(watch: WatchRecord): void;
   /** These watches have had enough time to receive all events up to `revision`. */
   watchesDue(watches: readonly WatchRecord[], revision: number): void;
   /** A client believes from now on that it holds a lock. */
-  locked(lock: LockRecord): void;
+  lockAcquired(lock: LockRecord): void;
   /** A holder received the response to a write that is conditional on its token. */
-  guarded(lock: LockRecord, outcome: Outcome): void;
+  guardedWriteEnded(lock: LockRecord, outcome: Outcome): void;
   /** A holder's write reached the external resource, which accepted or rejected its token. */
-  fenced(lock: LockRecord, accepted: boolean): void;
+  resourceWritten(lock: LockRecord, accepted: boolean): void;
   /** A fault started or, if `over`, ended. */
   fault(fault: Fault, over: boolean, nowMs: number): void;
   /** The liveness phase begins. The core has no faults from now on. */

@@ -17,7 +17,7 @@ import type { LockWait } from './clients/lock-wait.ts';
 import { SimMember } from './cluster/member.ts';
 import { SimMembership } from './cluster/membership.ts';
 import { type Link, Network } from './cluster/network.ts';
-import { formatsReadBy } from './cluster/ports.ts';
+import { supportedDataFormat } from './cluster/ports.ts';
 import { Timeline } from './cluster/timeline.ts';
 import { Logins } from './faults/auth.ts';
 import { FaultInjector } from './faults/injector.ts';
@@ -26,7 +26,7 @@ import type { RunHooks } from './report.ts';
 import type { Schedule } from './schedule/schedule.ts';
 
 /** A snapshot in flight. */
-interface Stream {
+interface SnapshotStream {
   readonly from: number;
   readonly to: number;
   cut: boolean;
@@ -46,7 +46,7 @@ export class Simulation {
   /** Undefined if the members stay the same. */
   readonly membership: SimMembership | undefined;
   readonly faults: FaultInjector;
-  readonly streams = new Set<Stream>();
+  readonly streams = new Set<SnapshotStream>();
   readonly trace: ((member: number, text: string) => void) | undefined;
   /** Whether disk damage may affect a majority. */
   readonly isDamageUnlimited: boolean;
@@ -160,7 +160,7 @@ export class Simulation {
   handshake(link: Link, boot: number): boolean {
     const from = this.members[link.from] as SimMember;
     const to = this.members[link.to] as SimMember;
-    if (link.bootFrom === boot && link.bootTo === to.boot && !from.isOld && !to.isOld) return true;
+    if (link.bootFrom === boot && link.bootTo === to.boot && !from.isOldRelease && !to.isOldRelease) return true;
     // This message was still in flight on an earlier connection.
     if (boot < link.bootFrom) return link.bootTo === to.boot;
     if (this.#rejects(to, from, boot) || this.#rejects(from, to, to.boot)) return false;
@@ -234,7 +234,7 @@ export class Simulation {
     const number = member.bootNumbers[boot] as number;
     const hello: Hello = {
       ...localPeerInfo(oldestDataFormat, ''),
-      newestFormat: formatsReadBy(member),
+      newestFormat: supportedDataFormat(member),
       protocol: newestPeerProtocol,
       purpose: 'messages',
       clusterId: 1n,

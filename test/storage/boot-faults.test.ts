@@ -19,12 +19,12 @@ import { tempDir } from '../support/temp.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
-  creation,
-  expected,
+  createOptions,
   freshMember,
-  generationOf,
   machineAt,
+  memberGeneration,
   memberId,
+  memberKey,
   run,
   stateAfterBoot,
 } from './test-member.ts';
@@ -32,7 +32,7 @@ import {
 const lastIndex = 60;
 
 /** Template data directories. Tests work on copies. */
-interface Originals {
+interface Templates {
   /** The log begins at 1. */
   readonly untrimmed: DataPaths;
   /** The log is trimmed up to the backend's index. */
@@ -40,32 +40,32 @@ interface Originals {
   /** An earlier state of `trimmed`. */
   readonly older: DataPaths;
 }
-let originals: Originals;
+let templates: Templates;
 
 beforeAll(async () => {
   const make = async (dropLog: boolean, runs: readonly number[]): Promise<DataPaths> => {
     const paths = dataPaths(tempDir());
-    await createMember(paths, creation);
+    await createMember(paths, createOptions);
     // Each restart flushes LevelDB's log to a table.
     for (const upTo of runs) await run(paths, { upTo, backendEvery: 10, dropLog });
     return paths;
   };
-  originals = {
+  templates = {
     untrimmed: await make(false, [25, lastIndex]),
     trimmed: await make(true, [25, lastIndex]),
     older: await make(true, [25]),
   };
 }, 60_000);
 
-async function copyOf(original: DataPaths): Promise<DataPaths> {
+async function copyTemplate(template: DataPaths): Promise<DataPaths> {
   const root = join(await scratchDirectory(), 'copy');
-  await cp(original.root, root, { recursive: true });
+  await cp(template.root, root, { recursive: true });
   return dataPaths(root);
 }
 
 /** Returns the largest backend file whose name matches. */
 async function backendFile(paths: DataPaths, pattern: RegExp): Promise<string> {
-  const { backend } = generationOf(paths);
+  const { backend } = memberGeneration(paths);
   let found: { path: string; size: number } | undefined;
   for (const name of await readdir(backend)) {
     if (!pattern.test(name)) continue;
@@ -77,9 +77,9 @@ async function backendFile(paths: DataPaths, pattern: RegExp): Promise<string> {
   return found.path;
 }
 
-async function flip(path: string, at: number, bit = 0): Promise<void> {
+async function flip(path: string, offset: number, bit = 0): Promise<void> {
   const bytes = await readFile(path);
-  bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
+  bytes[offset] = (bytes[offset] ?? 0) ^ (1 << bit);
   await writeFile(path, bytes);
 }
 
@@ -91,20 +91,20 @@ const losses: [string, (paths: DataPaths) => Promise<void>][] = [
   ['a bit flips in a table', async (paths) => flip(await backendFile(paths, table), 200)],
   ['a table is deleted', async (paths) => rm(await backendFile(paths, table))],
   ['a table is cut in half', async (paths) => truncateHalf(await backendFile(paths, table))],
-  ['a table has no bytes', async (paths) => truncate(await backendFile(paths, table), 0)],
-  ['CURRENT is deleted', async (paths) => rm(join(generationOf(paths).backend, 'CURRENT'))],
-  ['CURRENT has no bytes', async (paths) => truncate(join(generationOf(paths).backend, 'CURRENT'), 0)],
+  ['a table is empty', async (paths) => truncate(await backendFile(paths, table), 0)],
+  ['CURRENT is deleted', async (paths) => rm(join(memberGeneration(paths).backend, 'CURRENT'))],
+  ['CURRENT is empty', async (paths) => truncate(join(memberGeneration(paths).backend, 'CURRENT'), 0)],
   ['a bit flips in MANIFEST', async (paths) => flip(await backendFile(paths, /^MANIFEST/), 20)],
-  ['MANIFEST has no bytes', async (paths) => truncate(await backendFile(paths, /^MANIFEST/), 0)],
+  ['MANIFEST is empty', async (paths) => truncate(await backendFile(paths, /^MANIFEST/), 0)],
   ['MANIFEST is deleted', async (paths) => rm(await backendFile(paths, /^MANIFEST/))],
-  ['the backend directory is deleted', async (paths) => rm(generationOf(paths).backend, { recursive: true })],
-  ['every file of the backend is deleted', async (paths) => emptyDirectory(generationOf(paths).backend)],
-  ['OWNER is deleted', async (paths) => rm(join(generationOf(paths).backend, 'OWNER'))],
-  ['a bit flips in OWNER', async (paths) => flip(join(generationOf(paths).backend, 'OWNER'), 30)],
+  ['the backend directory is deleted', async (paths) => rm(memberGeneration(paths).backend, { recursive: true })],
+  ['every file of the backend is deleted', async (paths) => emptyDirectory(memberGeneration(paths).backend)],
+  ['OWNER is deleted', async (paths) => rm(join(memberGeneration(paths).backend, 'OWNER'))],
+  ['a bit flips in OWNER', async (paths) => flip(join(memberGeneration(paths).backend, 'OWNER'), 30)],
   [
     'the backend belongs to another cluster',
     async (paths) => {
-      const owner = join(generationOf(paths).backend, 'OWNER');
+      const owner = join(memberGeneration(paths).backend, 'OWNER');
       const text = (await readFile(owner, 'latin1')).split('\n').slice(1, -2);
       const lines = text.map((line): [string, string] => line.split(' ') as [string, string]);
       const foreign = lines.map(([name, value]): [string, string] => [
@@ -125,8 +125,8 @@ const rollbacks: [string, (paths: DataPaths) => Promise<void>][] = [
   [
     'the backend is replaced by an older copy',
     async (paths) => {
-      await rm(generationOf(paths).backend, { recursive: true });
-      await cp(generationOf(originals.older).backend, generationOf(paths).backend, { recursive: true });
+      await rm(memberGeneration(paths).backend, { recursive: true });
+      await cp(memberGeneration(templates.older).backend, memberGeneration(paths).backend, { recursive: true });
     },
   ],
 ];
@@ -143,31 +143,31 @@ async function emptyDirectory(directory: string): Promise<void> {
 
 describe('the backend', () => {
   test('the undamaged templates start', async () => {
-    for (const original of [originals.untrimmed, originals.trimmed]) {
-      const paths = await copyOf(original);
+    for (const template of [templates.untrimmed, templates.trimmed]) {
+      const paths = await copyTemplate(template);
       const booted = await boot(paths);
       expect(booted.machine.appliedIndex).toBe(lastIndex);
-      expect(booted.base.index > 0).toBe(original === originals.trimmed);
+      expect(booted.base.index > 0).toBe(template === templates.trimmed);
       expect(await stateAfterBoot(booted)).toEqual({ digest: machineAt(lastIndex).digest(), index: lastIndex });
     }
   });
 
   test.each(losses)('%s: rebuilt from a log that begins at 1, else from peers', async (_name, damage) => {
-    for (const original of [originals.untrimmed, originals.trimmed]) {
-      const paths = await copyOf(original);
-      const hadDirectory = async () => (await readdir(generationOf(paths).backend).catch(() => [])).length > 0;
+    for (const template of [templates.untrimmed, templates.trimmed]) {
+      const paths = await copyTemplate(template);
+      const hadDirectory = async () => (await readdir(memberGeneration(paths).backend).catch(() => [])).length > 0;
       await damage(paths);
       const expectsQuarantine = await hadDirectory();
       const lines: string[] = [];
       const booted = await boot(paths, { notice: (line) => void lines.push(line) });
       expect(booted.machine.appliedIndex).toBe(0);
-      expect(booted.needsSnapshot).toBe(original === originals.trimmed);
+      expect(booted.needsSnapshot).toBe(template === templates.trimmed);
       expect(lines.join('\n')).toMatch(
         /^\S+gen-1\/image: the backend is lost \(.+\); it is rebuilt from (the log|another member)/,
       );
       const { boot: start } = booted.identity;
-      if (expectsQuarantine) expect(await pathExists(`${generationOf(paths).backend}.damaged-${start}`)).toBe(true);
-      if (original === originals.trimmed) {
+      if (expectsQuarantine) expect(await pathExists(`${memberGeneration(paths).backend}.damaged-${start}`)).toBe(true);
+      if (template === templates.trimmed) {
         await booted.storage.close();
         // The next start must not mistake the new, empty backend for the state.
         const again = await boot(paths);
@@ -184,13 +184,13 @@ describe('the backend', () => {
   });
 
   test.each(rollbacks)('%s: caught up from the log, or rebuilt from peers', async (_name, damage) => {
-    for (const original of [originals.untrimmed, originals.trimmed]) {
-      const paths = await copyOf(original);
+    for (const template of [templates.untrimmed, templates.trimmed]) {
+      const paths = await copyTemplate(template);
       await damage(paths);
       const booted = await boot(paths);
       const { appliedIndex } = booted.machine;
       expect(appliedIndex).toBeLessThan(lastIndex);
-      expect(booted.needsSnapshot).toBe(original === originals.trimmed && appliedIndex === 0);
+      expect(booted.needsSnapshot).toBe(template === templates.trimmed && appliedIndex === 0);
       if (booted.needsSnapshot) await booted.storage.close();
       else {
         expect(booted.machine.digest()).toBe(machineAt(appliedIndex).digest());
@@ -214,12 +214,12 @@ describe('the backend', () => {
   test('any flipped bit leads to a lost backend or to a state that the log produced', async () => {
     const seed = Math.floor(Math.random() * 2 ** 32);
     const prng = new Prng(seed, 'image-faults');
-    const { backend } = generationOf(originals.trimmed);
-    const identity = { ...expected, generation: 1 };
+    const { backend } = memberGeneration(templates.trimmed);
+    const identity = { ...memberKey, generation: 1 };
     const digests = new Map<number, string>();
     let lost = 0;
     const flips = 150;
-    for (let at = 0; at < flips; at++) {
+    for (let i = 0; i < flips; i++) {
       const copy = join(await scratchDirectory(), 'backend');
       await cp(backend, copy, { recursive: true });
       const name = prng.pick((await readdir(copy)).filter((file) => !/^LO/.test(file)).sort());
@@ -243,7 +243,7 @@ describe('the backend', () => {
 });
 
 test('a bug while loading the backend is not treated as damage', async () => {
-  const paths = await copyOf(originals.untrimmed);
+  const paths = await copyTemplate(templates.untrimmed);
   const load = vi.spyOn(StateLoader.prototype, 'finishInSteps').mockImplementation(() => {
     throw new TypeError('a bug');
   });
@@ -256,32 +256,32 @@ test('a bug while loading the backend is not treated as damage', async () => {
 
 describe('the WAL at startup', () => {
   test('a flipped bit in the middle is reported with the file name, and nothing changes', async () => {
-    const paths = await copyOf(originals.untrimmed);
-    const [segment] = (await readdir(generationOf(paths).log)).sort();
-    const path = join(generationOf(paths).log, segment ?? '');
+    const paths = await copyTemplate(templates.untrimmed);
+    const [segment] = (await readdir(memberGeneration(paths).log)).sort();
+    const path = join(memberGeneration(paths).log, segment ?? '');
     await flip(path, (await readFile(path)).indexOf('value 10 ') + 3);
-    const before = await readdir(generationOf(paths).backend);
+    const before = await readdir(memberGeneration(paths).backend);
     await expect(boot(paths)).rejects.toMatchObject({ kind: 'damaged' });
     await expect(boot(paths)).rejects.toThrow(path);
-    expect((await readdir(generationOf(paths).backend)).length).toBeGreaterThanOrEqual(before.length - 1);
-    expect(await pathExists(`${generationOf(paths).backend}.damaged`)).toBe(false);
+    expect((await readdir(memberGeneration(paths).backend)).length).toBeGreaterThanOrEqual(before.length - 1);
+    expect(await pathExists(`${memberGeneration(paths).backend}.damaged`)).toBe(false);
   });
 });
 
 describe('IDENTITY and PEERS', () => {
   const identityPath = (paths: DataPaths): string => memberPaths(paths.member).identity;
   const rows: [string, string, (paths: DataPaths) => Promise<void>][] = [
-    ['IDENTITY has no bytes', 'damaged', (paths) => truncate(identityPath(paths), 0)],
+    ['IDENTITY is empty', 'damaged', (paths) => truncate(identityPath(paths), 0)],
     ['a bit flips in IDENTITY', 'damaged', (paths) => flip(identityPath(paths), 60)],
     ['IDENTITY is deleted', 'missing', (paths) => rm(identityPath(paths))],
-    ['PEERS has no bytes', 'damaged', (paths) => truncate(memberPaths(paths.member).peers, 0)],
+    ['PEERS is empty', 'damaged', (paths) => truncate(memberPaths(paths.member).peers, 0)],
     ['PEERS is deleted', 'missing', (paths) => rm(memberPaths(paths.member).peers)],
     ['the member’s directory is empty', 'missing', (paths) => emptyDirectory(paths.member)],
-    ['the log directory is deleted', 'missing', (paths) => rm(generationOf(paths).log, { recursive: true })],
-    ['the generation is deleted', 'missing', (paths) => rm(generationOf(paths).directory, { recursive: true })],
+    ['the log directory is deleted', 'missing', (paths) => rm(memberGeneration(paths).log, { recursive: true })],
+    ['the generation is deleted', 'missing', (paths) => rm(memberGeneration(paths).directory, { recursive: true })],
   ];
   test.each(rows)('%s: every start fails as %s, with a one-line error', async (_name, kind, damage) => {
-    const paths = await copyOf(originals.untrimmed);
+    const paths = await copyTemplate(templates.untrimmed);
     await damage(paths);
     for (let start = 0; start < 2; start++) {
       const rejected = boot(paths);
@@ -291,10 +291,10 @@ describe('IDENTITY and PEERS', () => {
   });
 
   test('a valid IDENTITY of another member is rejected by the WAL', async () => {
-    const paths = await copyOf(originals.untrimmed);
+    const paths = await copyTemplate(templates.untrimmed);
     const identity = await readIdentity(identityPath(paths));
     await writeIdentity(identityPath(paths), { ...identity, memberId: 8n });
-    await expect(boot(paths)).rejects.toThrow(generationOf(paths).log);
+    await expect(boot(paths)).rejects.toThrow(memberGeneration(paths).log);
   });
 });
 
@@ -325,7 +325,7 @@ test('a peer that saw a later boot detects a stale copy of the directory', async
     await storage.close();
     const peer = await KnownBoots.open(peersFile);
     const verdict = peer.check(memberId, identity.boot, identity.bootToken);
-    if (verdict !== 'older') await peer.note(memberId, identity.boot, identity.bootToken);
+    if (verdict !== 'older') await peer.record(memberId, identity.boot, identity.bootToken);
     return verdict;
   };
   expect(await start()).toBe('new');

@@ -22,10 +22,10 @@ async function countCalls(spy: { mock: { calls: unknown[] } }, work: () => Promi
   let nowMs = performance.now();
   vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 2));
   const before = spy.mock.calls.length;
-  const calls = { all: 0, most: 0 };
+  const calls = { total: 0, maxPerTick: 0 };
   const count = (): void => {
-    const all = spy.mock.calls.length - before;
-    Object.assign(calls, { all, most: Math.max(calls.most, all - calls.all) });
+    const total = spy.mock.calls.length - before;
+    Object.assign(calls, { total, maxPerTick: Math.max(calls.maxPerTick, total - calls.total) });
     next = setImmediate(count);
   };
   let next = setImmediate(count);
@@ -37,7 +37,7 @@ async function countCalls(spy: { mock: { calls: unknown[] } }, work: () => Promi
 async function createFilledFixture(text: string, isInFiles = true): Promise<BackendFixture> {
   const fixture = await BackendFixture.create(2 ** 22);
   fixture.backend.mayUseFiles = isInFiles;
-  for (let n = 0; n < 10_000; n++) fixture.feeder.do(put(`k${n % 5_000}`, text.repeat(250)));
+  for (let n = 0; n < 10_000; n++) fixture.driver.do(put(`k${n % 5_000}`, text.repeat(250)));
   await fixture.write();
   return fixture;
 }
@@ -48,17 +48,17 @@ test.each([
   ['the index', true, () => vi.spyOn(KeyIndex.prototype, 'restore')],
 ])('yields while loading %s', async (_, isInFiles, spy) => {
   const fixture = await createFilledFixture('v', isInFiles);
-  const { all, most } = await countCalls(spy(), async () =>
+  const { total, maxPerTick } = await countCalls(spy(), async () =>
     expect(await fixture.reopen()).toBe(fixture.machine.digest()),
   );
-  expect(most).toBeLessThan(all / 5);
+  expect(maxPerTick).toBeLessThan(total / 5);
 });
 
 test('yields while scanning the LevelDB log', async () => {
   const { backend } = await createFilledFixture('v', false);
   const peek = async (): Promise<void> => expect((await peekMeta(backend.directory))?.type).toBe('meta');
-  const { all, most } = await countCalls(vi.spyOn(VarintReader.prototype, 'bytes'), peek);
-  expect(most).toBeLessThan(all / 5);
+  const { total, maxPerTick } = await countCalls(vi.spyOn(VarintReader.prototype, 'bytes'), peek);
+  expect(maxPerTick).toBeLessThan(total / 5);
 });
 
 test('a step copies one large entry of a sparse segment', () => {
@@ -71,16 +71,18 @@ test('a step copies one large entry of a sparse segment', () => {
 test('yields after each WAL group', async () => {
   const paths = await freshMember();
   await run(paths, { upTo: 40, backendEvery: 10 });
-  const { all, most } = await countCalls(vi.mocked(decodeEntries), async () => (await boot(paths)).storage.close());
-  expect(all).toBeGreaterThanOrEqual(40);
-  expect(most).toBe(1);
+  const { total, maxPerTick } = await countCalls(vi.mocked(decodeEntries), async () =>
+    (await boot(paths)).storage.close(),
+  );
+  expect(total).toBeGreaterThanOrEqual(40);
+  expect(maxPerTick).toBe(1);
 });
 
 test('two interleaved loads do not share a window', async () => {
   const fixtures = [await createFilledFixture('a'), await createFilledFixture('b')];
   const load = async (each: BackendFixture): Promise<void> => expect(await each.reopen()).toBe(each.machine.digest());
   const scans = await countCalls(vi.spyOn(DiskBackend.prototype, 'scan'), () => Promise.all(fixtures.map(load)));
-  expect(scans.all).toBe(0);
+  expect(scans.total).toBe(0);
 });
 
 test('V8 does not count the memory of the segments', async () => {

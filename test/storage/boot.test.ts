@@ -12,38 +12,38 @@ import type { WalProvider } from '../../src/storage/wal/provider.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
-  creation,
+  createOptions,
   entryAt,
   freshMember,
-  generationOf,
-  logs,
   machineAt,
+  memberGeneration,
   membership,
   run,
   stateAfterBoot,
+  walProvider,
   writeBackend,
   writeLog,
 } from './test-member.ts';
 
 describe('createMember', () => {
   test.each([
-    ['first', creation],
-    ['joining', { ...creation, initial: emptyLog }],
+    ['first', createOptions],
+    ['joining', { ...createOptions, initial: emptyLog }],
   ])('a crash at any step leaves either no %s member or a complete one', { tags: ['slow'] }, async (_, creation) => {
     const steps: string[] = [];
     const complete = dataPaths(await scratchDirectory());
     await createMember(complete, { ...creation, hook: (step) => void steps.push(step) });
     expect(steps.length).toBeGreaterThanOrEqual(6);
-    for (const stop of steps) {
+    for (const crashStep of steps) {
       const paths = dataPaths(await scratchDirectory());
       const crash = createMember(paths, {
         ...creation,
         hook: (step) => {
-          if (step === stop) throw new Error('crash');
+          if (step === crashStep) throw new Error('crash');
         },
       });
-      await expect(crash, stop).rejects.toThrow('crash');
-      expect(await memberExists(paths), stop).toBe(stop === 'sync the name');
+      await expect(crash, crashStep).rejects.toThrow('crash');
+      expect(await memberExists(paths), crashStep).toBe(crashStep === 'sync the name');
       if (!(await memberExists(paths))) await createMember(paths, creation);
       const booted = await boot(paths);
       expect(booted.identity.boot).toBe(1);
@@ -55,8 +55,8 @@ describe('createMember', () => {
 
   test('rejects an existing member, and restricts permissions to the owner', { tags: ['posix'] }, async () => {
     const paths = await freshMember();
-    await expect(createMember(paths, creation)).rejects.toThrow(`${paths.member}: already holds a member`);
-    for (const path of [paths.member, generationOf(paths).log, generationOf(paths).backend]) {
+    await expect(createMember(paths, createOptions)).rejects.toThrow(`${paths.member}: already holds a member`);
+    for (const path of [paths.member, memberGeneration(paths).log, memberGeneration(paths).backend]) {
       expect((await stat(path)).mode & 0o777).toBe(0o700);
     }
     for (const path of [memberPaths(paths.member).identity, memberPaths(paths.member).peers]) {
@@ -66,15 +66,17 @@ describe('createMember', () => {
 
   test('reports a file system error in one line', async () => {
     const paths = dataPaths(join(await scratchDirectory(), 'missing', 'deep'));
-    await expect(createMember(paths, creation)).rejects.toThrow(/cannot create a member in it \(ENOENT\); check that/);
+    await expect(createMember(paths, createOptions)).rejects.toThrow(
+      /cannot create a member in it \(ENOENT\); check that/,
+    );
     const full: WalProvider = {
-      ...logs,
+      ...walProvider,
       create: async () => {
         throw Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC', syscall: 'write' });
       },
     };
     const other = dataPaths(await scratchDirectory());
-    const failed = createMember(other, { ...creation, logs: full });
+    const failed = createMember(other, { ...createOptions, walProvider: full });
     await expect(failed).rejects.toMatchObject({ kind: 'fileSystem' });
     await expect(failed).rejects.toThrow(/cannot create a member in it \(ENOSPC\); free some space/);
     expect(await memberExists(other)).toBe(false);
@@ -93,8 +95,8 @@ describe('boot', () => {
       await storage.close();
     }
     expect(tokens.size).toBe(3);
-    await rm(generationOf(paths).log, { recursive: true });
-    await expect(boot(paths)).rejects.toThrow(`${generationOf(paths).log}: the WAL is missing`);
+    await rm(memberGeneration(paths).log, { recursive: true });
+    await expect(boot(paths)).rejects.toThrow(`${memberGeneration(paths).log}: the WAL is missing`);
     expect((await readIdentity(memberPaths(paths.member).identity)).boot).toBe(3);
   });
 
@@ -149,10 +151,10 @@ describe('boot', () => {
     await run(paths, { upTo: 5, backendEvery: 5 });
     const identityFile = memberPaths(paths.member).identity;
     const older = await readIdentity(identityFile);
-    await rename(generationOf(paths, 1).directory, generationOf(paths, 2).directory);
+    await rename(memberGeneration(paths, 1).directory, memberGeneration(paths, 2).directory);
     await writeIdentity(identityFile, older);
     await expect(boot(paths)).rejects.toMatchObject({ kind: 'missing' });
-    expect(await pathExists(generationOf(paths, 2).log)).toBe(true);
+    expect(await pathExists(memberGeneration(paths, 2).log)).toBe(true);
   });
 
   test('rejects a WAL that ends before the backend, and changes nothing', async () => {
@@ -161,12 +163,12 @@ describe('boot', () => {
     // Replace the WAL with an older copy that is valid by itself.
     const older = await freshMember();
     await run(older, { upTo: 6, backendEvery: 1000 });
-    await replace(generationOf(older).log, generationOf(paths).log);
+    await replace(memberGeneration(older).log, memberGeneration(paths).log);
     const rejected = boot(paths);
     await expect(rejected).rejects.toMatchObject({ kind: 'damaged' });
-    await expect(rejected).rejects.toThrow(generationOf(paths).log);
-    expect(await pathExists(`${generationOf(paths).backend}.damaged`)).toBe(false);
-    await expect(boot(paths)).rejects.toThrow(generationOf(paths).log);
+    await expect(rejected).rejects.toThrow(memberGeneration(paths).log);
+    expect(await pathExists(`${memberGeneration(paths).backend}.damaged`)).toBe(false);
+    await expect(boot(paths)).rejects.toThrow(memberGeneration(paths).log);
   });
 
   test('rebuilds a backend whose last term differs from the WAL', async () => {
@@ -193,7 +195,7 @@ describe('boot', () => {
       configuration: { voters: [7n, 9n], learners: [] },
       members: [7n, 9n].map((id) => ({ id, name: `other ${id}`, peerUrls: [`http://h:${id}`] })),
     };
-    const membersOf = async (paths: DataPaths, initial?: Membership): Promise<Membership> => {
+    const bootMembership = async (paths: DataPaths, initial?: Membership): Promise<Membership> => {
       const booted = await boot(paths, { initial });
       await booted.storage.close();
       expect(await readMembers(memberPaths(paths.member).members)).toEqual(booted.membership);
@@ -202,16 +204,16 @@ describe('boot', () => {
     const paths = await freshMember();
     const file = memberPaths(paths.member).members;
     await writeMembers(file, others);
-    expect(await membersOf(paths, others), 'the log').toEqual(membership.membership);
+    expect(await bootMembership(paths, others), 'the log').toEqual(membership.membership);
     await run(paths, { upTo: 200, backendEvery: 20, dropLog: true });
     await writeMembers(file, others);
-    expect(await membersOf(paths, others), 'the state').toEqual(membership.membership);
-    await rm(generationOf(paths).backend, { recursive: true });
-    expect(await membersOf(paths, others), 'MEMBERS').toEqual(membership.membership);
+    expect(await bootMembership(paths, others), 'the state').toEqual(membership.membership);
+    await rm(memberGeneration(paths).backend, { recursive: true });
+    expect(await bootMembership(paths, others), 'MEMBERS').toEqual(membership.membership);
     await rm(file);
     await expect(boot(paths)).rejects.toThrow(/no member list found .*; pass --initial-cluster once/);
     expect(await pathExists(file)).toBe(false);
-    expect(await membersOf(paths, others), 'the flags').toEqual(others);
+    expect(await bootMembership(paths, others), 'the flags').toEqual(others);
   });
 });
 

@@ -5,24 +5,24 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { matchesConfiguredId } from '../../src/raft/confchange/bootstrap.ts';
 import { type DataPaths, dataPaths } from '../../src/storage/datadir/paths.ts';
-import { makeNewCluster, recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
+import { convertToNewCluster, recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
 import { encodeMembership, type Membership } from '../../src/storage/format/membership.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
   entryAt,
   freshMember,
-  generationOf,
-  logs,
   machineAt,
+  memberGeneration,
   memberId,
   membership,
   run,
+  walProvider,
   writeLog,
 } from './test-member.ts';
 
 const last = 43;
-const alone: Membership = {
+const soleMembership: Membership = {
   configuration: { voters: [memberId], learners: [] },
   members: membership.membership.members.filter(({ id }) => id === memberId),
   change: { number: 2, autoPromote: [], origin: { member: 0n, boot: 0, seq: 0 } },
@@ -31,12 +31,12 @@ const alone: Membership = {
 /** Returns the digest after entries 1 … `last` and a configuration entry with only this member. */
 function expectedDigest(): string {
   const machine = machineAt(last);
-  machine.apply({ index: last + 1, term: 1, kind: 'configuration', payload: encodeMembership(alone) });
+  machine.apply({ index: last + 1, term: 1, kind: 'configuration', payload: encodeMembership(soleMembership) });
   return machine.digest();
 }
 
 /** Boots the member and checks that it belongs entirely to the new cluster. */
-async function expectNew(paths: DataPaths): Promise<void> {
+async function expectNewCluster(paths: DataPaths): Promise<void> {
   const { identity, entries, machine, storage, hardState, membership: listed } = await boot(paths);
   expect(identity).toMatchObject({ memberId, dataFormat: 2 });
   expect(identity.clusterId).not.toBe(membership.clusterId);
@@ -47,25 +47,25 @@ async function expectNew(paths: DataPaths): Promise<void> {
   expect(machine.digest()).toBe(expectedDigest());
   await storage.close();
   // A kill before MEMBERS is written leaves the old one, until the new list is applied.
-  expect([alone.configuration, membership.membership.configuration]).toContainEqual(listed.configuration);
+  expect([soleMembership.configuration, membership.membership.configuration]).toContainEqual(listed.configuration);
 }
 
 test.each([
   ['a complete WAL and an empty backend', { backendEvery: 1_000, dropLog: false }],
   ['a backend and a trimmed WAL', { backendEvery: 7, dropLog: true }],
-])('the surviving member forms a new cluster with its whole log: %s', async (_what, options) => {
+])('the surviving member forms a new cluster with its whole log: %s', async (_name, options) => {
   const paths = await freshMember();
   await run(paths, { upTo: last, ...options });
-  const result = await makeNewCluster(paths, { logs });
+  const result = await convertToNewCluster(paths, { walProvider });
   expect(result).toMatchObject({ formerId: membership.clusterId, index: last + 1, term: 1 });
   expect(result?.former.map(({ name }) => name)).toEqual(['n2', 'n3']);
   expect((await readdir(paths.member)).sort()).toEqual(['IDENTITY', 'MARKS', 'MEMBERS', 'PEERS', 'gen-2']);
-  await expectNew(paths);
+  await expectNewCluster(paths);
   const again = await boot(paths);
-  expect(again.membership.configuration).toEqual(alone.configuration);
+  expect(again.membership.configuration).toEqual(soleMembership.configuration);
   await again.storage.close();
-  expect(await makeNewCluster(paths, { logs })).toBeUndefined();
-  await expectNew(paths);
+  expect(await convertToNewCluster(paths, { walProvider })).toBeUndefined();
+  await expectNewCluster(paths);
 });
 
 test('a crash at any step leaves the old or the new cluster intact, and a retry completes', async () => {
@@ -73,27 +73,27 @@ test('a crash at any step leaves the old or the new cluster intact, and a retry 
   await run(paths, { upTo: last, backendEvery: 10 });
   const steps: string[] = [];
   const copyRoot = await scratchDirectory();
-  const copyOf = (at: number): string => join(copyRoot, String(at));
+  const copyPath = (i: number): string => join(copyRoot, String(i));
   const hook = (step: string): void => {
-    cpSync(paths.root, copyOf(steps.length), { recursive: true });
+    cpSync(paths.root, copyPath(steps.length), { recursive: true });
     steps.push(step);
   };
-  await makeNewCluster(paths, { logs, hook });
+  await convertToNewCluster(paths, { walProvider, hook });
   const commit = steps.lastIndexOf('rename');
   expect(commit).toBeGreaterThan(3);
-  for (const [at, step] of steps.entries()) {
-    const found = dataPaths(copyOf(at));
-    if (at > commit) await expectNew(found);
+  for (const [i, step] of steps.entries()) {
+    const found = dataPaths(copyPath(i));
+    if (i > commit) await expectNewCluster(found);
     const { identity, entries, machine, storage } = await boot(found);
     await storage.close();
-    if (at <= commit) {
+    if (i <= commit) {
       expect(identity.clusterId, step).toBe(membership.clusterId);
       for (const entry of entries) if (entry.index > machine.appliedIndex) machine.apply(entry);
       expect(machine.digest(), step).toBe(machineAt(last).digest());
     }
-    const result = await makeNewCluster(found, { logs });
-    expect(result === undefined, step).toBe(at > commit);
-    await expectNew(found);
+    const result = await convertToNewCluster(found, { walProvider });
+    expect(result === undefined, step).toBe(i > commit);
+    await expectNewCluster(found);
   }
 });
 
@@ -108,17 +108,19 @@ test('an uncommitted membership change is superseded by a higher version', async
     entries: [{ index: last, term: 1, kind: 'configuration', payload }],
   });
   await storage.close();
-  expect(await makeNewCluster(paths, { logs })).toMatchObject({ index: last + 1 });
+  expect(await convertToNewCluster(paths, { walProvider })).toMatchObject({ index: last + 1 });
   const again = await boot(paths);
-  expect(again.membership).toMatchObject({ configuration: alone.configuration, change: { number: 6 } });
+  expect(again.membership).toMatchObject({ configuration: soleMembership.configuration, change: { number: 6 } });
   await again.storage.close();
 });
 
 test('a member that lost its state or was removed is rejected', async () => {
   const lost = await freshMember();
   await run(lost, { upTo: last, backendEvery: 7, dropLog: true });
-  await rm(generationOf(lost).backend, { recursive: true });
-  await expect(makeNewCluster(lost, { logs })).rejects.toThrow('its state is incomplete; use another member, or');
+  await rm(memberGeneration(lost).backend, { recursive: true });
+  await expect(convertToNewCluster(lost, { walProvider })).rejects.toThrow(
+    'its state is incomplete; use another member, or',
+  );
 
   const removed = await freshMember();
   const { storage } = await boot(removed);
@@ -128,9 +130,11 @@ test('a member that lost its state or was removed is rejected', async () => {
   const payload = encodeMembership({ configuration: { voters, learners: [] }, members: others, change });
   await writeLog(storage, { hardState: undefined, entries: [{ ...entryAt(2), kind: 'configuration', payload }] });
   await storage.close();
-  await expect(makeNewCluster(removed, { logs })).rejects.toThrow('it is not in the member list; `leasehold');
-  const { identity, storage: kept } = await boot(removed);
-  await kept.close();
+  await expect(convertToNewCluster(removed, { walProvider })).rejects.toThrow(
+    'it is not in the member list; `leasehold',
+  );
+  const { identity, storage: reopened } = await boot(removed);
+  await reopened.close();
   expect(identity.clusterId).toBe(membership.clusterId);
 });
 

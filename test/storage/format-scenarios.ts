@@ -14,7 +14,7 @@ import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadi
 import type { BackendRecord } from '../../src/storage/format/backend.ts';
 import { hashFiles } from './hash-files.ts';
 import { downgradeBackend, readMetaRecord, writeInto } from './legacy-backend.ts';
-import { boot, creation, entryAt, generationOf, run, writeBackend } from './test-member.ts';
+import { boot, createOptions, entryAt, memberGeneration, run, writeBackend } from './test-member.ts';
 
 /** The last index of both the WAL and the backend. */
 const lastIndex = 40;
@@ -29,7 +29,7 @@ export function withFormat(format: number, { value }: BackendRecord): BackendRec
 /** S7: a backend from a newer release is not damage. Every start fails and leaves it unchanged. */
 export async function newerBackendIsPreserved(): Promise<void> {
   await withMember(async (paths) => {
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     await writeInto(backend, [withFormat(77, await readMetaRecord(backend))]);
     const before = await hashFiles(paths.member);
     for (let start = 1; start <= 2; start++) {
@@ -48,7 +48,7 @@ export async function newerBackendIsPreserved(): Promise<void> {
 /** D5: if power fails while IDENTITY's format is being raised, the backend must still be in the old format. */
 export async function formatIsRaisedFirst(): Promise<void> {
   await withMember(async (paths) => {
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     await downgradeBackend(backend);
     const { storage, machine } = await boot(paths, {
       hook: (step) => {
@@ -66,13 +66,13 @@ export async function formatIsRaisedFirst(): Promise<void> {
   });
 }
 
-async function withMember(script: (paths: DataPaths) => Promise<void>): Promise<void> {
+async function withMember(scenario: (paths: DataPaths) => Promise<void>): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'leasehold-script-'));
   try {
     const paths = dataPaths(root);
-    await createMember(paths, creation);
+    await createMember(paths, createOptions);
     await run(paths, { upTo: lastIndex, backendEvery: 10 });
-    await script(paths);
+    await scenario(paths);
   } finally {
     await rm(root, { recursive: true, force: true });
   }

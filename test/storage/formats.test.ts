@@ -23,8 +23,8 @@ import {
   boot,
   entryAt,
   freshMember,
-  generationOf,
   machineAt,
+  memberGeneration,
   memberId,
   membership,
   recordsAt,
@@ -43,13 +43,13 @@ const newerFormats: [string, string, (paths: DataPaths) => Promise<void>][] = [
   [
     'OWNER',
     'backend owner format 77',
-    (paths) => writeNewerFormat(join(generationOf(paths).backend, 'OWNER'), 'image-owner'),
+    (paths) => writeNewerFormat(join(memberGeneration(paths).backend, 'OWNER'), 'image-owner'),
   ],
   [
     'the meta record of the backend',
     'image format 77',
     async (paths) => {
-      const { backend } = generationOf(paths);
+      const { backend } = memberGeneration(paths);
       await writeInto(backend, [withFormat(77, await readMetaRecord(backend))]);
     },
   ],
@@ -57,7 +57,7 @@ const newerFormats: [string, string, (paths: DataPaths) => Promise<void>][] = [
     'a segment of the log',
     'log format 77',
     async (paths) => {
-      const { log } = generationOf(paths);
+      const { log } = memberGeneration(paths);
       const path = join(log, (await readdir(log)).sort()[0] ?? '');
       const bytes = await readFile(path);
       bytes.writeUInt32LE(77, 12);
@@ -89,7 +89,7 @@ describe('a format from a newer release', () => {
   test('in a later record is rejected, and the state is preserved', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 60, backendEvery: 10 });
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     const unknownRecord = sealRecord({ bytes: Buffer.from('\x09what\0\0\0\0', 'latin1'), keyLength: 1 });
     await writeInto(backend, [unknownRecord]);
     for (let start = 0; start < 2; start++) {
@@ -182,7 +182,7 @@ describe('a backend in format 2', () => {
     const paths = await freshMember();
     const upTo = 240;
     await run(paths, { upTo, backendEvery: 20, dropLog });
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     await downgradeBackend(backend);
     const { identity } = memberPaths(paths.member);
     for (const writes of [false, true]) {
@@ -226,6 +226,6 @@ describe('a backend in format 2', () => {
   });
 });
 
-test.each([newerBackendIsPreserved, formatIsRaisedFirst])('%o passes', async (script) => {
-  await expect(script()).resolves.toBeUndefined();
+test.each([newerBackendIsPreserved, formatIsRaisedFirst])('%o passes', async (scenario) => {
+  await expect(scenario()).resolves.toBeUndefined();
 });

@@ -15,10 +15,10 @@ import * as space from '../../src/storage/fs/space.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,
-  creation,
+  createOptions,
   entryAt,
-  generationOf,
   machineAt,
+  memberGeneration,
   memberId,
   run,
   stateAfterBoot,
@@ -29,7 +29,7 @@ import {
 /** An open member with a trimmed log, LevelDB tables, and writes since its start. */
 async function openMember(dataFormat = 5) {
   const paths = dataPaths(await scratchDirectory());
-  await createMember(paths, { ...creation, dataFormat });
+  await createMember(paths, { ...createOptions, dataFormat });
   await recordForced(paths, true);
   await run(paths, { upTo: 8, backendEvery: 7, dropLog: true });
   const hook = vi.fn();
@@ -54,7 +54,7 @@ async function openMember(dataFormat = 5) {
       await writeBackend(storage, machine.takeBackendBatch());
     },
     async damage(name = 'OWNER') {
-      rmSync(join(generationOf(paths).backend, name));
+      rmSync(join(memberGeneration(paths).backend, name));
       await member.scrub();
     },
     async expectIntactAfterRestart() {
@@ -66,18 +66,18 @@ async function openMember(dataFormat = 5) {
   await member.write();
   await member.write();
   await expect
-    .poll(() => readdirSync(generationOf(paths).log), { interval: 2, timeout: 20_000 })
+    .poll(() => readdirSync(memberGeneration(paths).log), { interval: 2, timeout: 20_000 })
     .toContain('000000000005.wal');
   return member;
 }
 
-const generationsOf = ({ member }) => readdirSync(member).filter((name) => name.startsWith('gen-'));
+const listGenerations = ({ member }) => readdirSync(member).filter((name) => name.startsWith('gen-'));
 
-async function bytesOf(file) {
-  const pieces = [];
-  for await (const piece of file.pieces()) pieces.push(piece);
+async function readBackup(file) {
+  const chunks = [];
+  for await (const chunk of file.chunks()) chunks.push(chunk);
   await file.close();
-  return Buffer.concat(pieces);
+  return Buffer.concat(chunks);
 }
 
 test.each([1, 5])('a repair keeps data format %i, and removes the damaged generation', async (format) => {
@@ -87,7 +87,7 @@ test.each([1, 5])('a repair keeps data format %i, and removes the damaged genera
   await member.repair.run();
   await member.write();
   await member.storage.close();
-  expect(generationsOf(member.paths)).toEqual(['gen-2']);
+  expect(listGenerations(member.paths)).toEqual(['gen-2']);
   expect(await readIdentity(join(member.paths.member, 'IDENTITY'))).toMatchObject({ dataFormat: format });
   await member.expectIntactAfterRestart();
 });
@@ -100,7 +100,7 @@ test('corrupt memory is neither written nor saved, and the old files stay', asyn
   await expect(member.repair.run()).rejects.toThrow(/^memory: .*digest/);
   await expect(member.repair.openSnapshotFile()).rejects.toThrow(/^memory: .*digest/);
   expect(member.host.onMemoryDamage).toHaveBeenCalled();
-  expect(generationsOf(member.paths)).toEqual(['gen-1']);
+  expect(listGenerations(member.paths)).toEqual(['gen-1']);
   await member.storage.close();
 });
 
@@ -129,7 +129,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
 
   test.each([...cases, ['FORCED', 'deleted']])('finds and repairs %s, %s', async (file, fault) => {
     const member = await openMember();
-    await member.knownBoots.note(8n, 3, 1n);
+    await member.knownBoots.record(8n, 3, 1n);
     const name = listFiles(member.paths.member).find((each) => each.includes(file));
     fileFaults[fault](join(member.paths.member, name), new Prng(1, file));
     await member.scrub();
@@ -140,7 +140,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     expect(member.repair.damage).toBeUndefined();
     await member.storage.close();
     const again = await boot(member.paths);
-    expect([again.knownBoots.seen(8n), again.secrets.known, await wasForced(member.paths)]).toEqual([
+    expect([again.knownBoots.highestBoot(8n), again.secrets.known, await wasForced(member.paths)]).toEqual([
       3,
       member.secrets.known,
       true,
@@ -167,12 +167,12 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
 
   test('keeps every acknowledged write after a crash at any step of a repair', async () => {
     const member = await openMember();
-    const home = await scratchDirectory();
+    const copyRoot = await scratchDirectory();
     // A start tolerates this damage, so it must succeed after every step.
     await member.damage('LOCK');
     const crashes = [];
     member.hook.mockImplementation((step) => {
-      const root = join(home, String(crashes.length));
+      const root = join(copyRoot, String(crashes.length));
       // Unfinished segments are renamed in the background, and a start deletes them.
       cpSync(member.paths.root, root, { recursive: true, filter: (path) => !path.endsWith('.wal.new') });
       crashes.push({ step, root, acknowledged: member.machine.appliedIndex });
@@ -205,7 +205,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
       });
       await expect(member.repair.run()).rejects.toThrow('EIO');
       await written;
-      expect(generationsOf(member.paths)).toEqual(['gen-1']);
+      expect(listGenerations(member.paths)).toEqual(['gen-1']);
       await member.expectIntactAfterRestart();
     },
   );
@@ -247,15 +247,15 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
 
   test('without space, names the remedy, keeps its log, and serves backups and snapshots from memory', async () => {
     const member = await openMember();
-    const backup = await bytesOf(await member.repair.openSnapshotFile());
-    rmSync(join(generationOf(member.paths).backend, '000001.versions'));
-    expect((await bytesOf(await member.repair.openSnapshotFile())).equals(backup)).toBe(true);
+    const backup = await readBackup(await member.repair.openSnapshotFile());
+    rmSync(join(memberGeneration(member.paths).backend, '000001.versions'));
+    expect((await readBackup(await member.repair.openSnapshotFile())).equals(backup)).toBe(true);
     const measure = vi.spyOn(space, 'measureSpace').mockResolvedValue({ freeBytes: 2 ** 26, reserveBytes: 2 ** 26 });
     onTestFinished(() => measure.mockRestore());
     await expect(member.repair.run()).rejects.toThrow('not enough disk space; free another 33 MiB');
     for (let i = 0; i < 6; i++)
       await member.write().then(() => member.storage.dropLogUpTo(member.machine.appliedIndex));
-    expect(readdirSync(generationOf(member.paths).log)).toContain('000000000003.wal');
+    expect(readdirSync(memberGeneration(member.paths).log)).toContain('000000000003.wal');
     const source = await member.repair.openSnapshot();
     const records = [];
     for await (const chunk of source.chunks) records.push(...unpackRecords(chunk));
@@ -285,7 +285,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     vi.spyOn(member.storage.current.wal, 'write').mockImplementationOnce((_, done) => done(new Error('EIO')));
     const done = vi.fn();
     member.storage.writeLog({ hardState: undefined, entries: [entryAt(11)] }, done);
-    expect((await bytesOf(await member.repair.openSnapshotFile())).includes('value 10')).toBe(true);
+    expect((await readBackup(await member.repair.openSnapshotFile())).includes('value 10')).toBe(true);
     expect(done).not.toHaveBeenCalled();
     await member.repair.run();
     await expect.poll(() => done.mock.calls, { timeout: 20_000 }).toEqual([[]]);
@@ -296,7 +296,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
   test('completes a repair while the old WAL cannot create its next segment', async () => {
     const member = await openMember();
     await member.damage();
-    mkdirSync(join(generationOf(member.paths).log, '000000000006.wal.new'));
+    mkdirSync(join(memberGeneration(member.paths).log, '000000000006.wal.new'));
     // Fills segment 5.
     while (member.machine.appliedIndex < 15) await member.write();
     const blocked = member.write();
@@ -316,11 +316,11 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
 
   test('lets a backup finish that began before the repair', async () => {
     const member = await openMember();
-    const backup = await bytesOf(await member.repair.openSnapshotFile());
+    const backup = await readBackup(await member.repair.openSnapshotFile());
     const file = await member.repair.openSnapshotFile();
     await member.damage();
     await member.repair.run();
-    expect((await bytesOf(file)).equals(backup)).toBe(true);
+    expect((await readBackup(file)).equals(backup)).toBe(true);
     await member.expectIntactAfterRestart();
   });
 
@@ -344,7 +344,7 @@ describe('a running member', { tags: ['slow', 'posix'] }, () => {
     await writeIdentity(join(member.paths.member, 'IDENTITY'), nextBoot(member.storage.identity));
     await expect(member.repair.run()).rejects.toThrow('another process');
     await expect(member.append()).rejects.toThrow('another process');
-    expect(generationsOf(member.paths)).toEqual(['gen-1']);
+    expect(listGenerations(member.paths)).toEqual(['gen-1']);
     await member.storage.close();
   });
 

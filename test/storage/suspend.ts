@@ -6,21 +6,21 @@ import { vi } from 'vitest';
 const calls = ['open', 'readdir', 'readFile', 'rm', 'rename'] as const;
 
 /**
- * Runs `work`, and runs `other` before its call number `at` on a file named `name`. Directory listings count after the first such call.
- * Returns the outcome of `work`, or undefined if it made fewer calls.
+ * Runs `work`, and runs `other` before its call number `callIndex` on a file named `name`. Directory listings count after the first such
+ * call. Returns the outcome of `work`, or undefined if it made fewer calls.
  */
 export async function suspendAt(
-  at: number,
+  callIndex: number,
   name: string,
   work: () => Promise<unknown>,
   other: () => Promise<unknown>,
 ): Promise<string | undefined> {
-  let left = at;
+  let callsLeft = callIndex;
   const spies = calls.map((call) => {
     const real = fs[call] as (...args: unknown[]) => Promise<never>;
     return vi.spyOn(fs, call).mockImplementation(async (...args: unknown[]) => {
-      const counts = call === 'readdir' ? left < at : String(args[0]).includes(name);
-      if (counts && left-- === 0) await other();
+      const isCounted = call === 'readdir' ? callsLeft < callIndex : String(args[0]).includes(name);
+      if (isCounted && callsLeft-- === 0) await other();
       return real(...args);
     });
   });
@@ -28,5 +28,5 @@ export async function suspendAt(
   const outcome = await work().then(() => 'done', String);
   for (const spy of spies) spy.mockRestore();
   syncBuiltinESMExports();
-  return left < 0 ? outcome : undefined;
+  return callsLeft < 0 ? outcome : undefined;
 }

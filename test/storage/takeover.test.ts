@@ -19,9 +19,9 @@ import { segmentName } from '../../src/storage/format/wal-segment.ts';
 import { pathExists } from '../../src/storage/fs/durable.ts';
 import { decodeSnapshotMeta } from '../../src/storage/snapshot/meta.ts';
 import { type FsWal, fsWalProvider } from '../../src/storage/wal/fs-wal.ts';
-import { realWalCalls, type WalCalls } from '../../src/storage/wal/segment-files.ts';
+import { realWalSyscalls, type WalSyscalls } from '../../src/storage/wal/segment-files.ts';
 import { suspendAt } from './suspend.ts';
-import { boot, entryAt, freshMember, generationOf, recordsAt, writeLog } from './test-member.ts';
+import { boot, entryAt, freshMember, memberGeneration, recordsAt, writeLog } from './test-member.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -37,23 +37,23 @@ async function stoppedMember(): Promise<DataPaths> {
   return paths;
 }
 
-async function segmentsOf(paths: DataPaths): Promise<string[]> {
-  const { log } = generationOf(paths);
+async function segmentPaths(paths: DataPaths): Promise<string[]> {
+  const { log } = memberGeneration(paths);
   return (await readdir(log)).map((name) => join(log, name));
 }
 
-async function inodesOf(paths: DataPaths): Promise<number[]> {
-  return Promise.all((await segmentsOf(paths)).map(async (path) => (await stat(path)).ino));
+async function segmentInodes(paths: DataPaths): Promise<number[]> {
+  return Promise.all((await segmentPaths(paths)).map(async (path) => (await stat(path)).ino));
 }
 
-function ranElsewhere(paths: DataPaths): Promise<void> {
+function simulateOtherHost(paths: DataPaths): Promise<void> {
   return writeFile(join(paths.lock, 'kernel'), 'another machine\n');
 }
 
 test('late writes by a process on another host do not reach the WAL', async () => {
   const paths = await stoppedMember();
-  await ranElsewhere(paths);
-  const theirs = await Promise.all((await segmentsOf(paths)).map((path) => open(path, 'r+')));
+  await simulateOtherHost(paths);
+  const theirs = await Promise.all((await segmentPaths(paths)).map((path) => open(path, 'r+')));
   expect(theirs).toHaveLength(2);
   const { storage } = await boot(paths);
   for (let index = 2; index <= 20; index++)
@@ -70,33 +70,33 @@ test('late writes by a process on another host do not reach the WAL', async () =
 
 test('a failed start does not fence off the previous process, whose writes would be lost silently', async () => {
   const paths = await stoppedMember();
-  await ranElsewhere(paths);
-  const before = await inodesOf(paths);
+  await simulateOtherHost(paths);
+  const before = await segmentInodes(paths);
   await writeFile(memberPaths(paths.member).secrets, 'damaged');
   await expect(boot(paths)).rejects.toThrow('MARKS');
-  expect(await inodesOf(paths)).toEqual(before);
+  expect(await segmentInodes(paths)).toEqual(before);
 });
 
 test('a process that lost the directory does not overwrite a segment with its spare', async () => {
   const paths = await stoppedMember();
   let isFull = true;
-  const calls: WalCalls = {
-    ...realWalCalls,
+  const calls: WalSyscalls = {
+    ...realWalSyscalls,
     open: (path, flags, mode, done) =>
-      isFull && path.endsWith('003.wal.new') ? done(noSpace, -1) : realWalCalls.open(path, flags, mode, done),
+      isFull && path.endsWith('003.wal.new') ? done(noSpace, -1) : realWalSyscalls.open(path, flags, mode, done),
   };
-  const { storage, identity } = await boot(paths, { logs: fsWalProvider({ segmentBytes, calls }) });
+  const { storage, identity } = await boot(paths, { walProvider: fsWalProvider({ segmentBytes, calls }) });
   for (let index = 2; index < 20 && !storage.current.wal.spaceLow; index++) {
     await writeLog(storage, { hardState: undefined, entries: [entryAt(index)] });
     await pause(20);
   }
   expect(storage.current.wal.spaceLow).toBe(true);
-  const theirs = join(generationOf(paths).log, segmentName(3));
+  const theirs = join(memberGeneration(paths).log, segmentName(3));
   await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
   await writeFile(theirs, 'entries of the new owner');
   isFull = false;
   await expect
-    .poll(() => (storage.current.wal as FsWal).failed?.message, { timeout: 10_000 })
+    .poll(() => (storage.current.wal as FsWal).failure?.message, { timeout: 10_000 })
     .toContain('another process has taken');
   await storage.close();
   expect(await readFile(theirs, 'latin1')).toBe('entries of the new owner');
@@ -105,32 +105,32 @@ test('a process that lost the directory does not overwrite a segment with its sp
 test('a start under the same kernel copies nothing', async (context) => {
   if (process.platform !== 'linux') context.skip('only Linux names its kernel');
   const paths = await stoppedMember();
-  const before = await inodesOf(paths);
+  const before = await segmentInodes(paths);
   await (await boot(paths)).storage.close();
-  expect(await inodesOf(paths)).toEqual(before);
+  expect(await segmentInodes(paths)).toEqual(before);
 });
 
 test('a member starts even without space for fencing', async () => {
   const paths = await stoppedMember();
-  await ranElsewhere(paths);
-  const before = await inodesOf(paths);
-  const calls: WalCalls = {
-    ...realWalCalls,
+  await simulateOtherHost(paths);
+  const before = await segmentInodes(paths);
+  const calls: WalSyscalls = {
+    ...realWalSyscalls,
     open: (path, flags, mode, done) =>
-      /000\d\.wal\.new$/.test(path) ? done(noSpace, -1) : realWalCalls.open(path, flags, mode, done),
+      /000\d\.wal\.new$/.test(path) ? done(noSpace, -1) : realWalSyscalls.open(path, flags, mode, done),
   };
-  await (await boot(paths, { logs: fsWalProvider({ segmentBytes, calls }) })).storage.close();
-  expect(await inodesOf(paths)).toEqual(before);
+  await (await boot(paths, { walProvider: fsWalProvider({ segmentBytes, calls }) })).storage.close();
+  expect(await segmentInodes(paths)).toEqual(before);
 });
 
 test('a write that was suspended is not reported as done', async () => {
   const paths = await stoppedMember();
   let suspended: (() => Promise<void>) | undefined;
-  const calls: WalCalls = {
-    ...realWalCalls,
-    write: (...args) => void Promise.resolve(suspended?.()).then(() => realWalCalls.write(...args)),
+  const calls: WalSyscalls = {
+    ...realWalSyscalls,
+    write: (...args) => void Promise.resolve(suspended?.()).then(() => realWalSyscalls.write(...args)),
   };
-  const { storage, identity } = await boot(paths, { logs: fsWalProvider({ segmentBytes, calls }) });
+  const { storage, identity } = await boot(paths, { walProvider: fsWalProvider({ segmentBytes, calls }) });
   suspended = async () => {
     await writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 5_000);
@@ -144,12 +144,12 @@ test('a write that was suspended is not reported as done', async () => {
 test('a write that fails on a file removed by the new owner reports the takeover', async () => {
   const paths = await stoppedMember();
   let takeOver: (() => Promise<void>) | undefined;
-  const calls: WalCalls = {
-    ...realWalCalls,
+  const calls: WalSyscalls = {
+    ...realWalSyscalls,
     rename: (from, to, done) =>
-      void (takeOver?.().then(() => rm(from)) ?? Promise.resolve()).then(() => realWalCalls.rename(from, to, done)),
+      void (takeOver?.().then(() => rm(from)) ?? Promise.resolve()).then(() => realWalSyscalls.rename(from, to, done)),
   };
-  const { storage, identity } = await boot(paths, { logs: fsWalProvider({ segmentBytes, calls }) });
+  const { storage, identity } = await boot(paths, { walProvider: fsWalProvider({ segmentBytes, calls }) });
   takeOver = () => writeIdentity(memberPaths(paths.member).identity, nextBoot(identity));
   const fill = async (): Promise<void> => {
     for (let index = 2; index < 40; index++)
@@ -160,10 +160,10 @@ test('a write that fails on a file removed by the new owner reports the takeover
 });
 
 /** Another process starts, and installs a snapshot. Returns a file of its generation. */
-async function installedElsewhere(paths: DataPaths): Promise<string> {
+async function simulateTakeoverAndInstall(paths: DataPaths): Promise<string> {
   const path = memberPaths(paths.member).identity;
   await writeIdentity(path, { ...nextBoot(await readIdentity(path)), generation: 2 });
-  const { log } = generationOf(paths, 2);
+  const { log } = memberGeneration(paths, 2);
   await mkdir(log, { recursive: true });
   await writeFile(join(log, 'theirs'), 'entries');
   return join(log, 'theirs');
@@ -181,7 +181,7 @@ test('a process that loses the directory while receiving a snapshot leaves the n
   };
   await storage.stage.begin(header);
   await storage.stage.chunk(records);
-  const theirs = await installedElsewhere(paths);
+  const theirs = await simulateTakeoverAndInstall(paths);
   await expect(storage.stage.end()).rejects.toThrow('another process has taken');
   await expect(storage.stage.begin(header)).rejects.toThrow('another process has taken');
   await expect(writeLog(storage, { hardState: undefined, entries: [entryAt(2)] })).rejects.toThrow('another process');
@@ -193,7 +193,7 @@ test('a start that is suspended after recording its boot leaves the next generat
   const paths = await stoppedMember();
   let theirs = '';
   const takeOver = async (): Promise<void> => {
-    theirs = await installedElsewhere(paths);
+    theirs = await simulateTakeoverAndInstall(paths);
   };
   expect(await suspendAt(0, 'kernel', () => boot(paths), takeOver)).toContain('another process has taken');
   expect(await readFile(theirs, 'latin1')).toBe('entries');
@@ -201,16 +201,19 @@ test('a start that is suspended after recording its boot leaves the next generat
 
 test('a start that loses the directory later removes no generation or quarantined backend', async () => {
   const paths = await stoppedMember();
-  const [quarantined, theirs] = [`${generationOf(paths).backend}.damaged-1`, await installedElsewhere(paths)];
+  const [quarantined, theirs] = [
+    `${memberGeneration(paths).backend}.damaged-1`,
+    await simulateTakeoverAndInstall(paths),
+  ];
   await mkdir(quarantined);
   const guard = (): Promise<void> => Promise.reject(new Error('taken'));
   await expect(removeOtherGenerations(paths.member, 1, guard)).rejects.toThrow('taken');
-  const quarantine = await BackendQuarantine.open(generationOf(paths).backend, 0, () => undefined);
+  const quarantine = await BackendQuarantine.open(memberGeneration(paths).backend, 0, () => undefined);
   quarantine.guard = guard;
   await expect(quarantine.add(2)).rejects.toThrow('taken');
-  quarantine.writtenUpTo(1);
+  quarantine.onBackendWritten(1);
   await quarantine.settled();
-  expect(await Promise.all([quarantined, theirs, generationOf(paths).backend].map(pathExists))).toEqual([
+  expect(await Promise.all([quarantined, theirs, memberGeneration(paths).backend].map(pathExists))).toEqual([
     true,
     true,
     true,
@@ -231,7 +234,7 @@ test('an IDENTITY written by a newer release counts as a takeover', async () => 
 test('a start sees the peer boots that a previous process records while it loads', async () => {
   const paths = await stoppedMember();
   const theirs = await KnownBoots.open(memberPaths(paths.member).peers);
-  const { storage, knownBoots } = await boot(paths, { checkMemory: () => theirs.note(8n, 5) });
+  const { storage, knownBoots } = await boot(paths, { checkMemory: () => theirs.record(8n, 5) });
   await storage.close();
   expect(knownBoots.check(8n, 3)).toBe('older');
 });

@@ -20,14 +20,14 @@ export const membership = initialMembership('test', [
   { id: 8n, name: 'n2', peerUrls: ['http://127.0.0.1:2'] },
   { id: 9n, name: 'n3', peerUrls: ['http://127.0.0.1:3'] },
 ]);
-export const expected = { clusterId: membership.clusterId, memberId };
+export const memberKey = { clusterId: membership.clusterId, memberId };
 /** Small segments, so that a log has several and can be trimmed. */
-export const logs = fsWalProvider({ segmentBytes: 16 * 1024 });
-export const creation: CreateMemberOptions = {
-  identity: expected,
+export const walProvider = fsWalProvider({ segmentBytes: 16 * 1024 });
+export const createOptions: CreateMemberOptions = {
+  identity: memberKey,
   membership: membership.membership,
   initial: initialLog(membership.payload),
-  logs,
+  walProvider,
 };
 
 /** Entry `index` of the one history all tests share: entry 1 is the configuration, then a grant and a put each. */
@@ -56,17 +56,17 @@ export function entryAt(index: number, term = 1): Entry {
 /** The state after entries 1 … `index`. */
 export function machineAt(index: number): StateMachine {
   const machine = new StateMachine();
-  for (let at = 1; at <= index; at++) machine.apply(entryAt(at));
+  for (let i = 1; i <= index; i++) machine.apply(entryAt(i));
   return machine;
 }
 
 /** Returns the backend records of that state, in key order. */
 export function recordsAt(index: number): BackendRecord[] {
-  return recordsOf(machineAt(index));
+  return backendRecords(machineAt(index));
 }
 
 /** Returns the records of a state machine from which no batch has been taken yet. */
-export function recordsOf(machine: StateMachine): BackendRecord[] {
+export function backendRecords(machine: StateMachine): BackendRecord[] {
   const ops = [...(machine.takeBackendBatch()?.ops ?? [])];
   const records = ops.flatMap(({ key, value }) => (value === undefined ? [] : [{ key, value }]));
   return records.sort((a, b) => Buffer.compare(a.key, b.key));
@@ -83,12 +83,12 @@ export function writeBackend(storage: MemberStorage, batch: BackendBatch): Promi
 /** Creates a member without starting it. */
 export async function freshMember(): Promise<DataPaths> {
   const paths = dataPaths(await scratchDirectory());
-  await createMember(paths, creation);
+  await createMember(paths, createOptions);
   return paths;
 }
 
 export function boot(paths: DataPaths, options: Partial<BootOptions> = {}): Promise<BootResult> {
-  return bootMember(paths, { logs, ...options });
+  return bootMember(paths, { walProvider, ...options });
 }
 
 export interface RunOptions {
@@ -118,7 +118,10 @@ export async function run(paths: DataPaths, { upTo, backendEvery, dropLog = fals
   return machine.digest();
 }
 
-export function generationOf(paths: DataPaths, generation = 1): { log: string; backend: string; directory: string } {
+export function memberGeneration(
+  paths: DataPaths,
+  generation = 1,
+): { log: string; backend: string; directory: string } {
   return generationPaths(paths.member, generation);
 }
 

@@ -13,7 +13,7 @@ const cache = join(root, '.cache', 'releases');
 
 /** The reason if old releases cannot be built, as in a shallow clone or an unpacked tarball. */
 export const historyMissing: string | undefined = checkHistory();
-if (historyMissing !== undefined) process.stderr.write(`no test of upgrades: ${historyMissing}\n`);
+if (historyMissing !== undefined) process.stderr.write(`skipping the upgrade tests: ${historyMissing}\n`);
 
 /** Set by `npm run upgrades`: every listed release, and more load and data. */
 export const thorough: boolean = process.env['UPGRADES'] === 'all';

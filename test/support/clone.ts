@@ -8,7 +8,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /** The reason if git is missing or this tree is not a repository. */
 export const gitMissing: string | undefined = checkGit();
-if (gitMissing !== undefined) process.stderr.write(`no test of installing: ${gitMissing}\n`);
+if (gitMissing !== undefined) process.stderr.write(`skipping the installation tests: ${gitMissing}\n`);
 
 /** `folder` must not exist yet. */
 export function cloneTo(folder: string): void {

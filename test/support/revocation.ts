@@ -5,12 +5,12 @@ import * as x509 from '@peculiar/asn1-x509';
 import type { KeyPair } from '../../src/transport/tls/authority.ts';
 
 /** A CRL in DER, whose next update is overdue. */
-export function revocation(...revoked: readonly KeyPair[]): Buffer {
+export function createCrl(...revoked: readonly KeyPair[]): Buffer {
   const parsed = revoked.map(({ cert }) => AsnConvert.parse(new X509Certificate(cert).raw, x509.Certificate));
-  return revocationOfSerials(parsed.map(({ tbsCertificate }) => tbsCertificate.serialNumber));
+  return createCrlForSerials(parsed.map(({ tbsCertificate }) => tbsCertificate.serialNumber));
 }
 
-export function revocationOfSerials(serials: readonly ArrayBuffer[], date = '2020-01-01'): Buffer {
+export function createCrlForSerials(serials: readonly ArrayBuffer[], date = '2020-01-01'): Buffer {
   const time = new x509.Time(new Date(date));
   const algorithm = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
   const entries = serials.map(

@@ -92,8 +92,8 @@ export class Probe {
     if (this.#options.token !== undefined) metadata.set('token', this.#options.token);
     const stream = client.makeBidiStreamRequest(this.#method, unchanged, unchanged, metadata);
     const type = types.lookup(methodTypes(this.#method).response);
-    stream.on('data', (bytes: Buffer) => this.#receive(responseOf(JSON.parse(protobufToJson(type, bytes)))));
-    stream.on('error', ({ code, details }: grpc.ServiceError) => this.#receive(errorOf(code, details)));
+    stream.on('data', (bytes: Buffer) => this.#receive(messageResponse(JSON.parse(protobufToJson(type, bytes)))));
+    stream.on('error', ({ code, details }: grpc.ServiceError) => this.#receive(errorResponse(code, details)));
     if (this.#kind === 'server_stream') stream.on('end', () => this.#receive({ outcome: 'closed' }));
     this.#cleanups.push(() => stream.cancel());
     return stream;
@@ -157,14 +157,16 @@ function grpcClient({ endpoint, tls }: ProbeOptions): grpc.Client {
 function parseLine(line: string): ProbeResponse {
   const json = JSON.parse(line) as Json;
   const { code, message } = (typeof json['error'] === 'object' ? json['error'] : json) as Json;
-  return typeof code === 'number' ? errorOf(code, String(message)) : responseOf((json['result'] ?? json) as Json);
+  return typeof code === 'number'
+    ? errorResponse(code, String(message))
+    : messageResponse((json['result'] ?? json) as Json);
 }
 
-function errorOf(code: number, text: string): ProbeResponse {
+function errorResponse(code: number, text: string): ProbeResponse {
   return { outcome: `${grpc.status[code]}: ${text}` };
 }
 
-function responseOf(message: Json): ProbeResponse {
+function messageResponse(message: Json): ProbeResponse {
   if (message['canceled'] !== true) return { outcome: 'ok', message };
   return { outcome: `${message['created'] === true ? 'refused' : 'canceled'}: ${message['cancel_reason']}`, message };
 }

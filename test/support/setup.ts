@@ -4,7 +4,7 @@ import { removeTempDirs } from './temp.ts';
 
 afterAll(removeTempDirs);
 
-/** vitest compares byte arrays property by property, which takes seconds for a megabyte. It still decides all but the equal ones. */
+/** A fast path for equal byte arrays, which vitest would compare property by property. Other values fall through to vitest. */
 function equalBytes(a, b) {
   const isSameType = a instanceof Uint8Array && b instanceof Uint8Array && a.constructor === b.constructor;
   return (isSameType && Buffer.compare(a, b) === 0) || undefined;

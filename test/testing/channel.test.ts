@@ -26,7 +26,7 @@ class RecordingStream {
   readonly messages: Uint8Array[] = [];
   readonly call: StreamCall;
   readonly ended: Promise<void>;
-  #next: (() => void)[] = [];
+  #waiters: (() => void)[] = [];
 
   constructor(channel: Channel, path: string) {
     let end = (): void => {};
@@ -39,7 +39,7 @@ class RecordingStream {
       {
         message: (bytes) => {
           this.messages.push(bytes);
-          for (const wake of this.#next.splice(0)) wake();
+          for (const wake of this.#waiters.splice(0)) wake();
         },
         end: (failure) => {
           this.outcomes.push(describeStatus(failure));
@@ -49,8 +49,8 @@ class RecordingStream {
     );
   }
 
-  async count(atLeast: number): Promise<void> {
-    while (this.messages.length < atLeast) await new Promise<void>((resolve) => this.#next.push(resolve));
+  async waitForMessages(atLeast: number): Promise<void> {
+    while (this.messages.length < atLeast) await new Promise<void>((resolve) => this.#waiters.push(resolve));
   }
 }
 
@@ -98,8 +98,8 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     await put(channel, new Uint8Array(3_000_000)),
   ],
   'a deadline that has passed': async (channel) => {
-    const lock = wire.RangeRequest.encode({ key: Buffer.from('k') });
-    return [await callUnary(channel, '/etcdserverpb.KV/Range', lock, 0)];
+    const request = wire.RangeRequest.encode({ key: Buffer.from('k') });
+    return [await callUnary(channel, '/etcdserverpb.KV/Range', request, 0)];
   },
   'cancelled before it begins, and in flight': async (channel) => {
     const outcomes: unknown[] = [];
@@ -118,7 +118,7 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     await grant(channel, 3);
     const stream = new RecordingStream(channel, '/etcdserverpb.Lease/LeaseKeepAlive');
     for (const ID of [3, 4, 3]) stream.call.write(wire.LeaseKeepAliveRequest.encode({ ID }));
-    await stream.count(3);
+    await stream.waitForMessages(3);
     stream.call.end();
     await stream.ended;
     stream.call.write(Buffer.of());
@@ -132,11 +132,11 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
-    await stream.count(1);
+    await stream.waitForMessages(1);
     stream.call.cancel();
-    const atOnce = stream.outcomes.length;
+    const syncOutcomes = stream.outcomes.length;
     await stream.ended;
-    return [atOnce, ...stream.outcomes];
+    return [syncOutcomes, ...stream.outcomes];
   },
   'no request at all': async (channel) => {
     const outcomes: unknown[] = [];
@@ -152,7 +152,7 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     const health = new RecordingStream(channel, '/grpc.health.v1.Health/Watch');
     health.call.write(wire.HealthCheckRequest.encode({}));
     health.call.end();
-    await health.count(1);
+    await health.waitForMessages(1);
     health.call.cancel();
     await health.ended;
     const unary = new RecordingStream(channel, '/etcdserverpb.Lease/LeaseLeases');
@@ -165,7 +165,7 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
-    await stream.count(1);
+    await stream.waitForMessages(1);
     channel.close();
     await stream.ended;
     const after = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
@@ -177,7 +177,7 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     const stream = new RecordingStream(channel, '/etcdserverpb.Watch/Watch');
     const createRequest = { key: Buffer.from('k') };
     stream.call.write(wire.WatchRequest.encode({ requestUnion: 'createRequest', createRequest }));
-    await stream.count(1);
+    await stream.waitForMessages(1);
     stream.call.pause();
     const value = new Uint8Array(1_000_000);
     for (let i = 0; i < 12; i++) await put(channel, value);
@@ -185,7 +185,7 @@ const cases: Readonly<Record<string, (channel: Channel) => Promise<Outcomes>>> =
     stream.call.resume();
     let events = 0;
     for (let seen = 1; events < 12; seen++) {
-      await stream.count(seen + 1);
+      await stream.waitForMessages(seen + 1);
       events += wire.WatchResponse.decode(stream.messages[seen] as Uint8Array).events.length;
     }
     stream.call.cancel();
@@ -199,10 +199,10 @@ test.each(Object.entries(cases))('%s', async (_name, run) => {
   const memory = cluster.process().connect(endpoint as string);
   const sockets = grpcConnect({ pingMs: 5_000 })(`127.0.0.1:${fixture.port}`);
   const expected = await run(sockets);
-  const found = await cluster.until(run(memory));
+  const actual = await cluster.until(run(memory));
   sockets.close();
   memory.close();
-  expect(found).toEqual(expected);
+  expect(actual).toEqual(expected);
   expect(expected.length).toBeGreaterThan(0);
 });
 

@@ -96,20 +96,20 @@ test('a call over a cut link times out, and its data arrives after healing', asy
   const client = process.client();
   await cluster.until(async () => {
     await client.put('k', '0');
-    for (const [way, outcome] of [
+    for (const [direction, outcome] of [
       ['requests', 'late'],
       ['answers', 'applied'],
     ] as const) {
-      process.cut(0, way);
-      const begun = process.clock.monotonicMs();
-      const failed = client.put('k', way, { timeout: '3s' });
+      process.cut(0, direction);
+      const startMs = process.clock.monotonicMs();
+      const failed = client.put('k', direction, { timeout: '3s' });
       await expect(failed).rejects.toMatchObject({ code: 'timeout', mayHaveApplied: true });
-      expect(process.clock.monotonicMs() - begun).toBeCloseTo(3_000, -1);
+      expect(process.clock.monotonicMs() - startMs).toBeCloseTo(3_000, -1);
       const stored = text((await cluster.client().get('k'))?.value);
-      expect(stored === way, outcome).toBe(outcome === 'applied');
+      expect(stored === direction, outcome).toBe(outcome === 'applied');
       process.heal(0);
       await cluster.advance('2s');
-      expect(text((await client.get('k'))?.value)).toBe(way);
+      expect(text((await client.get('k'))?.value)).toBe(direction);
     }
   });
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../src/testing/test-cluster.ts';
 
-async function history(seed: number, pause: () => Promise<void>): Promise<string> {
+async function runScenario(seed: number, pause: () => Promise<void>): Promise<string> {
   await using cluster = await TestCluster.start({ members: 3, seed });
   const processes = [cluster.process(), cluster.process({ drift: 0.002 })];
   await cluster.until(async () => {
@@ -21,13 +21,13 @@ async function history(seed: number, pause: () => Promise<void>): Promise<string
 }
 
 test('the history depends only on the seed', async () => {
-  const first = await history(7, () => Promise.resolve());
+  const first = await runScenario(7, () => Promise.resolve());
   expect(first).toMatch(/^1 [0-9a-f]{16}$/);
   const spinEventLoop = async (): Promise<void> => {
     for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve));
   };
-  expect(await history(7, spinEventLoop)).toBe(first);
-  expect(await history(8, () => Promise.resolve())).not.toBe(first);
+  expect(await runScenario(7, spinEventLoop)).toBe(first);
+  expect(await runScenario(8, () => Promise.resolve())).not.toBe(first);
 });
 
 test('a cluster that was stopped leaves nothing behind', async () => {
@@ -37,10 +37,10 @@ test('a cluster that was stopped leaves nothing behind', async () => {
   const cluster = await TestCluster.start({ members: 3 });
   const client = cluster.process().client();
   const lease = await cluster.until(client.lease({ ttl: '1m' }));
-  const forever = expect(client.put('k', 'v', { timeout: '1h' })).rejects.toThrow();
+  const pendingPut = expect(client.put('k', 'v', { timeout: '1h' })).rejects.toThrow();
   cluster.isolate(0);
   await cluster.stop();
-  await forever;
+  await pendingPut;
   expect(lease.held()).toBe(false);
   expect(cluster.status(0).up).toBe(false);
   await new Promise((resolve) => setImmediate(resolve));

@@ -20,7 +20,7 @@ export async function checkFreezeAcrossLeaders(seed: number): Promise<void> {
   }
 }
 
-async function checkLeaseDuringFreeze(cluster: TestCluster, beforeMs: number, allDie: boolean): Promise<void> {
+async function checkLeaseDuringFreeze(cluster: TestCluster, beforeMs: number, restartAll: boolean): Promise<void> {
   const client = cluster.client();
   const nowMs = (): number => cluster.clock.monotonicMs();
   await cluster.untilLeader();
@@ -28,27 +28,27 @@ async function checkLeaseDuringFreeze(cluster: TestCluster, beforeMs: number, al
   await client.put('k', 'v', { lease: id });
   // After more than half of the TTL, the remaining TTL has been checkpointed.
   await cluster.advance(beforeMs);
-  const leftMs = 10_000 - (nowMs() - sent.monotonicMs);
+  const remainingMs = 10_000 - (nowMs() - sent.monotonicMs);
   await client.core.calls.call('freeze', { forMs: BigInt(freezeMs) }, { kind: 'repeatable' });
   const frozenMs = nowMs();
   await cluster.advance('22s');
   if ((await client.count('k')) === 0) fail('L17', 'a lease expired during a freeze');
-  if (allDie) {
+  if (restartAll) {
     for (const index of [0, 1, 2]) cluster.kill(index);
     for (const index of [0, 1, 2]) cluster.restart(index);
   } else await cluster.killLeader();
   while ((await client.count('k')) > 0) await cluster.advance(50);
   const livedMs = nowMs() - frozenMs;
-  if (livedMs < freezeMs + leftMs - 100)
-    fail('L17', `a lease had ${leftMs} ms left, and lived ${livedMs} ms from the freeze on`);
-  if (livedMs > freezeMs + leftMs + leaderlessMs + (allDie ? unrecordedMs : 0))
+  if (livedMs < freezeMs + remainingMs - 100)
+    fail('L17', `a lease had ${remainingMs} ms left, and lived ${livedMs} ms from the freeze on`);
+  if (livedMs > freezeMs + remainingMs + leaderlessMs + (restartAll ? unrecordedMs : 0))
     fail('L17', `a freeze of ${freezeMs} ms kept a lease for ${livedMs} ms`);
 }
 
 function checkExpireAfterFreeze(): void {
-  const feeder = new MachineDriver(new StateMachine());
-  feeder.do({ type: 'grant', id: 7n, ttlMs: 1_000 });
-  feeder.do({ type: 'freeze', forMs: 1_000, by: 'ann', why: '' });
-  feeder.do({ type: 'expire', term: feeder.term, leases: [{ id: 7n, stamp: 1 }] });
-  if (feeder.machine.lessor.slotOf(7n) < 0) fail('L17', 'an expire took effect during a freeze');
+  const driver = new MachineDriver(new StateMachine());
+  driver.do({ type: 'grant', id: 7n, ttlMs: 1_000 });
+  driver.do({ type: 'freeze', forMs: 1_000, by: 'ann', why: '' });
+  driver.do({ type: 'expire', term: driver.term, leases: [{ id: 7n, stamp: 1 }] });
+  if (driver.machine.lessor.slotOf(7n) < 0) fail('L17', 'an expire took effect during a freeze');
 }

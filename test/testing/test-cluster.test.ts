@@ -64,27 +64,27 @@ test('an isolated leader is replaced, and writes to it fail', async () => {
   await cluster.until(async () => {
     const old = await cluster.untilLeader();
     const [endpoint] = cluster.endpoints.slice(old, old + 1);
-    const near = cluster.client({ endpoints: [endpoint as string] });
-    const far = cluster.client({ endpoints: cluster.endpoints.filter((each) => each !== endpoint) });
+    const minority = cluster.client({ endpoints: [endpoint as string] });
+    const majority = cluster.client({ endpoints: cluster.endpoints.filter((each) => each !== endpoint) });
     cluster.isolate(old);
-    await far.put('k', 'of the many', { timeout: '20s' });
-    await expect(near.put('k', 'of the one', { timeout: '3s' })).rejects.toBeInstanceOf(LeaseError);
+    await majority.put('k', 'majority', { timeout: '20s' });
+    await expect(minority.put('k', 'minority', { timeout: '3s' })).rejects.toBeInstanceOf(LeaseError);
     expect(cluster.leader).not.toBe(old);
     cluster.heal();
     await cluster.advance('3s');
-    expect(String((await near.get('k'))?.value)).toBe('of the many');
+    expect(String((await minority.get('k'))?.value)).toBe('majority');
   });
 });
 
 test('a member that is far behind gets a snapshot', { tags: ['slow'] }, async () => {
   await using cluster = await TestCluster.start({ members: 3 });
   await cluster.until(async () => {
-    const late = ((await cluster.untilLeader()) + 1) % 3;
-    cluster.kill(late);
+    const lagging = ((await cluster.untilLeader()) + 1) % 3;
+    cluster.kill(lagging);
     const client = cluster.client();
     for (let i = 0; i < 700; i++) await client.put(`k${i % 7}`, `v${i}`);
     await cluster.advance('3s');
-    cluster.restart(late);
+    cluster.restart(lagging);
     await cluster.advance('5s');
     const [first, ...others] = [0, 1, 2].map((index) => cluster.status(index).digest);
     expect(others).toEqual([first, first]);

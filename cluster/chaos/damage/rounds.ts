@@ -123,7 +123,10 @@ class DamageRun {
     }
   }
 
-  /** The cluster could restart with this damage, so it must be able to after the kill. Without OWNER a member needs a snapshot. */
+  /**
+   * Kills a member at a random step of a repair. The damage must be one that the cluster can restart with: a missing OWNER file requires a
+   * snapshot from a peer, so it is used only for a single victim.
+   */
   async #killDuringRepair(member: MemberProcess, victimCount: number): Promise<void> {
     const [current, next] = [await readGeneration(member), await readGeneration(member, 1)];
     const step = this.#prng.pick([
@@ -141,7 +144,7 @@ class DamageRun {
   }
 
   async #verify(member: MemberProcess, mayHaveLostBackend: boolean): Promise<void> {
-    // A peer would make up for a repair that did not work.
+    // A snapshot from a peer would hide a failed repair.
     if (!mayHaveLostBackend && member.logTail(200).includes('is lost'))
       throw new Error(`${member.name} started with damage:\n${member.logTail(200)}`);
     const client = createEtcd3Client([member.endpoint]);

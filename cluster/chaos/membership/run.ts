@@ -30,6 +30,7 @@ export interface ChangesReport {
   readonly seed: string;
   readonly seconds: number;
   readonly renewals: number;
+  /** The number of unrenewed leases that expired. */
   readonly silentEnded: number;
   readonly putsAcknowledged: number;
   readonly putsWatched: number;
@@ -55,7 +56,7 @@ export async function runChanges({ rounds, leases, seed, log }: ChangesOptions):
     await renewed.start(client, leases, 15);
     const expiring = new ExpiringLeases(client, leases, () => prng.between(5, 30));
     await expiring.start();
-    const reads = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
+    const poller = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
       checkLeasedKeys(keys, sentMs, receivedMs, renewed, expiring, violations),
     );
     const watched = await watchPuts(client);
@@ -71,7 +72,7 @@ export async function runChanges({ rounds, leases, seed, log }: ChangesOptions):
     }
     await expiring.stop();
     await puts.stop();
-    await reads.stop();
+    await poller.stop();
     for (const loss of renewed.losses) violations.push(`S1/L1: a kept lease is lost: ${loss}`);
     await checkPuts(client, puts, violations);
     await checkStates(cluster.members, violations);
@@ -83,7 +84,7 @@ export async function runChanges({ rounds, leases, seed, log }: ChangesOptions):
       seed: `0x${seed.toString(16)}`,
       seconds: (nowMs() - startedMs) / 1_000,
       renewals: renewed.renewals,
-      silentEnded: expiring.leases.length - expiring.open.length,
+      silentEnded: expiring.leases.length - expiring.live.length,
       putsAcknowledged: puts.acknowledged.length,
       putsWatched: watched.size,
       pausesMs,

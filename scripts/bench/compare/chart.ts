@@ -42,8 +42,8 @@ export function renderChart(rows: readonly Comparison[], etcd: string): string {
   }
   const title = `<title>leasehold and ${etcd} side by side</title>`;
   const font = 'font-family="system-ui, sans-serif" font-size="13"';
-  const head = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" ${font} role="img">`;
-  return `${head}\n${title}\n${parts.join('\n')}\n</svg>\n`;
+  const openTag = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" ${font} role="img">`;
+  return `${openTag}\n${title}\n${parts.join('\n')}\n</svg>\n`;
 }
 
 /** A bar from etcd's line to the ratio; to the left if that is below 1. */

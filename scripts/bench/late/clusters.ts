@@ -11,6 +11,6 @@ export function withFreshCluster<T>(target: Target, work: (cluster: Cluster) => 
 
 async function startLeaseholdCluster(): Promise<Cluster> {
   const { cluster, ...target } = await startLeasehold();
-  // Does not wait until it serves, as the other members may be killed before.
+  // A restart does not wait until the member serves, because the other members may be killed first.
   return { ...target, restart: async (member) => cluster.members[member]?.start() };
 }

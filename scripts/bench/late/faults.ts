@@ -20,8 +20,8 @@ const titles: Readonly<Record<Fault, string>> = {
 };
 
 /** Title for tables. */
-export function faultTitle({ fault, wasDue }: Pick<LeaseGroup, 'fault' | 'wasDue'>): string {
-  return wasDue ? `${titles[fault]}, past half the TTL` : titles[fault];
+export function faultTitle({ fault, isPastHalfTtl }: Pick<LeaseGroup, 'fault' | 'isPastHalfTtl'>): string {
+  return isPastHalfTtl ? `${titles[fault]}, past half the TTL` : titles[fault];
 }
 
 export interface FaultContext {
@@ -79,6 +79,6 @@ export interface LeaseGroup {
   readonly fault: Fault;
   readonly ttlSeconds: number;
   /** True if they were older than half their TTL at the first fault, without renewal. */
-  readonly wasDue: boolean;
+  readonly isPastHalfTtl: boolean;
   readonly leaderlessSeconds: number;
 }

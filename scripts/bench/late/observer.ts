@@ -8,7 +8,7 @@ const pollIntervalMs = 10;
 const redialIntervalMs = 50;
 /** Shorter gaps may come from the polling itself. */
 const leaderlessMsMin = 100;
-const leaderMsMax = 60_000;
+const leaderTimeoutMs = 60_000;
 
 interface MemberState {
   readonly endpoint: string;
@@ -57,7 +57,7 @@ export class ClusterObserver {
   async nextLeader(): Promise<number> {
     const fromMs = performance.now();
     while (this.#leaderSeenMs <= fromMs) {
-      if (performance.now() - fromMs > leaderMsMax) throw new Error(`no leader after ${leaderMsMax} ms`);
+      if (performance.now() - fromMs > leaderTimeoutMs) throw new Error(`no leader after ${leaderTimeoutMs} ms`);
       await pause(pollIntervalMs / 2);
     }
     return this.#leader;

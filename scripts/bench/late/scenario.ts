@@ -32,14 +32,14 @@ export interface ExpiryResult extends LeaseGroup {
   readonly renewedLost: number;
 }
 
-/** Per group. */
+/** The number of leases in each group. */
 const leases = 10;
 const prefix = 'bench/late/';
 /** The wait for expiry ends this long after four TTLs. */
 const extraWaitMs = 30_000;
 /** The age of the leases at the first fault, and the interval between faults, in TTLs. All faults occur before the leases are due. */
-const freshAge = 0.2;
-const dueAge = 0.55;
+const freshTtls = 0.2;
+const agedTtls = 0.55;
 const intervalTtls = 0.2;
 const triesMax = 3;
 /** Maximum time until renewals of new leases are steady. */
@@ -90,27 +90,27 @@ async function measureExpiry(
   client: Holder,
 ): Promise<readonly ExpiryResult[]> {
   const ttlMs = ttlSeconds * 1_000;
-  const due = fault === 'killed' ? await grantLeases(observer, 'due', ttlSeconds) : [];
-  if (due.length > 0) await pause((dueAge - freshAge) * ttlMs);
+  const aged = fault === 'killed' ? await grantLeases(observer, 'due', ttlSeconds) : [];
+  if (aged.length > 0) await pause((agedTtls - freshTtls) * ttlMs);
   const fresh = await grantLeases(observer, 'fresh', ttlSeconds);
   const leaderlessBeforeMs = observer.leaderlessMs;
   const endMs = performance.now() + 4 * ttlMs + extraWaitMs;
   const isGone = ({ key }: Lease): boolean => observer.deletedMs.has(key);
-  const isDone = (): boolean => [...due, ...fresh].every(isGone) || performance.now() > endMs;
-  if (fault !== 'stopped') await pause(freshAge * ttlMs);
+  const isDone = (): boolean => [...aged, ...fresh].every(isGone) || performance.now() > endMs;
+  if (fault !== 'stopped') await pause(freshTtls * ttlMs);
   const injection = injectFault(fault, { cluster, observer, everyMs: intervalTtls * ttlMs, isDone });
   // An error while applying the fault ends the wait.
   while (!isDone()) await Promise.race([pause(20), injection.then(() => pause(20))]);
   await injection;
   const leaderlessSeconds = (observer.leaderlessMs - leaderlessBeforeMs) / 1_000;
   const renewedLost = await client.run({});
-  return [due, fresh].flatMap((group, at) => {
+  return [aged, fresh].flatMap((group, index) => {
     if (group.length === 0) return [];
     const results = group.map((lease) => ({ ...lease, deletedMs: observer.deletedMs.get(lease.key) ?? endMs }));
     return {
       fault,
       ttlSeconds,
-      wasDue: at === 0,
+      isPastHalfTtl: index === 0,
       leaderlessSeconds,
       lateSeconds: results.map(({ deletedMs, receivedMs }) => (deletedMs - receivedMs - ttlMs) / 1_000),
       unexpired: group.filter((lease) => !isGone(lease)).length,

@@ -242,7 +242,8 @@ export class Connection {
     for (let offset = from; offset < to; offset += 6) {
       const value = bytes.readUInt32BE(offset + 2);
       const name = bytes.readUInt16BE(offset);
-      if (name === setting.headerTableSize && value < headerTableBytesMin) throw new Error('a small header table');
+      if (name === setting.headerTableSize && value < headerTableBytesMin)
+        throw new Error('the header table of the server is too small');
       if (name !== setting.initialWindowSize) continue;
       for (const call of this.#calls.values()) call.sendWindow += value - this.#streamSendWindow;
       this.#streamSendWindow = value;

@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { newest } from '../../compat/clients/releases.ts';
+import { newestRelease } from '../../compat/clients/releases.ts';
 import { goPrograms } from '../../compat/go-module.ts';
 import type { LoadSpec } from './measure.ts';
 import type { Measurement } from './meter.ts';
@@ -14,9 +14,9 @@ const timeoutMs = 300_000;
 
 /** Builds what it needs first. Rejects with `MissingPrerequisite` if that fails, and if the load cannot be prepared. */
 export async function measureWithGo(spec: LoadSpec): Promise<Measurement> {
-  const wants = [`go.etcd.io/etcd/client/v3@v${newest.version}`];
+  const requires = [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`];
   const sources = readdirSync(folder).map((name) => join(folder, name));
-  const program = join(await goPrograms('bench-load', { requires: wants, sources, programs: { load: '.' } }), 'load');
+  const program = join(await goPrograms('bench-load', { requires, sources, programs: { load: '.' } }), 'load');
   const job = JSON.stringify(spec);
   return JSON.parse((await promisify(execFile)(program, [job], { timeout: timeoutMs })).stdout) as Measurement;
 }

@@ -20,8 +20,8 @@ interface Field {
 const entryOverheadBytes = 32;
 
 /** The useful part of RFC 7541's appendix A, by index from 1. */
-const staticFields: readonly Field[] = Array.from({ length: 61 }, (_, at) => {
-  const code = [200, 204, 206, 304, 400, 404, 500][at + 1 - 8];
+const staticFields: readonly Field[] = Array.from({ length: 61 }, (_, index) => {
+  const code = [200, 204, 206, 304, 400, 404, 500][index + 1 - 8];
   return code === undefined ? { name: '', value: '' } : { name: ':status', value: String(code) };
 });
 
@@ -119,7 +119,7 @@ function entrySize({ name, value }: Field): number {
 }
 
 /** RFC 7541 appendix B up to 15 bits. The code is canonical: codes count up in this order across lengths. */
-const symbolsOfLength: ReadonlyMap<number, string> = new Map([
+const symbolsByLength: ReadonlyMap<number, string> = new Map([
   [5, '012aceiost'],
   [6, ' %-./3456789=A_bdfghlmnpru'],
   [7, ':BCDEFGHIJKLMNOPQRSTUVWYjkqvwxyz'],
@@ -142,7 +142,7 @@ function decodeHuffman(block: Buffer, from: number, to: number): string {
     code = 2 * code + (((block[bit >> 3] as number) >> (7 - (bit & 7))) & 1);
     bits++;
     firstCode *= 2;
-    const symbols = symbolsOfLength.get(bits) ?? '';
+    const symbols = symbolsByLength.get(bits) ?? '';
     const symbol = symbols[code - firstCode];
     firstCode += symbols.length;
     if (symbol === undefined && bits < codeBitsMax) continue;

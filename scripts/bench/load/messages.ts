@@ -42,12 +42,11 @@ const put = (key: Buffer, value: Buffer, lease?: Buffer): Buffer =>
 
 export const requests = {
   grant: (ttlSeconds: number): Buffer => framed(int(1, ttlSeconds)),
-  /** A grant with an id chosen by the caller. */
-  grantAs: (ttlSeconds: number, id: number): Buffer => framed(int(1, ttlSeconds), int(2, id)),
+  grantWithId: (ttlSeconds: number, id: number): Buffer => framed(int(1, ttlSeconds), int(2, id)),
   keepAlive: (lease: Buffer): Buffer => framed(int64(1, lease)),
-  keepAliveAs: (id: number): Buffer => framed(int(1, id)),
+  keepAliveById: (id: number): Buffer => framed(int(1, id)),
   put: (key: Buffer, value: Buffer, lease?: Buffer): Buffer => framed(put(key, value, lease)),
-  putAs: (key: Buffer, value: Buffer, id: number): Buffer => framed(put(key, value, varint(id))),
+  putWithLeaseId: (key: Buffer, value: Buffer, id: number): Buffer => framed(put(key, value, varint(id))),
   putAll: (keys: readonly Buffer[], value: Buffer): Buffer =>
     framed(...keys.map((key) => bytes(2, bytes(2, put(key, value))))),
   range: (key: Buffer): Buffer => framed(bytes(1, key)),

@@ -19,7 +19,7 @@ const ttlSeconds = 3_600;
 const leaseCount = 1_000;
 const keys = 1_000;
 const valueBytes = 256;
-const prefillLanes = 128;
+const setupConcurrency = 128;
 
 /** Creates leases and keys over these connections, and returns the requests. */
 export async function prepareLoad(
@@ -63,7 +63,7 @@ export async function prepareLoad(
         new Cycle(paths.keepAlive, encoded, hasPositiveTtl, n % encoded.length, spec.clients);
       return { ...forAllStreams(cycle(paths.keepAlive, encoded, hasPositiveTtl)), forStream: streamSource };
     }
-    // It creates its own requests.
+    // `watchLoad` creates its own requests.
     case 'watch':
       return forAllStreams({ path: paths.watch, next: () => undefined, check: acceptAny });
   }
@@ -143,11 +143,11 @@ export async function callAll(
   check: RequestSource['check'] = () => true,
 ): Promise<void> {
   let n = 0;
-  const problems: string[] = [];
-  const recorder: Recorder = { done: () => undefined, failed: (text) => problems.push(text), errors: 0 };
+  const errors: string[] = [];
+  const recorder: Recorder = { done: () => undefined, failed: (text) => errors.push(text), errors: 0 };
   const next = (): Buffer | undefined => (n < count ? request(n++) : undefined);
-  const loop = new ClosedLoop(recorder, connections, Math.min(count, prefillLanes), { path, next, check });
+  const loop = new ClosedLoop(recorder, connections, Math.min(count, setupConcurrency), { path, next, check });
   loop.start();
   await loop.finished();
-  if (problems.length > 0) throw new SetupError(`preparing for the load: ${problems[0]} (${problems.length} times)`);
+  if (errors.length > 0) throw new SetupError(`preparing for the load: ${errors[0]} (${errors.length} times)`);
 }

@@ -6,11 +6,11 @@ import type { Recorder } from './meter.ts';
 class UnaryClient extends Call {
   readonly connection: Connection;
   readonly #check: ResponseCheck;
-  readonly #done: (call: UnaryClient, problem: string) => void;
+  readonly #done: (call: UnaryClient, error: string) => void;
   sentMs = 0;
   #hasValidResponse = false;
 
-  constructor(connection: Connection, check: ResponseCheck, done: (call: UnaryClient, problem: string) => void) {
+  constructor(connection: Connection, check: ResponseCheck, done: (call: UnaryClient, error: string) => void) {
     super();
     this.connection = connection;
     this.#check = check;
@@ -40,7 +40,7 @@ export class ClosedLoop extends Loop {
   constructor(meter: Recorder, connections: readonly Connection[], clients: number, source: RequestSource) {
     super(meter);
     this.#source = source;
-    const done = (call: UnaryClient, problem: string): void => this.#done(call, problem);
+    const done = (call: UnaryClient, error: string): void => this.#done(call, error);
     this.#calls = Array.from(
       { length: clients },
       (_, n) => new UnaryClient(connections[n % connections.length] as Connection, source.check, done),
@@ -61,9 +61,9 @@ export class ClosedLoop extends Loop {
     else call.send(this.#source.path, request, nowMs);
   }
 
-  #done(call: UnaryClient, problem: string): void {
-    if (problem === '') this.meter.done(call.sentMs, call.connection.nowMs);
-    else this.failed(problem);
+  #done(call: UnaryClient, error: string): void {
+    if (error === '') this.meter.done(call.sentMs, call.connection.nowMs);
+    else this.failed(error);
     this.#sendNext(call, call.connection.nowMs);
   }
 }

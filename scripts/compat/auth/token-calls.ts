@@ -4,7 +4,7 @@ import { until } from '../checks.ts';
 import { base64 } from '../gateway.ts';
 import { type Admin, keysUnder } from './cluster.ts';
 
-/** What one cell of the table works with. */
+/** The fixture for one cell of the table. */
 export interface CallFixture {
   readonly admin: Admin;
   readonly probe: Probe;

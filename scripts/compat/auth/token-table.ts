@@ -11,16 +11,16 @@ const ok = 'ok';
 const allowed: Row = { unary: ok, watch: ok, addWatcher: ok, keepAlive: ok, lock: ok, observe: ok };
 
 /** The form that etcd gives one error in each kind of call. */
-function refused(code: string, goCode: string, text: string): Row {
+function errorRow(code: string, goCode: string, text: string): Row {
   const status = `${code}: ${text}`;
   const watch = `refused: rpc error: code = ${goCode} desc = ${text}`;
   return { unary: status, watch, addWatcher: watch, keepAlive: status, lock: `UNKNOWN: ${text}`, observe: 'closed' };
 }
 
-const noUser = refused('INVALID_ARGUMENT', 'InvalidArgument', 'etcdserver: user name is empty');
-const invalid = refused('UNAUTHENTICATED', 'Unauthenticated', 'etcdserver: invalid auth token');
-const oldRevision = refused('INVALID_ARGUMENT', 'InvalidArgument', 'etcdserver: revision of auth store is old');
-const denied = refused('PERMISSION_DENIED', 'PermissionDenied', 'etcdserver: permission denied');
+const noUser = errorRow('INVALID_ARGUMENT', 'InvalidArgument', 'etcdserver: user name is empty');
+const invalid = errorRow('UNAUTHENTICATED', 'Unauthenticated', 'etcdserver: invalid auth token');
+const oldRevision = errorRow('INVALID_ARGUMENT', 'InvalidArgument', 'etcdserver: revision of auth store is old');
+const denied = errorRow('PERMISSION_DENIED', 'PermissionDenied', 'etcdserver: permission denied');
 
 /** etcd never checks an established watcher again. */
 const midCall = (row: Row): Row => ({ ...row, watch: ok, observe: ok });

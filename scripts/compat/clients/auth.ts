@@ -13,7 +13,7 @@ import { password } from '../credentials.ts';
 import { goPrograms } from '../go-module.ts';
 import { type Program, runProgram } from '../program.ts';
 import { jetcdProgram, jetcdVersion } from './languages.ts';
-import { newest } from './releases.ts';
+import { newestRelease } from './releases.ts';
 
 const programs = fileURLToPath(new URL('../programs/', import.meta.url));
 const loginCount = 500;
@@ -32,7 +32,7 @@ function suite(name: string, version: string, what: string, prepare: () => Promi
         const checks = await run(server, log);
         const failures = checks.filter(({ failed }) => failed !== undefined);
         for (const { name: check, failed } of failures) log(`${check}: ${failed}\n`);
-        // The verdict excuses a check that fails on etcd too. Here leasehold must pass all of them.
+        // `compareChecks` ignores a check that also fails on etcd, but leasehold must pass all of these.
         if (server.name !== 'leasehold' || failures.length === 0) return checks;
         return [...checks, { name: 'all checks pass', failed: `${failures.length} failed` }];
       };
@@ -68,7 +68,7 @@ function longLived({ command }: Program): Suite {
 
 async function goProgram(): Promise<Program> {
   const folder = await goPrograms('clientv3-tokens', {
-    requires: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
+    requires: [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`],
     sources: [join(programs, 'clientv3-tokens/main.go'), join(programs, 'clientv3/report.go')],
     programs: { tokens: '.' },
   });
@@ -94,11 +94,11 @@ const lifetimes = 'leases and watches through six token lifetimes, a leader kill
 export const authSuites: readonly Client[] = [
   suite(
     'tokens',
-    newest.version,
+    newestRelease.version,
     'every kind of call with missing, expired and revoked tokens',
     async () => tokenTable,
   ),
-  suite('clientv3', newest.version, lifetimes, async () => longLived(await goProgram())),
+  suite('clientv3', newestRelease.version, lifetimes, async () => longLived(await goProgram())),
   suite('jetcd', jetcdVersion, lifetimes, async () => longLived(await jetcdProgram('Tokens'))),
-  suite('logins', newest.version, `${loginCount} users log in at once from one address`, async () => logins),
+  suite('logins', newestRelease.version, `${loginCount} users log in at once from one address`, async () => logins),
 ];

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { Client } from '../client.ts';
 import { goPrograms } from '../go-module.ts';
 import { runProgram } from '../program.ts';
-import { minorOf, releases } from './releases.ts';
+import { minorVersion, releases } from './releases.ts';
 
 const sources = fileURLToPath(new URL('../programs/clientv3/', import.meta.url));
 /** Files for later features, by the minor version that introduced them. */
@@ -16,7 +16,7 @@ export const clientv3s: readonly Client[] = releases.map((release) => ({
   version: release.version,
   what: 'keys, txns, watches, leases, locks, elections, compressed calls; through the death of a leader',
   prepare: async () => {
-    const files = readdirSync(sources).filter((file) => (since[file] ?? 0) <= minorOf(release));
+    const files = readdirSync(sources).filter((file) => (since[file] ?? 0) <= minorVersion(release));
     const folder = await goPrograms(`clientv3-${release.series}`, {
       requires: [release.oldModule ?? `go.etcd.io/etcd/client/v3@v${release.version}`],
       sources: files.map((file) => join(sources, file)),

@@ -23,11 +23,11 @@ export const coredns: Client = {
       sources: [source],
       programs: { coredns: '.' },
     });
-    return (cluster, log) => serve(join(folder, 'coredns'), cluster, log);
+    return (cluster, log) => runChecks(join(folder, 'coredns'), cluster, log);
   },
 };
 
-async function serve(program: string, cluster: Cluster, log: Log): Promise<readonly Check[]> {
+async function runChecks(program: string, cluster: Cluster, log: Log): Promise<readonly Check[]> {
   const [port = 0] = await freePorts(1);
   const corefile = join(cluster.folder, 'Corefile');
   const endpoints = cluster.endpoints.map((each) => `http://${each}`).join(' ');

@@ -8,14 +8,14 @@ import type { Server } from '../cluster.ts';
 import { goPrograms, moduleFolder } from '../go-module.ts';
 import { runGoTests } from '../go-tests.ts';
 import { etcdctlPrograms } from './etcdctl.ts';
-import { newest } from './releases.ts';
+import { newestRelease } from './releases.ts';
 
 const module = 'go.etcd.io/etcd/tests/v3';
 
 interface Suite {
   readonly name: string;
   readonly what: string;
-  /** Below the module's folder. */
+  /** The test package, relative to the module's folder. */
   readonly folder: string;
   /** The tests to run; by default all. */
   readonly run?: string;
@@ -28,7 +28,7 @@ const suites: readonly Suite[] = [
     name: 'etcd-tests-guarded',
     what: "etcd's own tests of users and certificates (tests/e2e)",
     folder: 'e2e',
-    // Others there read etcd's data files and log (`TestEtcdPeer…Auth` wait for a text of Go's TLS), or listen beyond loopback.
+    // The other e2e tests read etcd's data files or log (`TestEtcdPeer…Auth` wait for a Go TLS message), or listen beyond loopback.
     run: '^Test(Ctl|Curl)V3.*(Auth|Cert|CRL|Cipher)',
     // This test must start etcdctl 400 times within 40 s. If it fails, the following tests skip themselves.
     skip: 'ConcurrentOperation$',
@@ -37,19 +37,19 @@ const suites: readonly Suite[] = [
 
 export const etcdTests: readonly Client[] = suites.map(({ name, what, folder, run = '.', skip }) => ({
   name,
-  version: newest.version,
+  version: newestRelease.version,
   members: 0,
   what,
   prepare: async () => {
     const built = await goPrograms(name, {
-      requires: [`${module}@v${newest.version}`],
+      requires: [`${module}@v${newestRelease.version}`],
       programs: { [folder]: `${module}/${folder}` },
       tests: { tags: 'e2e' },
     });
-    const tools = await etcdctlPrograms(newest);
-    const cwd = join(await moduleFolder(built, `${module}@v${newest.version}`), folder);
+    const tools = await etcdctlPrograms(newestRelease);
+    const cwd = join(await moduleFolder(built, `${module}@v${newestRelease.version}`), folder);
     return (cluster, log) => {
-      const bin = binFolder(cluster.folder, cluster.server, tools);
+      const bin = createBinFolder(cluster.folder, cluster.server, tools);
       const skipFlags = skip === undefined ? [] : [`-test.skip=${skip}`];
       const args = [`-test.run=${run}`, ...skipFlags, '-test.timeout=90m', `-bin-dir=${bin}`];
       return runGoTests({ program: join(built, folder), cwd, args, env: { TMPDIR: cluster.folder } }, log);
@@ -58,7 +58,7 @@ export const etcdTests: readonly Client[] = suites.map(({ name, what, folder, ru
 }));
 
 /** A folder with the programs under the names that the tests expect. */
-function binFolder(parent: string, server: Server, tools: string): string {
+function createBinFolder(parent: string, server: Server, tools: string): string {
   const bin = join(parent, 'bin');
   mkdirSync(bin);
   for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(join(tools, tool), join(bin, tool));

@@ -1,4 +1,4 @@
-/** Command lines for etcdctl and etcdutl, in order, on three new members. */
+/** The etcdctl and etcdutl command lines that are run, in order, on a new three-member cluster. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from '../cluster.ts';
 
@@ -14,16 +14,16 @@ export interface CommandLine {
   /** Interrupted with Ctrl-C once its output matches. */
   readonly until?: RegExp;
   readonly captures?: Readonly<Record<string, RegExp>>;
-  /** Allowed differences: figures, flags and the order of lines, or everything. */
-  readonly ignores?: 'figures' | 'all';
+  /** The differences to ignore. `numbers` ignores numbers, booleans and the order of lines; `all` ignores the whole output. */
+  readonly ignores?: 'numbers' | 'all';
 }
 
-/** A command line, or a change of the cluster between two. */
+/** A command line, or an action on the cluster. */
 export type ScriptStep = CommandLine | ((cluster: Cluster) => Promise<void>);
 
 const exact = (...texts: readonly string[]): readonly CommandLine[] => texts.map((text) => ({ text }));
 const ignoringNumbers = (...texts: readonly string[]): readonly CommandLine[] =>
-  texts.map((text) => ({ text, ignores: 'figures' }));
+  texts.map((text) => ({ text, ignores: 'numbers' }));
 const sinceMinor = (since: number, lines: readonly CommandLine[]): readonly CommandLine[] =>
   lines.map((line) => ({ ...line, since }));
 
@@ -79,10 +79,10 @@ export const everyCommand: readonly ScriptStep[] = [
   ),
 
   ...exact('etcdctl put w 1', 'etcdctl put w 2'),
-  { text: 'etcdctl get w -w fields', captures: { revision: /"CreateRevision" : (\d+)/ }, ignores: 'figures' },
+  { text: 'etcdctl get w -w fields', captures: { revision: /"CreateRevision" : (\d+)/ }, ignores: 'numbers' },
   { text: 'etcdctl watch w --rev=$revision --prev-kv', until: /\n1\nw\n2\n/ },
   { text: 'etcdctl watch w --rev=$revision -w json', until: /\}\n/ },
-  { text: 'etcdctl lock door -- echo in', ignores: 'figures' },
+  { text: 'etcdctl lock door -- echo in', ignores: 'numbers' },
   { text: 'etcdctl elect chair me', until: /me\n/ },
   ...exact("etcdctl get '' --prefix --keys-only"),
 
@@ -117,7 +117,7 @@ export const everyCommand: readonly ScriptStep[] = [
   {
     text: 'etcdctl member add n4 --learner --peer-urls=http://127.0.0.1:$mute',
     captures: { added: /^Member +([0-9a-f]+) added/ },
-    ignores: 'figures',
+    ignores: 'numbers',
   },
   ...exact(
     'etcdctl member add n5 --peer-urls=http://127.0.0.1:$mute,http://127.0.0.3:$mute',
@@ -146,5 +146,5 @@ export const everyCommand: readonly ScriptStep[] = [
   { text: 'etcdctl --endpoints $all --command-timeout=15s put after 2' },
   { text: 'etcdctl --endpoints $all get after' },
   (cluster) => cluster.restartKilled(),
-  { text: 'etcdctl --endpoints $all endpoint health --write-out=simple', ignores: 'figures' },
+  { text: 'etcdctl --endpoints $all endpoint health --write-out=simple', ignores: 'numbers' },
 ];

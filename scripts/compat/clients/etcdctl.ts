@@ -12,13 +12,13 @@ import type { Cluster } from '../cluster.ts';
 import { goPrograms } from '../go-module.ts';
 import { type CommandLine, everyCommand, type ScriptStep } from './etcdctl-lines.ts';
 import { userLines } from './etcdctl-user-lines.ts';
-import { minorOf, type Release, releases } from './releases.ts';
+import { minorVersion, type Release, releases } from './releases.ts';
 
 export const etcdctls: readonly Client[] = releases.map((release) => ({
   name: `etcdctl-${release.series}`,
   version: release.version,
   what: release.oldModule === undefined ? 'every command of etcdctl, and etcdutl' : 'every command of etcdctl',
-  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorOf(release)),
+  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorVersion(release)),
 }));
 
 /** The user and role commands, with client certificates. */
@@ -28,7 +28,7 @@ export const authEtcdctls: readonly Client[] = releases.map((release) => ({
   what: 'users, roles, and what they may do, by password and by certificate',
   members: 1,
   security: 'certificate',
-  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorOf(release), userLines),
+  prepare: async () => scriptRunner(await etcdctlPrograms(release), minorVersion(release), userLines),
 }));
 
 /** The folder with `etcdctl` and, from 3.5 on, `etcdutl`. */
@@ -57,12 +57,12 @@ interface Script {
 }
 
 async function runScript(script: Script, cluster: Cluster, log: Log): Promise<readonly Check[]> {
-  const mute = createServer((socket) => socket.destroy());
-  await new Promise<void>((resolve) => mute.listen(0, resolve));
+  const unresponsiveServer = createServer((socket) => socket.destroy());
+  await new Promise<void>((resolve) => unresponsiveServer.listen(0, resolve));
   try {
-    return await runLines(script, cluster, log, (mute.address() as AddressInfo).port);
+    return await runLines(script, cluster, log, (unresponsiveServer.address() as AddressInfo).port);
   } finally {
-    mute.close();
+    unresponsiveServer.close();
   }
 }
 
@@ -89,15 +89,15 @@ async function runLines(
     log(`$ ${line.text}\n${out}exit ${code}\n`);
     for (const [value, text] of Object.entries(line.captures ?? {})) values[value] = text.exec(out)?.[1] ?? '';
     if (line.ignores === 'all') continue;
-    const plain = new Mask(members).apply(out.replaceAll(values['file'] ?? '', '<file>'));
-    const times = checks.filter(({ name }) => name.startsWith(line.text)).length;
-    const saw = `${line.ignores === 'figures' ? maskNumbers(plain) : plain}\nexit ${code}`;
-    checks.push({ name: times === 0 ? line.text : `${line.text} (${times + 1})`, observed: saw });
+    const masked = new Mask(members).apply(out.replaceAll(values['file'] ?? '', '<file>'));
+    const repeats = checks.filter(({ name }) => name.startsWith(line.text)).length;
+    const observed = `${line.ignores === 'numbers' ? maskNumbers(masked) : masked}\nexit ${code}`;
+    checks.push({ name: repeats === 0 ? line.text : `${line.text} (${repeats + 1})`, observed });
   }
   return checks;
 }
 
-/** Removes figures, and the hash of a snapshot; column names and words remain. */
+/** Masks numbers, booleans and the hash of a snapshot, and sorts the lines. */
 function maskNumbers(text: string): string {
   return text
     .replace(/^[0-9a-f]{1,8}, /gm, '#, ')
@@ -125,12 +125,13 @@ function runLine(
     .split(' ')
     .map((word) => (word === "''" ? '' : word));
   const [program = '', ...args] = words;
-  const to = program === 'etcdctl' && !args.includes('--endpoints') ? ['--endpoints', cluster.endpoints[0] ?? ''] : [];
-  if (program === 'etcdctl') to.push(...(cluster.credentials?.options ?? []));
+  const connectionFlags =
+    program === 'etcdctl' && !args.includes('--endpoints') ? ['--endpoints', cluster.endpoints[0] ?? ''] : [];
+  if (program === 'etcdctl') connectionFlags.push(...(cluster.credentials?.options ?? []));
   const env = { PATH: process.env['PATH'], ETCDCTL_API: '3' };
   return new Promise((resolve) => {
-    const child = spawn(join(folder, program), [...to, ...args], { env });
-    const limit = setTimeout(() => child.kill('SIGKILL'), 30_000);
+    const child = spawn(join(folder, program), [...connectionFlags, ...args], { env });
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), 30_000);
     let out = '';
     let err = '';
     child.stdout.on('data', (chunk: Buffer) => {
@@ -142,7 +143,7 @@ function runLine(
     });
     child.on('error', (error) => resolve({ out: `${error.message}\n`, code: 'none' }));
     child.on('close', (code, signal) => {
-      clearTimeout(limit);
+      clearTimeout(killTimer);
       // Log lines contain times and source positions.
       const messages = err.replace(/^(\{"level":|\d{4}-\d\d-\d\d[ T]|\d{4}\/\d\d\/\d\d ).*\n/gm, '');
       resolve({ out: out + messages, code: String(code ?? signal) });

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
-import { Background } from '../background.ts';
+import { BackgroundProcess } from '../background.ts';
 import { until } from '../checks.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
@@ -44,10 +44,11 @@ async function run(program: string, { server, folder }: Cluster, log: Log): Prom
   ];
   const suite = async (mode: string, ...args: readonly string[]): Promise<readonly Check[]> => {
     const report = join(folder, `${mode}.xml`);
-    await new Background([program, '--strict', '-h', '127.0.0.1', '-P', '/version', '-j', report, ...args], log).exited;
-    return checksIn(readFileSync(report, 'utf8'), mode);
+    await new BackgroundProcess([program, '--strict', '-h', '127.0.0.1', '-P', '/version', '-j', report, ...args], log)
+      .exited;
+    return parseReport(readFileSync(report, 'utf8'), mode);
   };
-  const member = new Background([...server.command, ...flags], log);
+  const member = new BackgroundProcess([...server.command, ...flags], log);
   try {
     await until('the member serves', () => postJson([`127.0.0.1:${plain}`], 'maintenance/status', {}));
     const checks = [
@@ -61,7 +62,7 @@ async function run(program: string, { server, folder }: Cluster, log: Log): Prom
 }
 
 /** Reads a JUnit report, in which a failed or skipped case has content. */
-function checksIn(report: string, mode: string): readonly Check[] {
+function parseReport(report: string, mode: string): readonly Check[] {
   const cases = [...report.matchAll(/<testcase package="(.*?)" classname="(.*?)".*?>(.*?)<\/testcase>/gs)];
   if (cases.length === 0) throw new Error('h2spec reported no test case');
   return cases.map(([, section, title, result = '']) => ({

@@ -23,14 +23,14 @@ function library(name: string, version: string, prepare: () => Promise<Program>)
   };
 }
 
-/** A copy of the test program in `folder`, built by `make`. */
-function buildCopy(name: string, folder: string, make: (buildDir: string) => Promise<unknown>): Promise<string> {
+/** Copies the test program in `folder` to the build cache and builds it there. */
+function buildCopy(name: string, folder: string, build: (buildDir: string) => Promise<unknown>): Promise<string> {
   const source = join(programs, folder);
   const files = readdirSync(source, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
   const texts = files.map((file) => readFileSync(join(file.parentPath, file.name), 'utf8'));
   return cachedBuild(name, texts, async (buildDir) => {
     cpSync(source, buildDir, { recursive: true });
-    await make(buildDir);
+    await build(buildDir);
   });
 }
 
@@ -39,13 +39,18 @@ const npmEtcd3 = JSON.parse(readFileSync(join(root, 'node_modules/etcd3/package.
   readonly version: string;
 };
 
-/** `more`: further packages, in pip's syntax. */
-function python(name: string, version: string, more: readonly string[] = [], env: NodeJS.ProcessEnv = {}): Client {
+/** `extraPackages` are in pip's requirement syntax. */
+function python(
+  name: string,
+  version: string,
+  extraPackages: readonly string[] = [],
+  env: NodeJS.ProcessEnv = {},
+): Client {
   return library(`python-${name}`, version, async () => {
-    const wants = [`${name}==${version}`, ...more];
-    const folder = await cachedBuild(`python-${name}`, wants, async (buildDir) => {
+    const requirements = [`${name}==${version}`, ...extraPackages];
+    const folder = await cachedBuild(`python-${name}`, requirements, async (buildDir) => {
       const flags = ['--quiet', '--disable-pip-version-check', '--target', buildDir];
-      await runCommand('python3', ['-m', 'pip', 'install', ...flags, ...wants]);
+      await runCommand('python3', ['-m', 'pip', 'install', ...flags, ...requirements]);
     });
     const pythonEnv = { ...process.env, ...env, PYTHONPATH: folder, PYTHONDONTWRITEBYTECODE: '1' };
     return { command: ['python3', join(programs, `python/with_${name}.py`)], env: pythonEnv };

@@ -33,16 +33,16 @@ export const patroni: Client = {
   what: 'two PostgreSQL servers, one primary; through the death of the leader and of the primary',
   prepare: async () => {
     const bin = postgresBin();
-    const user = await ordinaryUser();
+    const user = await findUnprivilegedUser();
     // The user that runs PostgreSQL may not be able to read this user's Python.
     const python = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3';
-    const wants = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
-    const folder = await cachedBuild('patroni', [python, ...wants], async (buildDir) => {
+    const requirements = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
+    const folder = await cachedBuild('patroni', [python, ...requirements], async (buildDir) => {
       const pip = ['-m', 'pip', '--python', python, 'install', '--quiet', '--disable-pip-version-check'];
-      await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...wants]);
+      await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...requirements]);
     });
     const env = { PATH: process.env['PATH'], PYTHONPATH: join(folder, 'packages'), PYTHONDONTWRITEBYTECODE: '1' };
-    return (cluster, log) => serve({ bin, user, python, env }, cluster, log);
+    return (cluster, log) => runChecks({ bin, user, python, env }, cluster, log);
   },
 };
 
@@ -62,7 +62,7 @@ function postgresBin(): string {
 }
 
 /** PostgreSQL refuses to run as root. */
-async function ordinaryUser(): Promise<Tools['user']> {
+async function findUnprivilegedUser(): Promise<Tools['user']> {
   if (process.getuid?.() !== 0) return undefined;
   const [uid = 0, gid = 0] = (await runCommand('sh', ['-c', 'id -u postgres; id -g postgres']))
     .trim()
@@ -82,7 +82,7 @@ function tlsSettings({ files }: Credentials, folder: string, { user }: Tools): o
   return { protocol: 'https', username: 'app', password, ...Object.fromEntries(copied) };
 }
 
-class Server {
+class PatroniServer {
   readonly name: string;
   readonly #tools: Tools;
   readonly #folder: string;
@@ -159,13 +159,13 @@ class Server {
   }
 }
 
-async function serve(tools: Tools, cluster: Cluster, log: Log): Promise<readonly Check[]> {
+async function runChecks(tools: Tools, cluster: Cluster, log: Log): Promise<readonly Check[]> {
   const folder = mkdtempSync(join(tmpdir(), 'compat-patroni-'));
   if (tools.user !== undefined) chownSync(folder, tools.user.uid, tools.user.gid);
   const [a = 0, b = 0, c = 0, d = 0] = await freePorts(4);
   const servers = [
-    new Server('one', tools, folder, [a, b], cluster),
-    new Server('two', tools, folder, [c, d], cluster),
+    new PatroniServer('one', tools, folder, [a, b], cluster),
+    new PatroniServer('two', tools, folder, [c, d], cluster),
   ];
   const roles = (): Promise<readonly string[]> => Promise.all(servers.map((server) => server.role()));
   const hasRoles = async (...expected: readonly string[]): Promise<true | undefined> => {

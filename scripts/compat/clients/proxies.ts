@@ -3,7 +3,7 @@ import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { root } from '../../steps.ts';
-import { Background } from '../background.ts';
+import { BackgroundProcess } from '../background.ts';
 import { runCommand } from '../build-cache.ts';
 import type { Client } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
@@ -33,7 +33,7 @@ function proxy(name: string, kind: 'haproxy' | 'nginx', heading: string): Client
         writeFileSync(file, kind === 'nginx' ? standaloneNginx(text) : text);
         writeCertificates(cluster.folder);
         const args = kind === 'nginx' ? ['-e', 'stderr', '-p', cluster.folder, '-c', file] : ['-db', '-f', file];
-        const server = new Background([program, ...args], log);
+        const server = new BackgroundProcess([program, ...args], log);
         return checkProxy(`https://${address}`, cluster, log).finally(() => server.stop());
       };
     },

@@ -1,10 +1,12 @@
-/** What must work through a reverse proxy: leases and watches with etcdctl, curl and the client library, also when a member dies. */
+/**
+ * Checks that leases and watches work through a reverse proxy with etcdctl, curl and the client library, including after a leader failure.
+ */
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from '../../../src/client/client.ts';
 import { cacheDir, findEtcd } from '../../etcd/program.ts';
-import { Background } from '../background.ts';
+import { BackgroundProcess } from '../background.ts';
 import { runCommand } from '../build-cache.ts';
 import { Checks, until } from '../checks.ts';
 import type { Check, Log } from '../client.ts';
@@ -21,7 +23,7 @@ interface Setup {
   readonly curl: (path: string, ...args: Command) => Command;
   readonly etcdctl: (...args: Command) => Command;
   /** Both are closed after the last check. */
-  readonly start: (command: Command) => Background;
+  readonly start: (command: Command) => BackgroundProcess;
   readonly connect: () => Client;
 }
 
@@ -38,7 +40,7 @@ export async function checkProxy(url: string, cluster: Cluster, log: Log): Promi
     curl: (path, ...args) => [...anonymous, '--cert', cert, '--key', key, ...args, url + path],
     etcdctl: (...args) => [etcdctl, `--endpoints=${url}`, '--dial-timeout=10s', ...credentials.options, ...args],
     start: (command) => {
-      const program = new Background(command, log);
+      const program = new BackgroundProcess(command, log);
       cleanups.push(() => program.stop());
       return program;
     },
@@ -53,10 +55,12 @@ export async function checkProxy(url: string, cluster: Cluster, log: Log): Promi
     await setup.checks.check('a client without a certificate is rejected', () =>
       assert.rejects(output([...anonymous, `${url}/health`])),
     );
-    await setup.checks.check('a value of 1.2 MB is stored and read', () => largeValue(setup.connect()));
+    await setup.checks.check('a value of 1.2 MB is stored and read', () => checkLargeValue(setup.connect()));
     for (const version of ['--http1.1', '--http2'])
-      await setup.checks.check(`curl ${version}: a watch sees a leased key expire`, () => jsonLease(setup, version));
-    await failover(setup);
+      await setup.checks.check(`curl ${version}: a watch sees a leased key expire`, () =>
+        checkJsonLease(setup, version),
+      );
+    await checkFailover(setup);
     return setup.checks.all;
   } catch (error) {
     // A check that fails under the same name on etcd is not counted, which would hide a broken configuration.
@@ -70,25 +74,25 @@ function output([program = '', ...args]: Command): Promise<string> {
   return runCommand(program, args, { timeoutMs: 30_000 });
 }
 
-async function largeValue(client: Client): Promise<void> {
+async function checkLargeValue(client: Client): Promise<void> {
   const value = 'x'.repeat(1_200_000);
   await client.put('large', value);
   assert((await client.get('large'))?.text === value, 'the value differs');
 }
 
-async function jsonLease({ curl, start }: Setup, version: string): Promise<void> {
+async function checkJsonLease({ curl, start }: Setup, version: string): Promise<void> {
   const post = (path: string, body: object): Command => curl(`/v3/${path}`, version, '-d', JSON.stringify(body));
   const key = base64(version);
   const watch = start(post('watch', { create_request: { key } }));
-  await watch.prints(/"created":true/);
+  await watch.waitForOutput(/"created":true/);
   const { ID } = JSON.parse(await output(post('lease/grant', { TTL: 4 }))) as { ID: string };
   await output(post('kv/put', { key, lease: ID }));
   assert.match(await output(post('lease/keepalive', { ID })), /"TTL":"4"/);
-  await watch.prints(/"DELETE"/);
+  await watch.waitForOutput(/"DELETE"/);
 }
 
 /** Opens each kind of stream once per member. The proxy assigns them round-robin, so the leader serves some. */
-async function failover(setup: Setup): Promise<void> {
+async function checkFailover(setup: Setup): Promise<void> {
   const { checks, cluster, etcdctl } = setup;
   await output(etcdctl('put', 'watched', 'before'));
   const verifiers = {
@@ -109,7 +113,7 @@ type Verifier = () => Promise<void>;
 async function etcdctlLeases({ cluster, etcdctl, start }: Setup): Promise<Verifier> {
   const granted = await Promise.all(cluster.endpoints.map(() => output(etcdctl('lease', 'grant', String(ttlSeconds)))));
   const ids = granted.map((line) => line.split(' ')[1] ?? '');
-  await Promise.all(ids.map((id) => start(etcdctl('lease', 'keep-alive', id)).prints(/keepalived/)));
+  await Promise.all(ids.map((id) => start(etcdctl('lease', 'keep-alive', id)).waitForOutput(/keepalived/)));
   return async () => {
     for (const id of ids) assert.match(await output(etcdctl('lease', 'timetolive', id)), /remaining/);
   };
@@ -117,9 +121,9 @@ async function etcdctlLeases({ cluster, etcdctl, start }: Setup): Promise<Verifi
 
 async function etcdctlWatches({ cluster, etcdctl, start }: Setup): Promise<Verifier> {
   const watches = cluster.endpoints.map(() => start(etcdctl('watch', '--rev=1', 'watched')));
-  for (const watch of watches) await watch.prints(/before/);
+  for (const watch of watches) await watch.waitForOutput(/before/);
   return async () => {
-    for (const watch of watches) await watch.prints(/^PUT\nwatched\nbefore\nPUT\nwatched\nafter\n/);
+    for (const watch of watches) await watch.waitForOutput(/^PUT\nwatched\nbefore\nPUT\nwatched\nafter\n/);
   };
 }
 

@@ -18,8 +18,8 @@ export const releases: readonly Release[] = [
   { series: '3.7', version: '3.7.4' },
 ];
 
-export const newest = releases.at(-1) as Release;
+export const newestRelease = releases.at(-1) as Release;
 
-export function minorOf({ series }: Release): number {
+export function minorVersion({ series }: Release): number {
   return Number(series.slice(2));
 }

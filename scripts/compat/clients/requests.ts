@@ -1,12 +1,12 @@
 /** Random valid and invalid requests to every method. The status code, error text and response must equal etcd's. */
 import type { Client } from '../client.ts';
-import { newest } from './releases.ts';
+import { newestRelease } from './releases.ts';
 
 const count = 5_000;
 
 export const requests: Client = {
   name: 'requests',
-  version: newest.version,
+  version: newestRelease.version,
   what: `${count.toLocaleString('en')} random requests, answered field by field as etcd does`,
   members: 0,
   prepare: async () => {

@@ -5,16 +5,16 @@ import { freePorts } from '../../../cluster/launcher/layout.ts';
 import type { Client } from '../client.ts';
 import { goPrograms } from '../go-module.ts';
 import { runProgram } from '../program.ts';
-import { newest } from './releases.ts';
+import { newestRelease } from './releases.ts';
 
 const source = (file: string): string => fileURLToPath(new URL(`../programs/${file}`, import.meta.url));
 export const resolver: Client = {
   name: 'grpc-resolver',
-  version: newest.version,
+  version: newestRelease.version,
   what: 'three services found by name; one signs off, one comes back; through the death of a leader',
   prepare: async () => {
     const folder = await goPrograms('grpc-resolver', {
-      requires: [`go.etcd.io/etcd/client/v3@v${newest.version}`],
+      requires: [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`],
       sources: [source('resolver/main.go'), source('clientv3/report.go')],
       programs: { resolver: '.' },
     });

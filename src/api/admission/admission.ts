@@ -72,7 +72,7 @@ export class Admission {
    * rejects if the RPC has ended or the member is suspended.
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
-    if (hasCallEnded(ctx)) return Promise.reject(rpcError('callOver'));
+    if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));
     let wake = (): void => undefined;
     const start = (ticket: Ticket): void => {
       if (hasCallEnded(ctx)) ticket.release(false);
@@ -82,7 +82,7 @@ export class Admission {
     };
     if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadUs, { start })) return undefined;
     return new Promise<void>((resolve) => (wake = resolve)).then(() => {
-      const error = hasCallEnded(ctx) ? 'callOver' : this.#member.suspendReason;
+      const error = hasCallEnded(ctx) ? 'canceled' : this.#member.suspendReason;
       if (error !== undefined) throw rpcError(error);
     });
   }

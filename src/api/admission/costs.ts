@@ -25,7 +25,7 @@ export function lockCostUs(bytes: number): number {
   return 4 * requestUs + transferCostUs(bytes);
 }
 
-/** The overhead also limits the number of small requests. */
+/** Returns the bytes charged for a pending request. The fixed overhead limits the number of small requests. */
 export function requestWeight(bytes: number): number {
   return bytes + 4_096;
 }

@@ -9,7 +9,7 @@ import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
 /** Credit per user and round. */
 const quantumUs = 500;
-/** Work that bypasses the window: a total that active connections share, and at least one small task for each. */
+/** Limits on work that bypasses the window. Active connections share the total, and each may always run one small task. */
 const bypassTotalUs = 1_000;
 const smallTaskUs = 100;
 /** Work admitted to the window in one iteration of the event loop. */
@@ -32,7 +32,7 @@ export interface FairQueueOptions {
   readonly isApplying: () => boolean;
 }
 
-/** One connection's state in one queue, which maintains the fields. */
+/** The state of one connection in one `FairQueue`. The queue maintains these fields. */
 export class Flow implements Linked<Flow> {
   prevInQueue: Flow | undefined;
   nextInQueue: Flow | undefined;
@@ -42,7 +42,7 @@ export class Flow implements Linked<Flow> {
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
-  /** For statistics; their reader resets it. */
+  /** A statistic that is reset at each sample. */
   longestWaitMs = 0;
 
   constructor(owner: object = {}) {
@@ -172,7 +172,7 @@ export class FairQueue {
     if (flow.waitingCount++ > 0) return;
     flow.creditUs = Math.min(flow.creditUs, 0) + 1;
     this.#backlogged.add(flow);
-    this.#backloggedByOwner.set(flow.owner, this.#siblings(flow) + 1);
+    this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) + 1);
     this.#stallTimer ??= clock.every(stallCheckMs, () => this.#checkStall());
   }
 
@@ -182,13 +182,13 @@ export class FairQueue {
     this.#waitingCount--;
     if (--flow.waitingCount > 0) return ticket;
     this.#backlogged.remove(flow);
-    if (this.#siblings(flow) === 1) this.#backloggedByOwner.delete(flow.owner);
-    else this.#backloggedByOwner.set(flow.owner, this.#siblings(flow) - 1);
+    if (this.#countOwnerFlows(flow) === 1) this.#backloggedByOwner.delete(flow.owner);
+    else this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) - 1);
     return ticket;
   }
 
-  /** Backlogged flows of the same owner. */
-  #siblings({ owner }: Flow): number {
+  /** Returns the number of backlogged flows with the same owner. */
+  #countOwnerFlows({ owner }: Flow): number {
     return this.#backloggedByOwner.get(owner) ?? 0;
   }
 
@@ -217,7 +217,7 @@ export class FairQueue {
         flow.creditUs -= ticket.costUs;
         this.#admit(ticket, nowMs - ticket.queuedAtMs);
       } else {
-        flow.creditUs += quantumUs / this.#siblings(flow);
+        flow.creditUs += quantumUs / this.#countOwnerFlows(flow);
         this.#backlogged.remove(flow);
         this.#backlogged.add(flow);
       }

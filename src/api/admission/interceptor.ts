@@ -136,7 +136,7 @@ class PendingCall implements Task, Reply {
     if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
     // An abandoned write could overwrite what its caller has written since.
     if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
-    else if (hasCallEnded(ctx)) this.failed(rpcError('callOver'));
+    else if (hasCallEnded(ctx)) this.failed(rpcError('canceled'));
     else this.run();
   }
 

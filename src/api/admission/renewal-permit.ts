@@ -1,8 +1,10 @@
-/** Admission of keep-alives. A ticket costs about as much as a renewal, so a busy stream takes one for a run of them. */
+/**
+ * Admission control for keep-alives. Taking a ticket costs about as much as a renewal, so a busy stream takes one ticket for many renewals.
+ */
 import { renewalCostUs } from './costs.ts';
 import type { Ticket } from './fair-queue.ts';
 
-const runMax = 256;
+const permitSizeMax = 256;
 
 /** Allows one stream a number of renewals. Holds its ticket until all renewals that it started have finished. */
 export class RenewalPermit {
@@ -16,9 +18,9 @@ export class RenewalPermit {
     this.#size = ticket.costUs / renewalCostUs;
   }
 
-  /** Runs double while requests arrive faster than responses. */
+  /** The size of the stream's next permit. It doubles while requests arrive faster than responses. */
   get nextSize(): number {
-    return this.#finished > 0 ? 1 : Math.min(2 * this.#used, runMax);
+    return this.#finished > 0 ? 1 : Math.min(2 * this.#used, permitSizeMax);
   }
 
   /** A permit expires with its first response, so that it is held for about one round trip. */

@@ -26,7 +26,7 @@ parentPort.on('message', (job) => parentPort.postMessage(run(job)));
 `;
 
 export class BcryptThreads {
-  /** With the timer that ends each. */
+  /** Idle threads, each with the timer that terminates it. */
   readonly #idle = new Map<Worker, NodeJS.Timeout>();
 
   async run(job: BcryptJob): Promise<string | boolean> {

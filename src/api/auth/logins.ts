@@ -21,7 +21,7 @@ export interface LoginOptions {
 
 const addressesMax = 10_000;
 const peersMax = 4_096;
-/** Password checks for one login, if the password keeps changing. */
+/** The maximum number of password checks for one login. A check is repeated if the password changes meanwhile. */
 const checksMax = 5;
 /** Election timeouts that a login without a deadline waits for a leader: by default 7 s, as in etcd. */
 const leaderWaitsMax = 7;
@@ -33,7 +33,7 @@ export class Logins {
   readonly #member: Member;
   readonly #tokens: Tokens;
   /** Addresses from which a login was attempted. */
-  readonly #loggingIn = new Set<string>();
+  readonly #loginAddresses = new Set<string>();
   /** Caches the address for the `host:port` of recent callers. A new substring for each RPC would have to be hashed each time. */
   readonly #addresses = new Map<string, string>();
   /** Undefined if this member issues simple tokens. */
@@ -67,7 +67,7 @@ export class Logins {
   anonymousAddress(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;
     const address = this.#addresses.get(ctx.peer) ?? this.#cacheAddress(ctx);
-    return this.#loggingIn.has(address) ? undefined : address;
+    return this.#loginAddresses.has(address) ? undefined : address;
   }
 
   #cacheAddress(ctx: CallContext): string {
@@ -129,7 +129,7 @@ export class Logins {
   /** Checks the password and returns a token. */
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
     const address = clientHost(ctx);
-    if (this.#loggingIn.size < addressesMax) this.#loggingIn.add(address);
+    if (this.#loginAddresses.size < addressesMax) this.#loginAddresses.add(address);
     await (ctx.timeoutMs === undefined ? barrierThroughElection(this.#member, ctx) : this.#member.barrier(ctx));
     if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
     if (this.#member.state.users.settings.tokenKey.length === 0) await this.#createTokenKey(ctx);
@@ -157,8 +157,8 @@ async function barrierThroughElection(member: Member, ctx: CallContext): Promise
       return await member.barrier(ctx);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      if (error.why === 'noLeader' && attempt < leaderWaitsMax && !ctx.signal.aborted) continue;
-      const { code, message } = unavailableError(error.why);
+      if (error.reason === 'noLeader' && attempt < leaderWaitsMax && !ctx.signal.aborted) continue;
+      const { code, message } = unavailableError(error.reason);
       throw code === 'Unavailable' ? new RpcError(code, `${message}; retry the login`) : error;
     }
   }

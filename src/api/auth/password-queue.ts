@@ -4,12 +4,14 @@
  */
 import { rpcError } from '../wire/errors.ts';
 
-/** Waiting checks, in total and for one address. */
+/** Limits on the waiting checks, in total and per address. */
 const waitingMax = 10_000;
 const waitingPerAddressMax = 2_000;
-/** Pending checks from one address for one user; also for all users, once the address has reached `failedUsersMax`. */
+/**
+ * Limit on the pending checks from one address for one user. It applies to all users together once the address reaches `failedUsersMax`.
+ */
 const guessesMax = 8;
-/** Different users whose checks fail in a row, while an address has checks pending. */
+/** An address is throttled after consecutive failures for this many different users. The count resets when it has no pending checks. */
 const failedUsersMax = 32;
 const failingAddressesMax = 10_000;
 
@@ -83,7 +85,9 @@ export class PasswordQueue {
     this.#waiting--;
     this.#running++;
     queue.running.add(job);
-    await job.run().then((correct) => (correct ? this.#succeeded(queue) : this.#failed(queue, job.user)), job.reject);
+    await job
+      .run()
+      .then((correct) => (correct ? this.#recordSuccess(queue) : this.#recordFailure(queue, job.user)), job.reject);
     if (isFailing) this.#failingIsRunning = false;
     this.#running--;
     queue.running.delete(job);
@@ -91,30 +95,30 @@ export class PasswordQueue {
     this.#dispatch();
   }
 
-  #succeeded({ address, failedUsers }: AddressQueue): void {
+  #recordSuccess({ address, failedUsers }: AddressQueue): void {
     this.#failing.delete(address);
     failedUsers.clear();
   }
 
-  #failed(queue: AddressQueue, user: string): void {
+  #recordFailure(queue: AddressQueue, user: string): void {
     if (this.#failing.size >= failingAddressesMax) this.#failing.clear();
     this.#failing.add(queue.address);
     if (queue.failedUsers.size < failedUsersMax) queue.failedUsers.add(user);
-    for (const job of queue.waiting.splice(capacityOf(queue))) {
+    for (const job of queue.waiting.splice(getCapacity(queue))) {
       this.#waiting--;
       job.reject(rpcError('tooManyRequests'));
     }
   }
 }
 
-function capacityOf({ failedUsers }: AddressQueue): number {
+function getCapacity({ failedUsers }: AddressQueue): number {
   return failedUsers.size >= failedUsersMax ? guessesMax : waitingPerAddressMax;
 }
 
 function isFull(queue: AddressQueue, user: string): boolean {
   const { waiting, running } = queue;
   return (
-    waiting.length >= capacityOf(queue) ||
+    waiting.length >= getCapacity(queue) ||
     [...running, ...waiting].filter((job) => job.user === user).length >= guessesMax
   );
 }

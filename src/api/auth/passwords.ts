@@ -8,9 +8,9 @@ import { PasswordQueue, type PasswordSource } from './password-queue.ts';
 
 /** bcrypt ignores further bytes. */
 const passwordBytesMax = 72;
-/** How long a successful check is cached, and how many are. */
-const cachedMs = 300_000;
-const cachedMax = 10_000;
+/** The lifetime and the maximum number of cached successful checks. */
+const cacheTtlMs = 300_000;
+const cacheSizeMax = 10_000;
 /** Each thread has a JavaScript heap of its own. */
 const threadsMax = 8;
 
@@ -19,31 +19,33 @@ export class Passwords {
   readonly #key = randomBytes(32);
   readonly #threads = new BcryptThreads();
   readonly #queue = new PasswordQueue(Math.min(availableParallelism(), threadsMax));
-  /** By a keyed digest of the credentials. A check outlives its call, so a client that retries after a timeout keeps its position. */
+  /**
+   * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout keeps its position.
+   */
   readonly #pending = new Map<string, Promise<boolean>>();
   /** When checks succeeded, by the same digest. */
   readonly #verifiedMs = new Map<string, number>();
 
-  /** `cost`: bcrypt's, 4 to 31. */
+  /** `cost` is the bcrypt cost factor, from 4 to 31. */
   constructor(cost: number) {
     this.#cost = cost;
   }
 
   /** The bcrypt hash of a new password. */
   async hash(password: string, source: PasswordSource): Promise<Uint8Array> {
-    if (!isPassword(password)) throw rpcError('badPassword');
+    if (!isValidPassword(password)) throw rpcError('badPassword');
     return Buffer.from(String(await this.#queue.run(source, () => this.#threads.run({ password, cost: this.#cost }))));
   }
 
   /** Whether the password matches the hash. Nothing matches an empty hash. */
   async matches(hash: Uint8Array, password: string, source: PasswordSource): Promise<boolean> {
-    if (!isPassword(password) || source.user.length > authLimits.nameBytesMax) return false;
+    if (!isValidPassword(password) || source.user.length > authLimits.nameBytesMax) return false;
     const text = Buffer.from(hash).toString('latin1');
     // Without the name, unknown users would share one check, and its timing would reveal them.
     const digest = createHmac('sha256', this.#key)
       .update(JSON.stringify([source.user, text, password]))
       .digest('base64');
-    if (performance.now() - (this.#verifiedMs.get(digest) ?? Number.NEGATIVE_INFINITY) < cachedMs) return true;
+    if (performance.now() - (this.#verifiedMs.get(digest) ?? Number.NEGATIVE_INFINITY) < cacheTtlMs) return true;
     let check = this.#pending.get(digest);
     if (check === undefined) {
       check = this.#queue.run(source, () => this.#compare(text, password)).finally(() => this.#pending.delete(digest));
@@ -51,7 +53,7 @@ export class Passwords {
     }
     if (!(await check)) return false;
     this.#verifiedMs.delete(digest);
-    if (this.#verifiedMs.size >= cachedMax) this.#verifiedMs.delete(this.#verifiedMs.keys().next().value as string);
+    if (this.#verifiedMs.size >= cacheSizeMax) this.#verifiedMs.delete(this.#verifiedMs.keys().next().value as string);
     this.#verifiedMs.set(digest, performance.now());
     return true;
   }
@@ -62,6 +64,6 @@ export class Passwords {
   }
 }
 
-function isPassword(password: string): boolean {
+function isValidPassword(password: string): boolean {
   return Buffer.byteLength(password) <= passwordBytesMax && !password.includes('\0');
 }

@@ -13,7 +13,7 @@ import { TokenActivity, tokenIdBytes } from './token-activity.ts';
 const idOffset = 12;
 const headerBytes = idOffset + tokenIdBytes;
 const nameOffset = headerBytes + 32;
-/** Tokens whose signature need not be checked again. */
+/** Capacity of the cache of verified tokens. */
 const verifiedMax = 10_000;
 
 interface VerifiedToken {

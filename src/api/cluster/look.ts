@@ -25,7 +25,7 @@ export const soonestMax = 100;
 /** With up to this many leases, a follower queries the leader for the TTL of each. */
 export const candidatesMax = 1_000;
 /** Maximum length of a log line's message, and of its fields. */
-const textMax = 500;
+const logTextLengthMax = 500;
 const pauseWindowMs = 10 * 60_000;
 
 interface Totals {
@@ -101,8 +101,8 @@ export async function encodeLocalReport(
   tokenActivity: Uint8Array = emptyBytes,
   moreErrors: readonly string[] = [],
 ): Promise<Uint8Array> {
-  const hasMany = member.status().isLeader && member.state.lessor.count > candidatesMax;
-  const soonest = hasMany ? await readScheduler.runSteps(member.findNextToExpire(soonestMax), 'members') : [];
+  const hasManyLeases = member.status().isLeader && member.state.lessor.count > candidatesMax;
+  const soonest = hasManyLeases ? await readScheduler.runSteps(member.findNextToExpire(soonestMax), 'members') : [];
   const report = buildReport(member, metrics);
   const errors = [...(report.errors ?? []), ...moreErrors];
   return lookWire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });
@@ -166,5 +166,10 @@ function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<Membe
     if (typeof value === 'bigint') return String(BigInt.asUintN(64, value));
     return value instanceof Error ? value.message : value;
   });
-  return { timeMs: atMs, level, text: text.slice(0, textMax), fields: json.length > textMax ? '{}' : json };
+  return {
+    timeMs: atMs,
+    level,
+    text: text.slice(0, logTextLengthMax),
+    fields: json.length > logTextLengthMax ? '{}' : json,
+  };
 }

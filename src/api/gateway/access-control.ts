@@ -4,7 +4,7 @@
 import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 export interface HttpAccessRules {
-  /** Undefined allows any. */
+  /** The allowed hosts and origins. Undefined allows any. */
   readonly hosts: ReadonlySet<string> | undefined;
   readonly origins: ReadonlySet<string> | undefined;
 }
@@ -19,7 +19,7 @@ export function checkAccess(
     .replace(/:\d*$/, '')
     .replace(/^\[|\]$/g, '')
     .toLowerCase();
-  // With TLS a certificate proves the name.
+  // DNS rebinding cannot succeed over TLS, because the client verifies the certificate.
   if (hosts !== undefined && !hosts.has(host) && !('encrypted' in request.socket)) {
     request.resume();
     const body = `leasehold: ${JSON.stringify(host)} is not among the names of --host-whitelist\n`;

@@ -82,10 +82,10 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   const streamBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
   const { jsonBodiesBytes: bodiesBytesMax } = options;
   const limits = { messageBytesMax, streamBufferBytesMax: streamBytesMax };
-  const onBodyRefused = (host: string): void => metrics.clients.rejected('json_bytes', host);
+  const onBodyRejected = (host: string): void => metrics.clients.rejected('json_bytes', host);
   const api = {
     table,
-    onBodyRejected: onBodyRefused,
+    onBodyRejected,
     ...limits,
     ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }),
   };

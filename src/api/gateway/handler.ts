@@ -116,17 +116,18 @@ async function renderPage(
   url: URL | undefined,
   { member, metrics, logins, console }: GatewayOptions,
 ): Promise<Page> {
-  const [, first = '', check, ...rest] = (url?.pathname ?? '').split('/');
+  const [, section = '', subpath, ...rest] = (url?.pathname ?? '').split('/');
   if (url === undefined || rest.length > 0) return notFound;
-  if (first === 'livez' || first === 'readyz') return checkPage(member, request.method, first, check, url.searchParams);
-  if (first === 'debug' && check === 'vars')
+  if (section === 'livez' || section === 'readyz')
+    return checkPage(member, request.method, section, subpath, url.searchParams);
+  if (section === 'debug' && subpath === 'vars')
     return isRead(request.method) ? { status: 200, type: jsonType, body: debugVars(member) } : notAllowed;
-  if (first === 'console' && console === true) {
+  if (section === 'console' && console === true) {
     const urls = member.members().flatMap(({ clientUrls }) => clientUrls);
-    return isRead(request.method) ? ((await serveConsoleAsset(check, urls)) ?? notFound) : notAllowed;
+    return isRead(request.method) ? ((await serveConsoleAsset(subpath, urls)) ?? notFound) : notAllowed;
   }
-  if (check !== undefined) return notFound;
-  switch (first) {
+  if (subpath !== undefined) return notFound;
+  switch (section) {
     case 'health':
       return request.method === 'GET' ? healthPage(member, metrics, url.searchParams) : notAllowed;
     case 'version': {
@@ -205,7 +206,7 @@ async function checkPage(
   return { status: 200, type: textType, body: `${query.has('verbose') ? report.lines : ''}ok\n` };
 }
 
-/** All metrics collectors accept gzip. */
+/** Whether Accept-Encoding lists gzip with a nonzero weight. */
 function acceptsGzip({ headers }: HttpRequest): boolean {
   const offers = String(headers['accept-encoding'] ?? '').split(',');
   return offers.some((offer) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$).*)?$/i.test(offer));

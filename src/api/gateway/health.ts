@@ -9,7 +9,7 @@ import type { Member } from '../member.ts';
 import { rpcError, toRpcError } from '../wire/errors.ts';
 
 /** A read that takes longer has failed, as in etcd. */
-const checkMsMax = 5_000;
+const checkTimeoutMs = 5_000;
 
 /** Resolves to the reason for a failure, or to undefined on success. */
 type Check = (member: Member) => Promise<string | undefined>;
@@ -19,7 +19,7 @@ const serializableRead: Check = async (member) => (member.state.revision >= 0 ? 
 const linearizableRead: Check = async (member) => {
   if (member.isCutOff) return rpcError('noLeader').message;
   try {
-    await member.barrier({ timeoutMs: checkMsMax, signal: AbortSignal.timeout(checkMsMax) });
+    await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
     // etcd serves nothing before it has published, so scripts expect a healthy member's name and URLs in the member list.
     return member.isPublished ? undefined : 'local member is not published yet';
   } catch (error) {

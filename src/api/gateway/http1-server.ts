@@ -9,11 +9,11 @@ import type { AcceptedConnection, ProtocolServer } from '../../transport/grpc/li
 import type { HttpConnections, HttpHandler, HttpRequest } from './exchange.ts';
 
 export interface HttpTimeouts {
-  /** Between a response and the next request. */
+  /** How long a connection may be idle between a response and the next request. */
   readonly idleMs?: number;
-  /** From the request headers to the response, except while an RPC runs. It also applies to a client that stops reading a response. */
+  /** The timeout from the request headers to the response, suspended while an RPC runs. It also applies to a client that stops reading. */
   readonly requestMs?: number;
-  /** For responses to a client that has half-closed the connection. */
+  /** The timeout for responses to a client that has half-closed the connection. */
   readonly halfClosedMs?: number;
 }
 

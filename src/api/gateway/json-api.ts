@@ -151,7 +151,7 @@ export class JsonApi {
       if (message instanceof RpcError) {
         // As in etcd, a bad value only ends the input of a stream that has begun.
         if (sink === undefined) call.reject(message);
-        else if (next.type === 'refused') call.fail(message);
+        else if (next.type === 'rejected') call.fail(message);
         close();
         return;
       }
@@ -195,7 +195,7 @@ export class JsonApi {
     switch (next.type) {
       case 'bad':
         return badJson(next.reason);
-      case 'refused':
+      case 'rejected':
         return next.cause === 'tooLong' ? gatewayErrors.tooLongToRead() : rpcError('tooManyRequests');
       case 'empty':
       case 'more':

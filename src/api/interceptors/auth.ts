@@ -54,7 +54,7 @@ export function guardAuth(
       const level = accessLevels.get(name);
       assert(level !== undefined, 'A1: every method has an access level');
       const guard = { name, rootOnly: level === 'root', member, logins, metrics, admission };
-      return [name, level === 'nothing' ? method : guardMethod(method, guard)];
+      return [name, level === 'none' ? method : guardMethod(method, guard)];
     }),
   );
 }
@@ -117,7 +117,8 @@ function admit(
   { name, rootOnly, member, logins, metrics }: MethodGuard,
   ctx: CallContext,
 ): AuthError | NotReady | undefined {
-  // A member without a state does not know whether authentication is enabled. Status reveals no more than the metrics, and shows the fault.
+  // A member that has no state yet cannot know whether authentication is enabled. Status is still served: it reports that condition, and
+  // reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.countAnonymous(address);

@@ -79,7 +79,7 @@ async function streamRange(
     );
     readScheduler.charge(bytes.length);
     if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
-      throw rpcError('answerNotTaken');
+      throw rpcError('responseStalled');
     if (isLast || ctx.signal.aborted) return;
     if (bytes.length < targetBytes / 2) keys *= 2;
     else if (bytes.length > targetBytes * 2) keys = Math.max(1, keys >> 1);

@@ -84,7 +84,7 @@ export async function readInSteps<T>(
         // A read that must wait for admission also restarts, because an open read delays compaction.
         if (queued !== undefined) break;
         await readScheduler.step(ctx.peer);
-        if (ctx.signal.aborted) throw rpcError('callOver');
+        if (ctx.signal.aborted) throw rpcError('canceled');
         if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
         read.step();
       }

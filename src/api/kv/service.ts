@@ -99,7 +99,7 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
     return accountResponse(response, ctx);
   };
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
-    if (!isSimpleTxn(flat)) return runSteps(parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
+    if (!isSimpleTxn(flat)) return runRequestSteps(parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
     return classifyTxn(toFlatTxn(flat), flat);
   };
@@ -122,7 +122,7 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
-      requestBytes < largeTxnBytes ? leasedTxn : await runSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
+      requestBytes < largeTxnBytes ? leasedTxn : await runRequestSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
     return toPromise((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, txnReply));
   };
   return {
@@ -188,12 +188,12 @@ function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLea
 }
 
 /** Runs the first step at once, and further ones interleaved with other callers until the call ends. */
-function runSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
+function runRequestSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
   const step = steps.next();
   if (step.done === true) return step.value;
   return readScheduler.step(ctx.peer).then(() => {
-    if (hasCallEnded(ctx)) throw rpcError('callOver');
-    return runSteps(steps, ctx);
+    if (hasCallEnded(ctx)) throw rpcError('canceled');
+    return runRequestSteps(steps, ctx);
   });
 }
 

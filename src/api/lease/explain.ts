@@ -56,7 +56,7 @@ export const explainWire = {
 
 /** Indexed by protobuf enum value. */
 const causes: readonly (RevocationRecord['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
-const clients: readonly ClientState[] = ['unknown', 'there', 'closed', 'stopped', 'cut', 'silent'];
+const clientStates: readonly ClientState[] = ['unknown', 'responsive', 'closed', 'paused', 'unreachable', 'silent'];
 const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];
 
 export function explainService(member: Member): ServiceMethods {
@@ -70,13 +70,13 @@ export function explainService(member: Member): ServiceMethods {
       const lost = member.lostLeases.get(id);
       if (lost !== undefined) await member.lostLeases.waitForProbe(lost);
       const { leaseHistory } = member;
-      const ended = life === undefined ? leaseHistory.findRevocation(id) : undefined;
+      const revocation = life === undefined ? leaseHistory.findRevocation(id) : undefined;
       return {
         header: headers.now(),
         remembersMs: Math.floor(leaseHistory.nowMs),
         life,
-        end: ended && describeEnd(member, ended, ctx),
-        renewals: describeRenewals(member, id, ended, ctx),
+        end: revocation && describeRevocation(member, revocation, ctx),
+        renewals: describeRenewals(member, id, revocation, ctx),
         incidents: leaseHistory.incidents.slice(-incidentsMax).map((incident) => ({
           kind: incidentKinds.indexOf(incident.type),
           agoMs: Math.floor(leaseHistory.nowMs - incident.atMs),
@@ -107,19 +107,23 @@ async function describeLiveLease(
   };
 }
 
-function describeEnd(member: Member, end: RevocationRecord, ctx: CallContext): Sparse<ExplainResponse['end']> {
+function describeRevocation(
+  member: Member,
+  revocation: RevocationRecord,
+  ctx: CallContext,
+): Sparse<ExplainResponse['end']> {
   const { history, authorizer, compactRevision } = member.state;
-  const { revision, keyCount, cause, grantedMs } = end;
+  const { revision, keyCount, cause, grantedMs } = revocation;
   const isKnown = revision >= compactRevision && history.changeCount(revision) > 0;
   const key = isKnown ? toBytes(history.changeAt(revision, 0).key) : undefined;
   const mayRead =
     key !== undefined && authorizer.checkRead(ctx.caller, { key, rangeEnd: new Uint8Array() }) === undefined;
-  const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(end.id) : undefined;
+  const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
     cause: causes.indexOf(cause),
-    agoMs: Math.floor(member.leaseHistory.nowMs - end.atMs),
+    agoMs: Math.floor(member.leaseHistory.nowMs - revocation.atMs),
     grantedMs,
-    lateMs: Math.round(end.lateMs),
+    lateMs: Math.round(revocation.lateMs),
     revision,
     keyCount,
     ...(mayRead ? { key: key.subarray(0, keyBytesMax) } : {}),
@@ -130,18 +134,20 @@ function describeEnd(member: Member, end: RevocationRecord, ctx: CallContext): S
 function describeRenewals(
   member: Member,
   id: LeaseId,
-  end: RevocationRecord | undefined,
+  revocation: RevocationRecord | undefined,
   ctx: CallContext,
 ): Sparse<ExplainResponse['renewals']> | undefined {
   const nowMs = member.clock.nowMs();
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
-  const endedMs = end === undefined ? Number.POSITIVE_INFINITY : nowMs - (member.leaseHistory.nowMs - end.atMs);
+  const revokedMs =
+    revocation === undefined ? Number.POSITIVE_INFINITY : nowMs - (member.leaseHistory.nowMs - revocation.atMs);
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
-  const lost = end === undefined ? undefined : member.lostLeases.get(id);
-  const renewal = lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= endedMs ? lastAttempt : undefined);
+  const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
+  const renewal =
+    lost?.renewal ?? (lastAttempt !== undefined && lastAttempt.atMs <= revokedMs ? lastAttempt : undefined);
   // The client counts as recovered once it responds to a ping or tries to renew the lease.
   const recoveredMs = Math.min(
-    ...[lost?.probe.recoveredMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, endedMs)),
+    ...[lost?.probe.recoveredMs ?? 0, lastAttempt?.atMs ?? 0].filter((ms) => ms > Math.max(0, revokedMs)),
   );
   if (renewal === undefined && !Number.isFinite(recoveredMs)) return undefined;
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
@@ -149,7 +155,7 @@ function describeRenewals(
     ...(renewal === undefined
       ? {}
       : { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
-    client: clients.indexOf(lost?.probe.state ?? 'unknown'),
+    client: clientStates.indexOf(lost?.probe.state ?? 'unknown'),
     ...(Number.isFinite(recoveredMs) ? { backAgoMs: ago(recoveredMs) } : {}),
   };
 }

@@ -121,7 +121,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   #pending = noRenewals;
   /** How many of the pending renewals have a result. */
   #completedCount = 0;
-  #unavailable: UnavailableReason | undefined;
+  #unavailableReason: UnavailableReason | undefined;
   #flushScheduled = false;
   #halfClosed = false;
   #closed = false;
@@ -220,7 +220,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     if (!(renewal instanceof Renewal)) return;
     renewal.permit.finish(reply.type !== 'unavailable');
     if (this.#closed) return;
-    if (reply.type === 'unavailable') this.#unavailable ??= reply.reason;
+    if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;
     else {
       renewal.isComplete = true;
       if (reply.type === 'alive') renewal.ttl = this.#shared.format.convertTtl(reply.grantedMs);
@@ -237,14 +237,14 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     const renewals = this.#takeCompleted();
     let isWritable = true;
     if (renewals.length > 0) {
-      let alive = 0;
-      for (const { ttl } of renewals) if (ttl > 0) alive++;
-      this.#shared.observer.leaseRenewed(alive);
+      let renewedCount = 0;
+      for (const { ttl } of renewals) if (ttl > 0) renewedCount++;
+      this.#shared.observer.leaseRenewed(renewedCount);
       isWritable = this.#shared.format.send(renewals, this.#outgoing);
     }
-    if (this.#unavailable !== undefined) {
-      const isCutOff = this.#unavailable === 'timedOut' && this.#shared.member.isCutOff;
-      this.#outgoing.fail(isCutOff ? cutOffError(this.#ctx) : unavailableError(this.#unavailable));
+    if (this.#unavailableReason !== undefined) {
+      const isCutOff = this.#unavailableReason === 'timedOut' && this.#shared.member.isCutOff;
+      this.#outgoing.fail(isCutOff ? cutOffError(this.#ctx) : unavailableError(this.#unavailableReason));
       return;
     }
     if (!isWritable && !this.#blocked) {

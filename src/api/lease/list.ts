@@ -54,9 +54,9 @@ export function leaseListService(member: Member, admission: Admission): ServiceM
       const { leases, next } = await readScheduler.runSteps(member.state.findLeases(search), ctx.peer);
       throwIfDenied(authorizer.checkCaller(ctx.caller));
       const readable = await readScheduler.runSteps(filterReadable(authorizer, leases, ctx), ctx.peer);
-      const below = toNumber(message.leftBelowMs);
+      const ttlBelowMs = toNumber(message.leftBelowMs);
       const listed = await addTtls(member, admission, readable, ctx);
-      const matching = below > 0 ? listed.filter(({ leftMs }) => leftMs < below) : listed;
+      const matching = ttlBelowMs > 0 ? listed.filter(({ leftMs }) => leftMs < ttlBelowMs) : listed;
       return accountResponse(
         await readScheduler.runSteps(encodeListResponse(headers.field().bytes, matching, next), ctx.peer),
         ctx,
@@ -65,24 +65,24 @@ export function leaseListService(member: Member, admission: Admission): ServiceM
   };
 }
 
-function clampLimit(requested: Int, byDefault: number, max: number): number {
+function clampLimit(requested: Int, defaultLimit: number, max: number): number {
   const count = toNumber(requested);
-  return count > 0 ? Math.min(count, max) : byDefault;
+  return count > 0 ? Math.min(count, max) : defaultLimit;
 }
 
 /** Leaves out leases with keys that the caller may not read. */
 function* filterReadable(
-  permits: Authorizer,
+  authorizer: Authorizer,
   leases: readonly FoundLease[],
   { caller }: CallContext,
 ): Steps<readonly FoundLease[]> {
-  if (permits.checkRoot(caller) === undefined) return leases;
+  if (authorizer.checkRoot(caller) === undefined) return leases;
   const readable: FoundLease[] = [];
   const pauses = new PauseCounter(keysPerStep);
   for (const lease of leases) {
     // Keys may have been attached to other leases since the search.
     const denial =
-      (yield* permits.checkLease(caller, lease.id, 'read')) ?? (yield* permits.checkKeys(caller, lease.keys));
+      (yield* authorizer.checkLease(caller, lease.id, 'read')) ?? (yield* authorizer.checkKeys(caller, lease.keys));
     if (denial === undefined) readable.push(lease);
     if (pauses.due(1 + lease.keys.length)) yield false;
   }

@@ -11,13 +11,13 @@ import type { LastRenewal, LeaseCallers } from './callers.ts';
 
 /**
  * The result of a probe.
- * - `there`: the client responded promptly.
+ * - `responsive`: the client responded promptly.
  * - `closed`: its connection was closed.
- * - `stopped`: its host acknowledged the ping, but the process did not respond.
- * - `cut`: the ping was not acknowledged.
- * - `silent`: either `stopped` or `cut`.
+ * - `paused`: its host acknowledged the ping, but the process did not respond.
+ * - `unreachable`: the ping was not acknowledged.
+ * - `silent`: either `paused` or `unreachable`.
  */
-export type ClientState = 'unknown' | 'there' | 'closed' | 'stopped' | 'cut' | 'silent';
+export type ClientState = 'unknown' | 'responsive' | 'closed' | 'paused' | 'unreachable' | 'silent';
 
 /** A liveness probe of one connection, shared by all of its leases that expired at about the same time. */
 export interface ClientProbe {
@@ -31,8 +31,8 @@ export interface ClientProbe {
 }
 
 export interface LostLease {
-  readonly end: RevocationRecord;
-  readonly endedMs: number;
+  readonly revocation: RevocationRecord;
+  readonly revokedMs: number;
   readonly renewal: LastRenewal;
   readonly probe: ClientProbe;
 }
@@ -40,33 +40,33 @@ export interface LostLease {
 const pingTimeoutMs = 1_000;
 /** Also allows for reading the kernel's TCP state, which is sampled once a second. */
 const probeTimeoutMs = 3 * pingTimeoutMs;
-/** Limits on the lease ends examined per poll, and on the outstanding probes. */
-const endsPerPoll = 10_000;
+/** Limits on the revocations examined per poll, and on the outstanding probes. */
+const revocationsPerPoll = 10_000;
 const probesMax = 10_000;
 
 export class LostLeases {
-  readonly #notes: LeaseHistory;
+  readonly #leaseHistory: LeaseHistory;
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
   readonly #isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
-  /** Ring buffers parallel to the ring of lease ends in `LeaseHistory`, which keeps a mass expiry cheap. */
+  /** Ring buffers indexed like the revocations in `LeaseHistory`. This layout keeps a mass expiry cheap. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
-  readonly #probesByEnd: (ClientProbe | undefined)[] = [];
+  readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
   /** Outstanding probes, oldest first. */
   #probes: ClientProbe[] = [];
   /** The latest probe of each connection. */
   readonly #latestProbes = new WeakMap<ConnectionLiveness, ClientProbe>();
-  /** Sequence numbers of the next lease end for `poll` and for `takeDiagnosed`. */
-  #next = 0;
+  /** Sequence numbers of the next revocation for `poll` and for `takeDiagnosed`. */
+  #nextUnexamined = 0;
   #nextUnreported = 0;
 
   constructor(
-    notes: LeaseHistory,
+    leaseHistory: LeaseHistory,
     callers: LeaseCallers,
     clock: HostClock,
     isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>,
   ) {
-    this.#notes = notes;
+    this.#leaseHistory = leaseHistory;
     this.#callers = callers;
     this.#clock = clock;
     this.#isAcknowledged = isAcknowledged;
@@ -75,14 +75,14 @@ export class LostLeases {
   /** Starts probes for newly expired leases and updates the outstanding ones. Call it several times a second. */
   poll(): void {
     const nowMs = this.#clock.nowMs();
-    const { count } = this.#notes;
-    const last = Math.min(count, this.#next + endsPerPoll);
-    for (; this.#next < last; this.#next++) this.#examine(this.#next, nowMs);
+    const { count } = this.#leaseHistory;
+    const last = Math.min(count, this.#nextUnexamined + revocationsPerPoll);
+    for (; this.#nextUnexamined < last; this.#nextUnexamined++) this.#examine(this.#nextUnexamined, nowMs);
     this.#probes = this.#probes.slice(-probesMax).filter((probe) => this.#updateProbe(probe, nowMs));
   }
 
   get(id: LeaseId): LostLease | undefined {
-    return this.#lostAt(this.#notes.findSequence(id));
+    return this.#getBySequence(this.#leaseHistory.findSequence(id));
   }
 
   /**
@@ -92,12 +92,12 @@ export class LostLeases {
     const nowMs = this.#clock.nowMs();
     const leases: LostLease[] = [];
     let omitted = 0;
-    this.#nextUnreported = Math.max(this.#nextUnreported, this.#next - revocationsMax);
-    for (; this.#nextUnreported < this.#next; this.#nextUnreported++) {
+    this.#nextUnreported = Math.max(this.#nextUnreported, this.#nextUnexamined - revocationsMax);
+    for (; this.#nextUnreported < this.#nextUnexamined; this.#nextUnreported++) {
       const slot = this.#nextUnreported % revocationsMax;
       if (this.#renewals[slot]?.caller.isGrant !== false) continue;
-      if (this.#isPending(this.#probesByEnd[slot] as ClientProbe, nowMs)) break;
-      const lost = leases.length < countMax ? this.#lostAt(this.#nextUnreported) : undefined;
+      if (this.#isPending(this.#probesByRevocation[slot] as ClientProbe, nowMs)) break;
+      const lost = leases.length < countMax ? this.#getBySequence(this.#nextUnreported) : undefined;
       if (lost === undefined) omitted++;
       else leases.push(lost);
     }
@@ -117,18 +117,26 @@ export class LostLeases {
   }
 
   #examine(sequence: number, nowMs: number): void {
-    const id = this.#notes.expiredIdAt(sequence);
+    const id = this.#leaseHistory.expiredIdAt(sequence);
     const renewal = id === undefined ? undefined : this.#callers.getLastRenewal(id);
     this.#renewals[sequence % revocationsMax] = renewal;
-    this.#probesByEnd[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller.liveness, nowMs);
+    this.#probesByRevocation[sequence % revocationsMax] = renewal && this.#startProbe(renewal.caller.liveness, nowMs);
   }
 
-  #lostAt(sequence: number): LostLease | undefined {
-    if (sequence < 0 || sequence >= this.#next) return undefined;
-    const end = this.#notes.revocationAt(sequence);
-    const [renewal, probe] = [this.#renewals[sequence % revocationsMax], this.#probesByEnd[sequence % revocationsMax]];
-    if (end === undefined || renewal === undefined || probe === undefined) return undefined;
-    return { end, endedMs: this.#clock.nowMs() - (this.#notes.nowMs - end.atMs), renewal, probe };
+  #getBySequence(sequence: number): LostLease | undefined {
+    if (sequence < 0 || sequence >= this.#nextUnexamined) return undefined;
+    const revocation = this.#leaseHistory.revocationAt(sequence);
+    const [renewal, probe] = [
+      this.#renewals[sequence % revocationsMax],
+      this.#probesByRevocation[sequence % revocationsMax],
+    ];
+    if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
+    return {
+      revocation,
+      revokedMs: this.#clock.nowMs() - (this.#leaseHistory.nowMs - revocation.atMs),
+      renewal,
+      probe,
+    };
   }
 
   #startProbe(liveness: ConnectionLiveness | undefined, nowMs: number): ClientProbe {
@@ -149,7 +157,7 @@ export class LostLeases {
     const { liveness, startedMs, state } = probe;
     if (liveness === undefined) return false;
     if (liveness.lastReceivedMs > startedMs) {
-      if (state === 'unknown') probe.state = 'there';
+      if (state === 'unknown') probe.state = 'responsive';
       else probe.recoveredMs = liveness.lastReceivedMs;
       return false;
     }
@@ -165,6 +173,6 @@ export class LostLeases {
   async #checkTcp(probe: ClientProbe, { ports }: ConnectionLiveness): Promise<void> {
     probe.tcpCheckStarted = true;
     const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
-    probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'stopped' : 'cut';
+    probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
   }
 }

@@ -73,7 +73,7 @@ export class AcquireCall {
   #candidate: Candidate | undefined;
   #keyUsage: KeyUsage | undefined;
   #joinRevision = 0;
-  #wait: QueueWaiter | undefined;
+  #waiter: QueueWaiter | undefined;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
@@ -96,7 +96,7 @@ export class AcquireCall {
 
   /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
   async start(onJoined: () => void): Promise<void> {
-    if (this.#hasEnded()) throw rpcError('callOver');
+    if (this.#hasEnded()) throw rpcError('canceled');
     const { name, lease, value, bytes } = this.#request;
     const prefix = queuePrefix(name);
     const { member } = this.#host;
@@ -106,7 +106,7 @@ export class AcquireCall {
       onJoined();
       this.#onJoined(parseJoinResult(prefix, lease, result, revision), revision);
     } catch (error) {
-      // The join may still happen, or have happened. Its key is then newer than this member's state was.
+      // The join may have been applied, or may be applied later. Either way, its key is created after `revisionBefore`.
       if (error instanceof UnavailableError && this.#removeOnFailure)
         this.#host.leave(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
       throw error;
@@ -119,7 +119,7 @@ export class AcquireCall {
     this.#keyUsage = this.#retainKey(candidate);
     const { replacesValue, value: newValue } = this.#request;
     // If the caller has gone, a key that is new or must wait is removed. A key that was already first stays.
-    if (this.#hasEnded() && (created || !first)) this.#fail(rpcError('callOver'));
+    if (this.#hasEnded() && (created || !first)) this.#fail(rpcError('canceled'));
     else if (replacesValue && !created && compareBytes(value, newValue) !== 0) this.#proclaim(candidate, first);
     else this.#waitUntilFirst(first);
   }
@@ -141,7 +141,7 @@ export class AcquireCall {
       this.#onAcquired(this.#joinRevision);
       return;
     }
-    this.#wait = new QueueWaiter(this.#host.member.hub, this.#candidate as Candidate, this.#wake);
+    this.#waiter = new QueueWaiter(this.#host.member.hub, this.#candidate as Candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
     this.#scheduleCheck(false);
   }
@@ -165,11 +165,11 @@ export class AcquireCall {
   }
 
   #checkPosition(confirmed: boolean): void {
-    if (this.#hasEnded()) throw rpcError('callOver');
+    if (this.#hasEnded()) throw rpcError('canceled');
     const { state } = this.#host.member;
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
-    const position = (this.#wait as QueueWaiter).check(state);
+    const position = (this.#waiter as QueueWaiter).check(state);
     if (position === 'waiting') return;
     this.#isIdle = false;
     if (position === 'gone') this.#end('gone');
@@ -191,7 +191,8 @@ export class AcquireCall {
       await this.#host.member.barrier({ timeoutMs: undefined, signal });
       return true;
     } catch (error) {
-      if (!(error instanceof UnavailableError && (error.why === 'noLeader' || error.why === 'timedOut'))) throw error;
+      if (!(error instanceof UnavailableError && (error.reason === 'noLeader' || error.reason === 'timedOut')))
+        throw error;
       // The barrier has already waited before failing, so one event loop iteration is enough backoff.
       await new Promise((resolve) => setImmediate(resolve));
       return false;
@@ -226,7 +227,7 @@ export class AcquireCall {
   }
 
   #releaseKey(): void {
-    this.#wait?.close();
+    this.#waiter?.close();
     if (--(this.#keyUsage as KeyUsage).calls === 0) this.#host.keyUsage.delete(usageKey(this.#candidate as Candidate));
   }
 }

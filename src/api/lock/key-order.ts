@@ -15,7 +15,7 @@ interface PendingOps {
 export class LockKeyOrder {
   readonly #pending = new Map<string | symbol, PendingOps>();
 
-  /** Runs after earlier leaves. `work` calls `joined` as soon as it has the key. */
+  /** Runs `work` after all earlier leaves. It must call `joined` as soon as it has the key. */
   join(key: string | symbol, work: (joined: () => void) => Promise<void>): Promise<void> {
     return this.#track(key, (pending) => pending.leaves.then(() => work(() => pending.joined++)));
   }

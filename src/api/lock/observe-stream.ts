@@ -18,7 +18,7 @@ export class ObserveStream {
   readonly #member: Member;
   readonly #headers: ResponseHeaders;
   readonly #outgoing: Outgoing;
-  readonly #leaders: ElectionObserver;
+  readonly #observer: ElectionObserver;
   readonly #ctx: CallContext;
   readonly #range: Range;
   #blocked = false;
@@ -31,7 +31,7 @@ export class ObserveStream {
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#range = oldestKeyRange(prefix);
-    this.#leaders = new ElectionObserver(member.hub, prefix, () => this.#flushSoon(queueMicrotask));
+    this.#observer = new ElectionObserver(member.hub, prefix, () => this.#flushSoon(queueMicrotask));
     onCallEnd(ctx, () => this.#close());
     void this.#start(ctx);
   }
@@ -42,7 +42,7 @@ export class ObserveStream {
       await this.#member.barrier(ctx);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      this.#fail(unknownError(unavailableError(error.why)));
+      this.#fail(unknownError(unavailableError(error.reason)));
     }
     this.#flush();
   }
@@ -65,7 +65,7 @@ export class ObserveStream {
         this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
         return;
       }
-      const pulled = this.#leaders.pull(state, watchPullBytesMax);
+      const pulled = this.#observer.pull(state, watchPullBytesMax);
       for (const { kv, revision } of pulled.updates) {
         const response = { header: this.#headers.at(revision), kv: keyValueMessage(kv) };
         this.#write(lockWire.LeaderResponse.encode(response));
@@ -92,6 +92,6 @@ export class ObserveStream {
 
   #close(): void {
     this.#closed = true;
-    this.#leaders.close();
+    this.#observer.close();
   }
 }

@@ -110,7 +110,7 @@ async function leaveWithRetries(member: Member, propose: () => Promise<unknown>)
       return;
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
-      if (error.why === 'stopped') return;
+      if (error.reason === 'stopped') return;
       await new Promise<void>((resolve) => member.clock.after(member.options.electionTimeoutMs, resolve));
     }
   }

@@ -68,7 +68,7 @@ async function sendChunks(
     if (full && !(await resolvesWithin(member.clock, outgoing.whenWritable(), stallMs))) return rpcError('timedOut');
     if (ctx.signal.aborted) return undefined;
   }
-  if (remaining !== 0) throw new Error(`a snapshot announced ${remaining} bytes more than came`);
+  if (remaining !== 0) throw new Error(`the snapshot is ${remaining} bytes shorter than its declared size`);
   outgoing.write(wire.SnapshotResponse.encode({ remainingBytes: 0, blob: hash.digest(), version }));
   return undefined;
 }

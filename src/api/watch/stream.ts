@@ -72,7 +72,7 @@ class StreamWatchers {
 }
 
 /** Returns etcd's `cancel_reason` if the caller may not watch this range. Checked at creation and before each pull (A1). */
-function watchDenial(
+function checkWatchPermission(
   { state }: Member,
   { caller }: CallContext,
   spec: WatchSpec,
@@ -113,7 +113,7 @@ export class WatchStream implements Sender {
   readonly #watchers = new StreamWatchers();
   /** Watchers with events to pull, in round-robin order. While there are any, this stream is either blocked or scheduled. */
   readonly #lagging = new LinkedQueue<StreamWatcher>();
-  /** Pulled but not yet sent. */
+  /** Responses with events that have been pulled but not yet sent. */
   readonly #responses = new WatchResponses();
   readonly #progressTimer: HostTimer;
   #progressRequested = false;
@@ -217,7 +217,7 @@ export class WatchStream implements Sender {
     if (toKeyRange(spec) === undefined) return { type: 'emptyRange' };
     if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return { type: 'duplicateId' };
     if (start < 0) return { type: 'negativeStart' };
-    const denial = watchDenial(this.#member, this.#ctx, spec, this.#shared);
+    const denial = checkWatchPermission(this.#member, this.#ctx, spec, this.#shared);
     if (denial !== undefined) return { type: 'denied', reason: denial };
     return this.#watchers.count >= watchersPerStreamMax ? { type: 'tooMany' } : undefined;
   }
@@ -275,7 +275,7 @@ export class WatchStream implements Sender {
 
   /** Pulls one watcher's events. Returns the scheduling cost, which is at least 1. */
   #pull(entry: StreamWatcher): number {
-    const cancelReason = watchDenial(this.#member, this.#ctx, entry.watcher.spec, this.#shared);
+    const cancelReason = checkWatchPermission(this.#member, this.#ctx, entry.watcher.spec, this.#shared);
     if (cancelReason !== undefined) {
       this.#remove(entry);
       const header = this.#headers.at(this.#member.hub.revision);

@@ -11,7 +11,7 @@ import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
 import { buildTypes } from './schema/build-types.ts';
 import type { CallKind, ProtoMethod } from './schema/proto-files.ts';
-import { declared } from './schema/protos.ts';
+import { loadProtos } from './schema/protos.ts';
 
 /** Message to encode. Every field may be missing, as in proto3. */
 export type Sparse<T> = T extends Int | Uint8Array | string | boolean
@@ -43,7 +43,7 @@ const loading = loadTypes();
 /** Returns all types, first finishing their loading if necessary. */
 function root(): protobuf.Root {
   for (let hasMore = true; hasMore && loadedRoot === undefined; ) hasMore = stepTypeLoading();
-  assert(loadedRoot !== undefined, 'wire: the types load');
+  assert(loadedRoot !== undefined, 'the protobuf types must be loaded');
   return loadedRoot;
 }
 
@@ -53,7 +53,7 @@ function* loadTypes(): Steps<void> {
   // protobufjs defaults to a plain array instead of a `Uint8Array`, so an omitted bytes field would crash the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
   yield false;
-  const types = yield* buildTypes(declared('types'));
+  const types = yield* buildTypes(loadProtos('types'));
   yield false;
   defineFlatTxn(types);
   types.resolveAll();
@@ -80,7 +80,7 @@ function defineFlatTxn(types: protobuf.Root): void {
     Object.entries(lists).map(([name, field]) => [name, { ...field, type: `Flat${field.type}` }]),
   );
   const namespace = types.lookup('etcdserverpb');
-  if (!(namespace instanceof protobuf.Namespace)) throw new Error('proto/ declares etcdserverpb');
+  if (!(namespace instanceof protobuf.Namespace)) throw new Error('proto/ does not declare the package etcdserverpb');
   namespace.addJSON({
     FlatCompare: types.lookupType('etcdserverpb.Compare').toJSON(),
     FlatRequestOp: flatOp,
@@ -150,7 +150,7 @@ export function wireType<T>(name: string): WireType<T> {
 
 /** Returns the kind of every method in `proto/`, by full name. */
 export function declaredMethods(): ReadonlyMap<string, CallKind> {
-  return new Map(Object.entries(declared('methods')).map(([name, { kind }]) => [name, kind]));
+  return new Map(Object.entries(loadProtos('methods')).map(([name, { kind }]) => [name, kind]));
 }
 
 /** Declaration of a message type, for the JSON gateway, which uses the declared names of fields. */
@@ -175,7 +175,7 @@ export function methodTypes(fullName: string): { readonly request: string; reado
 }
 
 function lookupMethod(fullName: string): ProtoMethod {
-  const method = declared('methods')[fullName];
+  const method = loadProtos('methods')[fullName];
   if (method === undefined) throw new Error(`no such method: ${fullName}`);
   return method;
 }

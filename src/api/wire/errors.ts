@@ -51,14 +51,14 @@ export class TryAnotherMember extends RpcError {}
 /** Reports that the node has no outcome for a request. It has no stack trace, because thousands may time out in one turn. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError';
-  readonly why: UnavailableReason;
+  readonly reason: UnavailableReason;
 
-  constructor(why: UnavailableReason) {
+  constructor(reason: UnavailableReason) {
     const depth = Error.stackTraceLimit;
     Error.stackTraceLimit = 0;
-    super(why);
+    super(reason);
     Error.stackTraceLimit = depth;
-    this.why = why;
+    this.reason = reason;
   }
 }
 
@@ -113,7 +113,7 @@ const errorsByName = {
   electionNotLeader: ['Unknown', 'election: not leader'],
   electionNoLeader: ['Unknown', 'election: no leader'],
   leaderFieldMissing: ['Unknown', '"leader" field must be provided'],
-  callOver: ['Unknown', 'context canceled'],
+  canceled: ['Unknown', 'context canceled'],
   deadlineExceeded: ['DeadlineExceeded', 'context deadline exceeded'],
   memberNotFound: ['NotFound', 'etcdserver: member not found'],
   memberNotLearner: ['FailedPrecondition', 'etcdserver: can only promote a learner member'],
@@ -136,8 +136,8 @@ const errorsByName = {
   freezeTooLong: ['InvalidArgument', 'leasehold: a freeze lasts an hour at most; begin another one before it ends'],
   tooManyKeepAlives: ['InvalidArgument', 'leasehold: too many leases in one keep-alive request'],
   tooManyWatchers: ['ResourceExhausted', 'etcdserver: too many watchers'],
-  answerTooLarge: ['ResourceExhausted', 'leasehold: the answer is too large; ask for less at once'],
-  answerNotTaken: ['ResourceExhausted', 'leasehold: nothing of the answer was taken for a minute'],
+  responseTooLarge: ['ResourceExhausted', 'leasehold: the answer is too large; ask for less at once'],
+  responseStalled: ['ResourceExhausted', 'leasehold: nothing of the answer was taken for a minute'],
   invalidAlarm: ['InvalidArgument', 'etcdserver: invalid alarm request'],
   usersChanged: ['Unavailable', 'leasehold: users have changed; open the stream again'],
   badPassword: ['InvalidArgument', 'leasehold: a password has at most 72 bytes, and no zero byte'],
@@ -151,7 +151,7 @@ const errorsByName = {
   ],
   noShortcut: ['Unimplemented', 'leasehold: no shortcut in this data format or for this TTL; grant the lease first'],
   noDowngrade: ['Unimplemented', 'leasehold: a downgrade needs no preparation; start the earlier release'],
-  imageUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
+  backendUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
   catchingUp: ['Unavailable', 'leasehold: this member is still applying its log; try again, or ask another member'],
   internal: ['Internal', 'leasehold: internal error'],
 } as const satisfies Record<string, readonly [CodeName, string]>;
@@ -216,7 +216,7 @@ export function withUnknownCode<T>(call: () => Promise<T>): Promise<T> {
 }
 
 function throwUnknown(error: unknown): never {
-  if (error instanceof UnavailableError) throw unknownError(unavailableError(error.why));
+  if (error instanceof UnavailableError) throw unknownError(unavailableError(error.reason));
   throw error instanceof RpcError ? unknownError(error) : error;
 }
 
@@ -226,7 +226,7 @@ function throwUnknown(error: unknown): never {
  */
 export function toRpcError(error: unknown, onBug: (error: unknown) => void): RpcError {
   if (error instanceof RpcError) return error;
-  if (error instanceof UnavailableError) return unavailableError(error.why);
+  if (error instanceof UnavailableError) return unavailableError(error.reason);
   onBug(error);
   return rpcError('internal');
 }

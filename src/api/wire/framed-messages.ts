@@ -15,7 +15,7 @@ export class FramedMessages {
   /** Finished pieces, in order; none unless something is shared. */
   #pieces: Uint8Array[] | undefined;
   /** Start of the next piece in the buffer. */
-  #from = 0;
+  #pieceStart = 0;
 
   /** `bytes` must cover all messages and their prefixes, excluding shared suffixes. */
   constructor(bytes: number) {
@@ -23,17 +23,17 @@ export class FramedMessages {
   }
 
   /** Completes the message from `offset` to `end`. */
-  close(end: number): void {
+  endMessage(end: number): void {
     this.#writePrefix(end - this.offset);
     this.offset = end + grpcPrefixBytes;
   }
 
   /** Completes the message from `offset` to `end` with the suffix `shared`, which must not be modified afterwards. */
-  closeWith(end: number, shared: Uint8Array): void {
+  endMessageWith(end: number, shared: Uint8Array): void {
     this.#writePrefix(end - this.offset + shared.length);
     this.#pieces ??= [];
-    this.#pieces.push(this.bytes.subarray(this.#from, end), shared);
-    this.#from = end;
+    this.#pieces.push(this.bytes.subarray(this.#pieceStart, end), shared);
+    this.#pieceStart = end;
     this.offset = end + grpcPrefixBytes;
   }
 
@@ -43,8 +43,8 @@ export class FramedMessages {
     if (this.#pieces === undefined && end === this.bytes.length) return sendFramed(outgoing, [this.bytes], this.count);
     const pieces = this.#pieces ?? [];
     // The last piece, or the only one if nothing is shared.
-    if (end > this.#from) pieces.push(this.bytes.subarray(this.#from, end));
-    this.#from = end;
+    if (end > this.#pieceStart) pieces.push(this.bytes.subarray(this.#pieceStart, end));
+    this.#pieceStart = end;
     return sendFramed(outgoing, pieces, this.count);
   }
 

@@ -113,7 +113,9 @@ export function encodeKeepAliveResponses(results: readonly RenewalResult[]): Fra
     bytes += grpcPrefixBytes + header.bytes.length + halvesFieldSize(hi, lo) + numberFieldSize(ttl);
   const messages = new FramedMessages(bytes);
   for (const result of results)
-    messages.close(putLease(messages.bytes, putCopy(messages.bytes, messages.offset, result.header.bytes), result));
+    messages.endMessage(
+      putLease(messages.bytes, putCopy(messages.bytes, messages.offset, result.header.bytes), result),
+    );
   return messages;
 }
 
@@ -151,6 +153,6 @@ export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: 
   for (const { hi, lo } of results) offset = putHalves(bytes, offset, hi, lo);
   offset = putLength(bytes, offset, 3, ttlBytes);
   for (const { ttl } of results) offset = putVarint(bytes, offset, ttl);
-  messages.close(offset);
+  messages.endMessage(offset);
   return messages;
 }

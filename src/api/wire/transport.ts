@@ -24,13 +24,13 @@ export interface ConnectionLiveness {
 
 interface CallConnection {
   readonly liveness: ConnectionLiveness;
-  /** Adds to the request bytes that wait for admission, or subtracts. Flow control stops a client with too many. */
+  /** Adjusts the number of request bytes that await admission; `bytes` may be negative. Flow control stops a client with too many. */
   addBacklog?(bytes: number): void;
 }
 
 /** The context of one RPC. */
 export interface CallContext {
-  /** The caller's address, `host:port`; for logs only. */
+  /** The client's address, `host:port`. */
   readonly peer: string;
   /** Absent if the RPC has no client connection of its own. */
   readonly connection?: CallConnection | undefined;

@@ -14,8 +14,8 @@ export function buildCrcTables(polynomial: number): Int32Array {
     tables[byte] = crc;
   }
   for (let at = tableLength; at < tables.length; at++) {
-    const before = tables[at - tableLength] as number;
-    tables[at] = (before >>> 8) ^ (tables[before & 0xff] as number);
+    const previous = tables[at - tableLength] as number;
+    tables[at] = (previous >>> 8) ^ (tables[previous & 0xff] as number);
   }
   return tables;
 }

@@ -23,21 +23,21 @@ const SLOT_MASK = 0x0fff_ffff;
 /** A table with at most this many cells is rehashed in one step. */
 const cellsAtOnceMax = 4_096;
 /** Ids rehashed per insertion while the table grows. */
-const copiesPerAdd = 8;
+const rehashesPerAdd = 8;
 const cellsPerPage = 1_024;
 
 export class IdTable {
   /** See `SLOT_MASK`. An empty cell is 0. Growth starts when half of the cells are occupied. */
   #cells = new Int32Array(16);
-  /** During growth, the array that will replace `#cells`. It contains the slots below `#copied`, which is 0 at other times. */
-  #larger = this.#cells;
-  #copied = 0;
-  /** Number of cells of `#larger` whose pages have been touched. */
-  #touched = 0;
+  /** During growth, the array that will replace `#cells`. It contains the slots below `#rehashedSlots`, which is 0 at other times. */
+  #nextCells = this.#cells;
+  #rehashedSlots = 0;
+  /** Number of cells of `#nextCells` whose pages have been touched. */
+  #touchedCells = 0;
   /** The high and low half of each slot's id. In a free slot, the low half links to the next free slot. */
-  readonly #pairs = new Int32Column();
+  readonly #idHalves = new Int32Column();
   #slotCount = 0;
-  #free = NO_SLOT;
+  #freeHead = NO_SLOT;
   #size = 0;
   /** Receives values that are read only to load them into the CPU cache. */
   readonly #prefetchSink = new Int32Array(1);
@@ -93,8 +93,8 @@ export class IdTable {
     const cell = this.#findCell(hi, lo, hash);
     if (this.#cells[cell] !== 0) return false;
     for (; this.#slotCount < slot; this.#slotCount++) {
-      this.#pairs.set(2 * this.#slotCount + 1, this.#free);
-      this.#free = this.#slotCount;
+      this.#idHalves.set(2 * this.#slotCount + 1, this.#freeHead);
+      this.#freeHead = this.#slotCount;
     }
     this.#slotCount++;
     this.#put(cell, hash, slot, hi, lo);
@@ -104,9 +104,9 @@ export class IdTable {
   /** Removes the id in an occupied slot and frees the slot. */
   remove(slot: number): void {
     this.#removeFrom(this.#cells, slot);
-    if (slot < this.#copied) this.#removeFrom(this.#larger, slot);
-    this.#pairs.set(2 * slot + 1, this.#free);
-    this.#free = slot;
+    if (slot < this.#rehashedSlots) this.#removeFrom(this.#nextCells, slot);
+    this.#idHalves.set(2 * slot + 1, this.#freeHead);
+    this.#freeHead = slot;
     this.#size--;
   }
 
@@ -119,7 +119,7 @@ export class IdTable {
       assert(cells[hole] !== 0, 'id-table: only a taken slot is removed');
       hole = (hole + 1) & mask;
     }
-    // Move back every later cell of the run whose home does not lie between the hole and the cell.
+    // Shift later cells back. A cell may fill the hole unless its probe sequence starts after the hole.
     for (let cell = (hole + 1) & mask; cells[cell] !== 0; cell = (cell + 1) & mask) {
       const home = this.#hashAt(((cells[cell] as number) & SLOT_MASK) - 1) & mask;
       if (((cell - home) & mask) < ((cell - hole) & mask)) continue;
@@ -135,17 +135,17 @@ export class IdTable {
   }
 
   hiAt(slot: number): number {
-    return this.#pairs.get(2 * slot);
+    return this.#idHalves.get(2 * slot);
   }
 
   loAt(slot: number): number {
-    return this.#pairs.get(2 * slot + 1);
+    return this.#idHalves.get(2 * slot + 1);
   }
 
   #allocateSlot(): number {
-    if (this.#free !== NO_SLOT) {
-      const slot = this.#free;
-      this.#free = this.#pairs.get(2 * slot + 1);
+    if (this.#freeHead !== NO_SLOT) {
+      const slot = this.#freeHead;
+      this.#freeHead = this.#idHalves.get(2 * slot + 1);
       return slot;
     }
     return this.#slotCount++;
@@ -159,55 +159,55 @@ export class IdTable {
       if (cell === 0) return at;
       if (((cell ^ hash) & ~SLOT_MASK) !== 0) continue;
       const slot = (cell & SLOT_MASK) - 1;
-      if (this.#pairs.get(2 * slot + 1) === lo && this.#pairs.get(2 * slot) === hi) return at;
+      if (this.#idHalves.get(2 * slot + 1) === lo && this.#idHalves.get(2 * slot) === hi) return at;
     }
   }
 
   #put(cell: number, hash: number, slot: number, hi: number, lo: number): void {
     this.#cells[cell] = encodeCell(hash, slot);
-    this.#pairs.set(2 * slot, hi);
-    this.#pairs.set(2 * slot + 1, lo);
-    if (slot < this.#copied) insertCell(this.#larger, hash, slot);
+    this.#idHalves.set(2 * slot, hi);
+    this.#idHalves.set(2 * slot + 1, lo);
+    if (slot < this.#rehashedSlots) insertCell(this.#nextCells, hash, slot);
     this.#size++;
   }
 
   #growIfNeeded(): void {
-    if (this.#larger !== this.#cells) {
-      if (this.#touched < this.#larger.length) this.#touchPage();
+    if (this.#nextCells !== this.#cells) {
+      if (this.#touchedCells < this.#nextCells.length) this.#touchPage();
       else this.#rehashStep();
     } else if ((this.#size + 1) * 2 > this.#cells.length) {
-      this.#larger = new Int32Array(this.#cells.length * 2);
-      this.#touched = 0;
+      this.#nextCells = new Int32Array(this.#cells.length * 2);
+      this.#touchedCells = 0;
       if (this.#cells.length <= cellsAtOnceMax) this.#rehashAll();
     }
   }
 
   /** Takes page faults one at a time. Rehashing would otherwise touch all pages in a single turn. */
   #touchPage(): void {
-    this.#larger[this.#touched] = 0;
-    this.#touched += cellsPerPage;
+    this.#nextCells[this.#touchedCells] = 0;
+    this.#touchedCells += cellsPerPage;
   }
 
   #rehashAll(): void {
     for (const cell of this.#cells) {
       const slot = (cell & SLOT_MASK) - 1;
-      if (slot !== NO_SLOT) insertCell(this.#larger, this.#hashAt(slot), slot);
+      if (slot !== NO_SLOT) insertCell(this.#nextCells, this.#hashAt(slot), slot);
     }
-    this.#cells = this.#larger;
+    this.#cells = this.#nextCells;
   }
 
   /** Rehashes in slot order, for locality. A restored table may have far more slots than ids, so the step size scales with that ratio. */
   #rehashStep(): void {
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
-    const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#copied + copiesPerAdd * slotsPerId);
-    for (let slot = this.#copied; slot < end; slot++) this.#prefetch(this.#larger, this.#hashAt(slot));
-    for (let slot = this.#copied; slot < end; slot++) {
-      const isOccupied = this.#free === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
-      if (isOccupied) insertCell(this.#larger, this.#hashAt(slot), slot);
+    const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#rehashedSlots + rehashesPerAdd * slotsPerId);
+    for (let slot = this.#rehashedSlots; slot < end; slot++) this.#prefetch(this.#nextCells, this.#hashAt(slot));
+    for (let slot = this.#rehashedSlots; slot < end; slot++) {
+      const isOccupied = this.#freeHead === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
+      if (isOccupied) insertCell(this.#nextCells, this.#hashAt(slot), slot);
     }
-    this.#copied = end < this.#slotCount ? end : 0;
-    if (this.#copied === 0) this.#cells = this.#larger;
+    this.#rehashedSlots = end < this.#slotCount ? end : 0;
+    if (this.#rehashedSlots === 0) this.#cells = this.#nextCells;
   }
 
   /** Nothing depends on this read, so the CPU can overlap the cache misses of many calls. */
@@ -216,7 +216,7 @@ export class IdTable {
   }
 
   #hashAt(slot: number): number {
-    return hashId(this.#pairs.get(2 * slot), this.#pairs.get(2 * slot + 1), this.#seed);
+    return hashId(this.#idHalves.get(2 * slot), this.#idHalves.get(2 * slot + 1), this.#seed);
   }
 }
 

@@ -5,7 +5,7 @@
 import { assert } from '../assert.ts';
 import { allocStateMemory } from '../bytes.ts';
 
-/** Lists of size class n have 2^(n + 1) cells: their length, then their numbers. */
+/** The low bits of a handle encode its size class. A list of class n has 2^(n + 1) cells: its length, then its values. */
 const CLASS_BITS = 5;
 const CLASS_MASK = 31;
 /** A chunk has 2^14 cells. Larger lists get a chunk each. */
@@ -20,7 +20,7 @@ class SizeClass {
   /** Number of lists allocated, including freed ones. */
   #allocated = 0;
   /** Head of the free list, as index plus 1. The first element of a freed list links to the next. */
-  #free = 0;
+  #freeHead = 0;
 
   constructor(sizeClass: number) {
     this.#cellBits = sizeClass + 1;
@@ -33,13 +33,13 @@ class SizeClass {
 
   /** Whether `listsMax` lists are allocated and none is free. */
   isFull(listsMax: number): boolean {
-    return this.#free === 0 && this.#allocated >= listsMax;
+    return this.#freeHead === 0 && this.#allocated >= listsMax;
   }
 
   /** Returns an empty list. */
   allocate(): number {
-    const list = this.#free > 0 ? this.#free - 1 : this.#allocated++;
-    if (this.#free > 0) this.#free = this.chunk(list)[this.start(list) + 1] as number;
+    const list = this.#freeHead > 0 ? this.#freeHead - 1 : this.#allocated++;
+    if (this.#freeHead > 0) this.#freeHead = this.chunk(list)[this.start(list) + 1] as number;
     const at = list >>> this.#chunkBits;
     if (at === this.#chunks.length || this.#chunkBits === 0)
       this.#chunks[at] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
@@ -50,8 +50,8 @@ class SizeClass {
   free(list: number): void {
     // A dedicated chunk is too large to keep for reuse.
     if (this.#chunkBits === 0) this.#chunks[list] = new Uint32Array(2);
-    this.chunk(list)[this.start(list) + 1] = this.#free;
-    this.#free = list + 1;
+    this.chunk(list)[this.start(list) + 1] = this.#freeHead;
+    this.#freeHead = list + 1;
   }
 
   chunk(list: number): Uint32Array {

@@ -65,8 +65,8 @@ export function appendToList<T>(
     list.push(item);
     return list;
   }
-  const longer = newList();
-  for (const each of list) longer.push(each);
-  longer.push(item);
-  return longer;
+  const paged = newList();
+  for (const each of list) paged.push(each);
+  paged.push(item);
+  return paged;
 }

@@ -26,7 +26,7 @@ export class Leaf {
   /** Whether the last insertion was at the end. */
   #isAscending = false;
   /** Index of the last insertion, and whether it was near the previous one. */
-  #last = 0;
+  #lastInsertAt = 0;
   #isNear = false;
 
   /** `pool` must provide arrays of length `LEAF_MAX`. */
@@ -55,10 +55,10 @@ export class Leaf {
    */
   searchForInsert(keys: SlotKeys, key: ByteString): number {
     const { slots, size } = this;
-    if (!this.#isNear || this.#last >= size) return searchLeaf(keys, this, key);
+    if (!this.#isNear || this.#lastInsertAt >= size) return searchLeaf(keys, this, key);
     let low = 0;
     let high = size;
-    for (let at = this.#last, step = 1; at >= low && at < high; step *= 2) {
+    for (let at = this.#lastInsertAt, step = 1; at >= low && at < high; step *= 2) {
       const order = keys.compare(slots[at] as number, key, 0);
       if (order === 0) return at;
       if (order < 0) low = at + 1;
@@ -74,8 +74,8 @@ export class Leaf {
     for (let i = size; i > at; i--) slots[i] = slots[i - 1] as number;
     slots[at] = slot;
     this.#isAscending = at === size;
-    this.#isNear = Math.abs(at - this.#last) <= nearMax;
-    this.#last = at;
+    this.#isNear = Math.abs(at - this.#lastInsertAt) <= nearMax;
+    this.#lastInsertAt = at;
     this.size++;
   }
 

@@ -21,7 +21,7 @@ export type VisitSlot = (slot: number) => boolean;
 /** `separators[i]` is above every key of `children[i]` and at most the smallest key of `children[i + 1]`. */
 class Branch {
   separators: ByteString[] = [];
-  children: Tree[] = [];
+  children: TreeNode[] = [];
   size = 0;
 
   get width(): number {
@@ -29,18 +29,18 @@ class Branch {
   }
 }
 
-type Tree = Leaf | Branch;
+type TreeNode = Leaf | Branch;
 
 /** The right half of a split node, and the key that separates the halves. */
 interface Split {
   readonly separator: ByteString;
-  readonly right: Tree;
+  readonly right: TreeNode;
 }
 
 export class SlotTree {
   readonly #keys: SlotKeys;
   readonly #pool = new Int32ArrayPool(LEAF_MAX);
-  #root: Tree = new Leaf(this.#pool);
+  #root: TreeNode = new Leaf(this.#pool);
 
   constructor(keys: SlotKeys) {
     this.#keys = keys;
@@ -77,14 +77,14 @@ export class SlotTree {
   delete(key: ByteString, slot: number): boolean {
     const found = this.#remove(this.#root, key, slot);
     while (this.#root instanceof Branch && this.#root.children.length === 1)
-      this.#root = this.#root.children[0] as Tree;
+      this.#root = this.#root.children[0] as TreeNode;
     return found;
   }
 
   /** Returns the key's slot, or -1 if not found. */
   find(key: ByteString): number {
     let node = this.#root;
-    while (node instanceof Branch) node = node.children[childIndex(node.separators, key)] as Tree;
+    while (node instanceof Branch) node = node.children[childIndex(node.separators, key)] as TreeNode;
     const at = searchLeaf(this.#keys, node, key);
     return at < 0 ? -1 : (node.slots[at] as number);
   }
@@ -106,7 +106,7 @@ export class SlotTree {
   }
 
   /** If `key` is undefined, the slot starts a new last leaf. */
-  #insert(node: Tree, key: ByteString | undefined, slot: number): Split | undefined {
+  #insert(node: TreeNode, key: ByteString | undefined, slot: number): Split | undefined {
     if (node instanceof Leaf) {
       if (key === undefined) return this.#newLeaf(slot);
       const at = ~node.searchForInsert(this.#keys, key);
@@ -121,7 +121,7 @@ export class SlotTree {
     }
     let at = key === undefined ? node.separators.length : childIndex(node.separators, key);
     if (key !== undefined && this.#tryRebalance(node, at)) at = childIndex(node.separators, key);
-    const child = node.children[at] as Tree;
+    const child = node.children[at] as TreeNode;
     node.size += 1;
     const split = this.#insert(child, key, slot);
     if (split === undefined) return undefined;
@@ -141,7 +141,7 @@ export class SlotTree {
    * leaves half empty.
    */
   #tryRebalance(branch: Branch, at: number): boolean {
-    const child = branch.children[at] as Tree;
+    const child = branch.children[at] as TreeNode;
     if (!(child instanceof Leaf) || child.size < LEAF_MAX) return false;
     const other = [at - 1, at + 1].find(
       (each) => each >= 0 && (branch.children[each]?.size ?? LEAF_MAX) <= LEAF_MAX - LEAF_FREE_MIN,
@@ -158,10 +158,10 @@ export class SlotTree {
     return true;
   }
 
-  #remove(node: Tree, key: ByteString, slot: number): boolean {
+  #remove(node: TreeNode, key: ByteString, slot: number): boolean {
     if (node instanceof Leaf) return node.remove(slot);
     const at = childIndex(node.separators, key);
-    const child = node.children[at] as Tree;
+    const child = node.children[at] as TreeNode;
     if (!this.#remove(child, key, slot)) return false;
     node.size -= 1;
     if (child.width < (child instanceof Leaf ? LEAF_MIN : BRANCH_MIN)) {
@@ -176,13 +176,13 @@ export class SlotTree {
     let node = this.#root;
     while (node instanceof Branch) {
       const at = childIndex(node.separators, key);
-      for (let i = 0; i < at; i++) below += (node.children[i] as Tree).size;
-      node = node.children[at] as Tree;
+      for (let i = 0; i < at; i++) below += (node.children[i] as TreeNode).size;
+      node = node.children[at] as TreeNode;
     }
     return below + lowerBound(this.#keys, node, key);
   }
 
-  #ascend(node: Tree, from: ByteString, to: ByteString | undefined, visit: VisitSlot): boolean {
+  #ascend(node: TreeNode, from: ByteString, to: ByteString | undefined, visit: VisitSlot): boolean {
     if (node instanceof Leaf) {
       const end = to === undefined ? node.size : lowerBound(this.#keys, node, to);
       const first = from === '' ? 0 : lowerBound(this.#keys, node, from);
@@ -194,14 +194,14 @@ export class SlotTree {
     const first = childIndex(node.separators, from);
     const last = to === undefined ? node.children.length : Math.max(first, childIndex(node.separators, to));
     for (let i = first; i < node.children.length; i++) {
-      const child = node.children[i] as Tree;
+      const child = node.children[i] as TreeNode;
       if (!this.#ascend(child, i === first ? from : '', i < last ? undefined : to, visit)) return false;
     }
     return true;
   }
 
   /** Returns the height. */
-  #check(node: Tree, isRoot: boolean): number {
+  #check(node: TreeNode, isRoot: boolean): number {
     assert(isRoot || node.width > 0, 'slot-tree: no node but the root is empty');
     if (node instanceof Leaf) {
       const keys = Array.from(node.slots.subarray(0, node.size), (slot) => this.#keys.keyAt(slot));
@@ -233,13 +233,13 @@ function childIndex(separators: readonly ByteString[], key: ByteString): number 
 }
 
 /** Appends as many slots of [from, to) to the last leaf as fit, and returns their number. */
-function fillLast(node: Tree, from: number, to: number): number {
+function fillLast(node: TreeNode, from: number, to: number): number {
   if (node instanceof Leaf) {
     const count = Math.min(to - from, LEAF_MAX - node.size);
     node.append(from, from + count);
     return count;
   }
-  const count = fillLast(node.children.at(-1) as Tree, from, to);
+  const count = fillLast(node.children.at(-1) as TreeNode, from, to);
   node.size += count;
   return count;
 }
@@ -258,7 +258,7 @@ function splitBranch(branch: Branch): Split {
   return { separator, right };
 }
 
-function totalSize(children: readonly Tree[]): number {
+function totalSize(children: readonly TreeNode[]): number {
   let size = 0;
   for (const child of children) size += child.size;
   return size;
@@ -266,8 +266,8 @@ function totalSize(children: readonly Tree[]): number {
 
 /** Merges children `at` and `at + 1` if they fit into one node. An empty child always fits, so none remains. */
 function tryMerge(branch: Branch, at: number, pool: Int32ArrayPool): boolean {
-  const left = branch.children[at] as Tree;
-  const right = branch.children[at + 1] as Tree;
+  const left = branch.children[at] as TreeNode;
+  const right = branch.children[at + 1] as TreeNode;
   if (left instanceof Leaf && right instanceof Leaf) {
     const size = left.size + right.size;
     if (size > LEAF_MAX) return false;

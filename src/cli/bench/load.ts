@@ -10,7 +10,7 @@ export interface Load {
   /** Sends one request. `index` counts from 0. A `LeaseError` is recorded as a failure. */
   readonly call: (index: number) => Promise<unknown>;
   /** Maximum number of calls in flight. */
-  readonly callers: number;
+  readonly concurrency: number;
   /** Calls per second; unlimited by default. */
   readonly perSecond?: number | undefined;
   /** Stop after this many calls, or after this time. */
@@ -58,7 +58,7 @@ export async function runLoad(load: Load, onProgress: (fraction: number) => void
       onProgress(Math.min(1, Math.max(started / calls, (performance.now() - startMs) / ms)));
     }
   };
-  await Promise.all(Array.from({ length: load.callers }, worker));
+  await Promise.all(Array.from({ length: load.concurrency }, worker));
   const seconds = (performance.now() - startMs) / 1_000;
   return { perSecond: latenciesS.length / seconds, latenciesS: latenciesS.sort((a, b) => a - b), errors };
 }

@@ -8,7 +8,7 @@ export interface WorkloadResult {
   readonly report: LoadReport;
 }
 
-/** The overall result of a run. */
+/** The overall result of a run. `says` holds the summary lines, and is also their key in JSON output. */
 export interface Verdict {
   readonly ok: boolean;
   readonly says: readonly string[];
@@ -19,7 +19,7 @@ const slowestSecondsMax = 0.5;
 /** Above this event loop utilization, leasectl itself is the bottleneck. */
 const utilizationMax = 0.9;
 
-export const nameColumns = 20;
+export const nameWidth = 20;
 const quantiles = [0.5, 0.99, 0.999];
 const titles = ['REQ/s', ...quantiles.map((quantile) => `${quantile * 100} %`), 'SLOWEST', 'FAILED'];
 
@@ -78,7 +78,7 @@ function countFailures({ errors }: LoadReport): number {
 }
 
 function formatRow(name: string, cells: readonly string[]): string {
-  return `${name.padEnd(nameColumns)}${cells.map((cell) => cell.padStart(10)).join('')}`;
+  return `${name.padEnd(nameWidth)}${cells.map((cell) => cell.padStart(10)).join('')}`;
 }
 
 function formatMs(seconds: number): string {

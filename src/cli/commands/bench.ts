@@ -10,7 +10,7 @@ import {
   formatRate,
   formatResult,
   headerRow,
-  nameColumns,
+  nameWidth,
   summarize,
   type WorkloadResult,
 } from '../bench/results.ts';
@@ -74,7 +74,7 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
         if (output.isSimple) sink.out(`${formatResult({ name, report })}\n`);
       }
     } finally {
-      await leases.revokeAll(context, load.callers);
+      await leases.revokeAll(context, load.concurrency);
     }
     if (interrupted.aborted) throw new Exit(exitCodes.interrupted, '');
     printResults(context, results, performance.eventLoopUtilization(before).utilization);
@@ -84,10 +84,10 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
 export const benchCommands: readonly Command[] = [bench];
 
 function parseLoad({ values }: Context): Omit<Load, 'call' | 'signal'> & { readonly ms: number } {
-  const [callers, rate] = [Number(values.number('clients')), Number(values.number('rate'))];
-  if (callers < 1 || callers > clientsMax) throw badArgs(`--clients is ${callers}; use 1 to ${clientsMax}`);
+  const [concurrency, rate] = [Number(values.number('clients')), Number(values.number('rate'))];
+  if (concurrency < 1 || concurrency > clientsMax) throw badArgs(`--clients is ${concurrency}; use 1 to ${clientsMax}`);
   if (rate < 0) throw badArgs(`--rate is ${rate}; use 0 for no limit`);
-  return { callers, perSecond: rate === 0 ? undefined : rate, ms: values.ms('duration') };
+  return { concurrency, perSecond: rate === 0 ? undefined : rate, ms: values.ms('duration') };
 }
 
 function createWorkloads({ values }: Context, leases: Leases): readonly Workload[] {
@@ -132,7 +132,7 @@ class Leases {
   }
 
   /** Revokes all leases. If that fails, prints when the remaining ones will expire. */
-  async revokeAll(context: Context, callers: number): Promise<void> {
+  async revokeAll(context: Context, concurrency: number): Promise<void> {
     const stop = new AbortController();
     let revoked = 0;
     const call = async (index: number): Promise<void> => {
@@ -146,7 +146,7 @@ class Leases {
       }
       revoked++;
     };
-    const load = { call, callers, calls: this.#grantsStarted, ms: cleanupMs, signal: stop.signal };
+    const load = { call, concurrency, calls: this.#grantsStarted, ms: cleanupMs, signal: stop.signal };
     await runLoad(load, createProgressPrinter(context, 'revoke the leases'));
     if (context.isTerminal) context.sink.err(clearLine);
     const remaining = this.#grantsStarted - revoked;
@@ -167,7 +167,7 @@ function createProgressPrinter({ isTerminal, sink }: Context, name: string): (fr
     if (!isTerminal || nowMs - drawnMs < redrawIntervalMs) return;
     drawnMs = nowMs;
     const rate = formatRate((calls * 1_000) / (nowMs - startMs));
-    sink.err(`${clearLine}${name.padEnd(nameColumns)}${rate.padStart(10)}  ${Math.floor(fraction * 100)} %`);
+    sink.err(`${clearLine}${name.padEnd(nameWidth)}${rate.padStart(10)}  ${Math.floor(fraction * 100)} %`);
   };
 }
 
@@ -186,7 +186,7 @@ function printResults({ output }: Context, results: readonly WorkloadResult[], u
             'errors',
             Object.values(errors).reduce((sum, count) => sum + count, 0),
           )
-          .gap();
+          .blankLine();
       }
       lines.plain('ok', ok);
     },

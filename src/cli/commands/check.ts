@@ -11,10 +11,10 @@ import { type Flag, switchFlag, valueFlag } from '../flags.ts';
 
 /** Load presets, by short name. */
 const loads = {
-  s: { perSecond: 150, callers: 50, keys: 10_000 },
-  m: { perSecond: 1_000, callers: 200, keys: 100_000 },
-  l: { perSecond: 8_000, callers: 500, keys: 1_000_000 },
-  xl: { perSecond: 15_000, callers: 1_000, keys: 3_000_000 },
+  s: { perSecond: 150, concurrency: 50, keys: 10_000 },
+  m: { perSecond: 1_000, concurrency: 200, keys: 100_000 },
+  l: { perSecond: 8_000, concurrency: 500, keys: 1_000_000 },
+  xl: { perSecond: 15_000, concurrency: 1_000, keys: 3_000_000 },
 } as const;
 const longNames: Readonly<Record<string, keyof typeof loads>> = { small: 's', medium: 'm', large: 'l', xLarge: 'xl' };
 
@@ -49,9 +49,9 @@ const perf: Command = {
   ],
   handlesInterrupt: true,
   async run(context) {
-    const { perSecond, callers } = parseLoad(context);
+    const { perSecond, concurrency } = parseLoad(context);
     const sizes = { keyBytes: 256, valueBytes: 1_024 };
-    const report = await measurePuts(context, { ...sizes, perSecond, callers, ms: context.values.ms('duration') });
+    const report = await measurePuts(context, { ...sizes, perSecond, concurrency, ms: context.values.ms('duration') });
     const lines: string[] = [];
     let passed = report.errors.size === 0;
     const check = (isGood: boolean, good: string, bad: string): void => {
@@ -81,16 +81,20 @@ const datascale: Command = {
   ],
   handlesInterrupt: true,
   async run(context) {
-    const { keys, callers } = parseLoad(context);
+    const { keys, concurrency } = parseLoad(context);
     const [endpoint = ''] = await context.endpoints();
     const before = await fetchResidentBytes(endpoint);
     context.sink.out(
-      `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${callers} concurrent clients].\n`,
+      `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${concurrency} concurrent clients].\n`,
     );
     let after = before;
-    const report = await measurePuts(context, { keyBytes: 512, valueBytes: 512, callers, calls: keys }, async () => {
-      after = await fetchResidentBytes(endpoint);
-    });
+    const report = await measurePuts(
+      context,
+      { keyBytes: 512, valueBytes: 512, concurrency, calls: keys },
+      async () => {
+        after = await fetchResidentBytes(endpoint);
+      },
+    );
     context.sink.out(errorLines(report).join(''));
     if (report.errors.size > 0) throw new Exit(exitCodes.error, '');
     const megabytes = ((after - before) / 1024 ** 2).toFixed(2);

@@ -89,7 +89,7 @@ The json and fields formats add the quota, the space in use and the storage vers
             .quoted('Endpoint', endpoint)
             .quoted('DowngradeTargetVersion', response.downgradeInfo?.targetVersion ?? '')
             .plain('DowngradeEnabled', response.downgradeInfo?.enabled ?? false)
-            .gap();
+            .blankLine();
         }
       },
     });
@@ -125,7 +125,7 @@ const hashKv: Command = {
             .quoted('Endpoint', endpoint)
             .plain('Hash', response.hash)
             .plain('HashRevision', response.hashRevision)
-            .gap();
+            .blankLine();
       },
     });
     if (failed) throw new Exit(exitCodes.error, '');
@@ -149,34 +149,39 @@ const health: Command = {
   prints: 'rows',
   async run(context) {
     const { output, sink } = context;
-    const list: Health[] = [];
+    const results: Health[] = [];
     // Results are in order of arrival, as in etcdctl, so unreachable endpoints come last.
-    await Promise.all((await context.endpoints()).map(async (one) => list.push(await checkHealth(context, one))));
-    for (const { endpoint, error } of list)
+    await Promise.all((await context.endpoints()).map(async (one) => results.push(await checkHealth(context, one))));
+    for (const { endpoint, error } of results)
       if (output.isSimple && error !== '') sink.err(`${endpoint} is unhealthy: failed to commit proposal: ${error}\n`);
     output.rows({
       simple: () =>
-        list.flatMap(({ endpoint, healthy, took }) =>
+        results.flatMap(({ endpoint, healthy, took }) =>
           healthy ? [`${endpoint} is healthy: successfully committed proposal: took = ${took}\n`] : [],
         ),
       table: () =>
         formatTable(
           ['ENDPOINT', 'HEALTH', 'TOOK', 'ERROR'],
-          list.map(({ endpoint, healthy, took, error }) => [endpoint, String(healthy), took, error]),
+          results.map(({ endpoint, healthy, took, error }) => [endpoint, String(healthy), took, error]),
         ),
       json: () =>
-        list.map(({ endpoint, healthy, took, error }) => ({
+        results.map(({ endpoint, healthy, took, error }) => ({
           endpoint,
           health: healthy,
           took,
           error: omitEmpty(error),
         })),
       fields: (lines) => {
-        for (const { endpoint, healthy, took, error } of list)
-          lines.quoted('Endpoint', endpoint).plain('Health', healthy).plain('Took', took).plain('Error', error).gap();
+        for (const { endpoint, healthy, took, error } of results)
+          lines
+            .quoted('Endpoint', endpoint)
+            .plain('Health', healthy)
+            .plain('Took', took)
+            .plain('Error', error)
+            .blankLine();
       },
     });
-    if (list.some((one) => !one.healthy)) throw new Exit(exitCodes.error, 'unhealthy cluster');
+    if (results.some((one) => !one.healthy)) throw new Exit(exitCodes.error, 'unhealthy cluster');
   },
 };
 

@@ -64,7 +64,7 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
       for (const { id, ttl, remaining, keyCount, keys } of leases) {
         lines.lease('ID', id).plain('GrantedMs', ttl).plain('LeftMs', remaining).plain('KeyCount', keyCount);
         for (const key of keys) lines.quoted('Key', key);
-        lines.gap();
+        lines.blankLine();
       }
     },
   });

@@ -52,18 +52,18 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
       if (ownKey.kvs[0]?.createRevision !== held.token) throw new Exit(exitCodes.error, 'lock lost on init');
       if (program.length > 0) return await runJob(context, holder, program);
       context.output.show(rangeView(ownKey));
-      if ((await hold(context, held)) === 'interrupted') return;
+      if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
       context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
       throw new Exit(exitCodes.error, 'session expired');
     });
   },
 };
 
-/** Runs `step` once under the lock. While `--wait` has time left, a waiter whose lease runs out queues again with a new one. */
+/** Runs `body` once under the lock. Until `--wait` elapses, a waiter whose lease expires queues again with a new one. */
 async function withLock(
   context: Context,
   request: LockRequest,
-  step: (holder: Holder) => Promise<void>,
+  body: (holder: Holder) => Promise<void>,
 ): Promise<void> {
   const endMs = performance.now() + (request.waitMs ?? 0);
   const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
@@ -80,7 +80,7 @@ async function withLock(
         if ((lost === 'unreachable' || lost === 'expired') && remainingMs() > 0) return;
         throw error;
       }
-      await step({ client, session, held });
+      await body({ client, session, held });
     });
 }
 
@@ -98,9 +98,9 @@ const elect: Command = {
     const [name = '', proposal] = context.args;
     if (context.args.length < 1 || context.args.length > 2)
       throw badArgs('elect takes one election name argument and an optional proposal argument');
-    const listens = context.values.isOn('listen');
-    if (proposal === undefined && !listens) throw badArgs('no proposal argument but -l not set');
-    if (proposal !== undefined && listens) throw badArgs('proposal given but -l is set');
+    const isListening = context.values.isOn('listen');
+    if (proposal === undefined && !isListening) throw badArgs('no proposal argument but -l not set');
+    if (proposal !== undefined && isListening) throw badArgs('proposal given but -l is set');
     if (proposal === undefined) await observe(context, name);
     else await campaign(context, name, proposal);
   },
@@ -112,7 +112,8 @@ async function campaign(context: Context, name: string, proposal: string): Promi
     const { value: term } = await awaitAcquisition(session, terms.next());
     if (term === undefined) throw new Exit(exitCodes.error, 'context canceled');
     context.output.show(rangeView(await readKey(context, term.key)));
-    if ((await hold(context, term)) === 'lost') throw new Exit(exitCodes.error, 'elect: session expired');
+    if ((await waitUntilInterruptedOrLost(context, term)) === 'lost')
+      throw new Exit(exitCodes.error, 'elect: session expired');
   });
 }
 
@@ -134,11 +135,11 @@ function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
   return context.call('range', { key }, 'read');
 }
 
-/** Runs `step` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
+/** Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
 async function withSession(
   context: Context,
   waitMs: number,
-  step: (client: Client, session: Session) => Promise<void>,
+  body: (client: Client, session: Session) => Promise<void>,
 ): Promise<void> {
   const { values, interrupted } = context;
   const client = await context.client();
@@ -146,13 +147,13 @@ async function withSession(
   const seconds = parseSeconds(values.text('ttl'));
   const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
   const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: interrupted, timeout });
-  // Scripts read the lease from the key's name.
+  // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   try {
-    await step(client, session);
+    await body(client, session);
   } finally {
-    const usefulMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
-    await session.close({ timeout: Math.max(releaseMsMin, Math.ceil(usefulMs)) });
+    const closeTimeoutMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
+    await session.close({ timeout: Math.max(releaseMsMin, Math.ceil(closeTimeoutMs)) });
   }
 }
 
@@ -169,7 +170,7 @@ async function awaitAcquisition<T>(session: Session, acquisition: Promise<T>): P
 }
 
 /** Waits until the user interrupts, or the lock or leadership is lost. */
-function hold({ interrupted }: Context, held: Held): Promise<'interrupted' | 'lost'> {
+function waitUntilInterruptedOrLost({ interrupted }: Context, held: Held): Promise<'interrupted' | 'lost'> {
   return new Promise((resolve) => {
     onAbort(interrupted, () => resolve('interrupted'));
     onAbort(held.signal, () => resolve(interrupted.aborted ? 'interrupted' : 'lost'));

@@ -25,7 +25,7 @@ function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
     fields: (lines) => {
       lines.header(message.header);
       for (const { memberID, alarm } of message.alarms)
-        lines.id('MemberID', memberID).plain('AlarmType', alarmName(alarm)).gap();
+        lines.id('MemberID', memberID).plain('AlarmType', alarmName(alarm)).blankLine();
     },
   });
 }

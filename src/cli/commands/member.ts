@@ -48,7 +48,7 @@ const list: Command = {
           lines.id('ID', ID).quoted('Name', name);
           for (const url of peerURLs) lines.quoted('PeerURL', url);
           for (const url of clientURLs) lines.quoted('ClientURL', url);
-          lines.plain('IsLearner', isLearner).gap();
+          lines.plain('IsLearner', isLearner).blankLine();
         }
       },
     });
@@ -97,13 +97,13 @@ const add: Command = {
     const initialCluster = message.members.flatMap((member) =>
       member.peerURLs.map((url) => `${member.ID === added?.ID ? name : member.name}=${url}`),
     );
-    const as = added?.isLearner === true ? ' as learner ' : ' ';
+    const learnerText = added?.isLearner === true ? ' as learner ' : ' ';
     context.output.show({
       type: 'MemberAddResponse',
       message,
       json: jsonFormatter('MemberAddResponse', message),
       simple: () => [
-        `Member ${padId(added?.ID ?? 0n)} added${as}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
+        `Member ${padId(added?.ID ?? 0n)} added${learnerText}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
         `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
         `ETCD_INITIAL_ADVERTISE_PEER_URLS=${JSON.stringify(peerURLs.join(','))}\nETCD_INITIAL_CLUSTER_STATE="existing"\n`,
       ],

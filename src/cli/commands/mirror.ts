@@ -66,11 +66,11 @@ class Mirror {
   readonly #signal: AbortSignal;
   written = 0;
 
-  constructor({ values, interrupted }: Context, to: Client) {
-    this.#destination = to;
+  constructor({ values, interrupted }: Context, destination: Client) {
+    this.#destination = destination;
     this.#prefix = Buffer.from(values.text('prefix'));
-    const toPrefix = values.text('dest-prefix') === '' ? values.text('prefix') : values.text('dest-prefix');
-    this.#destinationPrefix = Buffer.from(values.isOn('no-dest-prefix') ? '' : toPrefix);
+    const destinationPrefix = values.text('dest-prefix') === '' ? values.text('prefix') : values.text('dest-prefix');
+    this.#destinationPrefix = Buffer.from(values.isOn('no-dest-prefix') ? '' : destinationPrefix);
     this.#operationsMax = Math.max(1, Number(values.number('max-txn-ops')));
     this.#startRevision = values.number('rev');
     this.#signal = interrupted;

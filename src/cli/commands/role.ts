@@ -12,7 +12,7 @@ const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
-/** One key or a range; `<open ended>` if it has no end. */
+/** Formats the key or key range of a permission. */
 function rangeLine({ key, rangeEnd }: Permission): Piece {
   if (rangeEnd.length === 0) return concatPieces(['\t', key, '\n']);
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
@@ -21,7 +21,7 @@ function rangeLine({ key, rangeEnd }: Permission): Piece {
   return concatPieces(['\t[', key, ', ', ...(isOpen ? ['<open ended>'] : [rangeEnd, ')']), ...prefix, '\n']);
 }
 
-/** The permissions of a role. The role root has no list, as it may do everything. */
+/** Formats the permissions of a role. The root role has no permission list, because it may access every key. */
 export function roleView(role: string, message: ResponseOf<'roleGet'>): ResponseView<'AuthRoleGetResponse'> {
   const { perm } = message;
   const isRoot = role === 'root' && perm.length === 0;
@@ -37,7 +37,7 @@ export function roleView(role: string, message: ResponseOf<'roleGet'>): Response
       out.header(message.header);
       for (const { permType, key, rangeEnd } of perm)
         out
-          // Go's Println adds a second space there.
+          // etcdctl prints a second space before this value.
           .plain('PermType', ` ${permissionTypes[permType] ?? permType}`)
           .quoted('Key', key)
           .quoted('RangeEnd', rangeEnd);
@@ -139,9 +139,9 @@ const revoke: Command = {
       throw badArgs('role revoke-permission command requires role name and key [endkey] as its argument');
     const { key, rangeEnd } = permissionRange(context, keyArgument, end);
     const message = await context.call('roleRevokePermission', { role, key, rangeEnd }, 'once');
-    const last = Buffer.from(rangeEnd).toString();
-    const range = last === '\0' ? `[${keyArgument}, <open ended>` : `[${keyArgument}, ${last})`;
-    const subject = last === '' ? `Permission of key ${keyArgument}` : `Permission of range ${range}`;
+    const endText = Buffer.from(rangeEnd).toString();
+    const range = endText === '\0' ? `[${keyArgument}, <open ended>` : `[${keyArgument}, ${endText})`;
+    const subject = endText === '' ? `Permission of key ${keyArgument}` : `Permission of range ${range}`;
     context.output.show(confirmationView(message, `${subject} is revoked from role ${role}`));
   },
 };

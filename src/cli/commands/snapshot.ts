@@ -54,7 +54,7 @@ async function saveTo(context: Context, file: string): Promise<void> {
   const partialPath = `${file}.part`;
   let version: string;
   try {
-    version = await receive(context, partialPath);
+    version = await download(context, partialPath);
     checkHash(partialPath, file);
     await renamePath(partialPath, file);
   } catch (error) {
@@ -67,11 +67,11 @@ async function saveTo(context: Context, file: string): Promise<void> {
 }
 
 /** Resolves to the server's version, or to an empty string if it sends none. */
-async function receive(context: Context, partialPath: string): Promise<string> {
+async function download(context: Context, partialPath: string): Promise<string> {
   const { core } = await context.client();
   const { values, interrupted } = context;
-  const limit = values.isGiven('command-timeout') ? AbortSignal.timeout(values.ms('command-timeout')) : undefined;
-  const signal = limit === undefined ? interrupted : AbortSignal.any([interrupted, limit]);
+  const timeout = values.isGiven('command-timeout') ? AbortSignal.timeout(values.ms('command-timeout')) : undefined;
+  const signal = timeout === undefined ? interrupted : AbortSignal.any([interrupted, timeout]);
   const handle = await open(partialPath, 'w', 0o600);
   let serverVersion = '';
   try {
@@ -81,8 +81,8 @@ async function receive(context: Context, partialPath: string): Promise<string> {
     }
     await handle.sync();
   } catch (error) {
-    // This also keeps `limit` alive: on Node 20 `AbortSignal.any` lets a timeout be collected.
-    const timedOut = limit?.aborted === true && error instanceof LeaseError && error.code === 'cancelled';
+    // This reference also keeps `timeout` alive: on Node 20, `AbortSignal.any` does not prevent its garbage collection.
+    const timedOut = timeout?.aborted === true && error instanceof LeaseError && error.code === 'cancelled';
     throw timedOut
       ? snapshotError(`${deadlineExceeded}: give the snapshot a longer --command-timeout, or none`)
       : error;
@@ -114,7 +114,7 @@ const status: Command = {
   },
 };
 
-/** A command of etcdctl up to 3.5. */
+/** etcdctl had this command up to version 3.5. */
 const restore: Command = {
   name: 'snapshot restore',
   usage: '<file>',

@@ -50,8 +50,9 @@ async function printOnce(context: Context): Promise<void> {
     json: () => ({ members, soonest: current.soonest ? messageJson('SoonestResponse', current.soonest) : {} }),
     fields: (lines) => {
       for (const { id, name, report } of current.members)
-        lines.plain('ID', id).quoted('Name', name).plain('Answers', Boolean(report)).gap();
-      for (const { id, ttlMs } of current.soonest?.leases ?? []) lines.plain('LeaseID', id).plain('TTLMs', ttlMs).gap();
+        lines.plain('ID', id).quoted('Name', name).plain('Answers', Boolean(report)).blankLine();
+      for (const { id, ttlMs } of current.soonest?.leases ?? [])
+        lines.plain('LeaseID', id).plain('TTLMs', ttlMs).blankLine();
     },
   });
   if (current.soonest === undefined)

@@ -41,8 +41,8 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
     const keys = args.slice(0, args.length - program.length);
     if (values.isOn('interactive')) return await runInteractive(context);
     const request = buildWatchRequest(context, keys, values);
-    const lanes = new WatchStreamPool((await context.client()).core);
-    await follow(context, new RawWatcher(lanes, request), program, values.isOn('cause'));
+    const streams = new WatchStreamPool((await context.client()).core);
+    await follow(context, new RawWatcher(streams, request), program, values.isOn('cause'));
   },
 };
 
@@ -113,7 +113,7 @@ async function runForEvent(
 /** Runs one watch per `watch …` line, in parallel, until the input ends or a watch fails. */
 async function runInteractive(context: Context): Promise<void> {
   const { sink } = context;
-  const lanes = new WatchStreamPool((await context.client()).core);
+  const streams = new WatchStreamPool((await context.client()).core);
   let fail = (_error: unknown): void => {};
   const failed = new Promise<never>((_, reject) => {
     fail = reject;
@@ -122,7 +122,7 @@ async function runInteractive(context: Context): Promise<void> {
     const { args, flags, argsAfterDashes } = parseCommandLine(words, watchFlags);
     const keys = args.slice(0, args.length - argsAfterDashes);
     const values = new FlagValues(watchFlags, flags, {});
-    const watcher = new RawWatcher(lanes, buildWatchRequest(context, keys, values));
+    const watcher = new RawWatcher(streams, buildWatchRequest(context, keys, values));
     follow(context, watcher, args.slice(keys.length), values.isOn('cause')).catch(fail);
   };
   const read = async (): Promise<never> => {
@@ -130,7 +130,7 @@ async function runInteractive(context: Context): Promise<void> {
     for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
       try {
         const [verb, ...words] = splitWords(line.value);
-        if (verb === 'progress') lanes.requestProgress();
+        if (verb === 'progress') streams.requestProgress();
         else if (verb === 'watch') start(words);
         else throw badArgs('watch and progress are supported');
       } catch (error) {

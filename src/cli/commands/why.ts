@@ -65,7 +65,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
     table: () => formatTable(['SUBJECT', 'DETAILS'], rows),
     json: () => json,
     fields: (lines) => {
-      // Scripts know the cause as `so`, which is also its key in JSON.
+      // The `fields` and JSON formats name the cause `so`, and scripts depend on that name.
       for (const [label, text] of rows) lines.quoted(label === '  cause' ? 'so' : label.trim(), text);
     },
   });
@@ -74,7 +74,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
 function toJson({ lease, reports, timeline, conclusion }: LeaseExplanation<WireReport>) {
   return {
     lease: hex16(lease),
-    lives: timeline.life !== undefined,
+    lives: timeline.live !== undefined,
     so: conclusion,
     members: reports.map(({ name, response, failure }) => ({
       name,
@@ -106,18 +106,18 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };
   const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
-  const lanes = new WatchStreamPool((await context.client()).core);
-  const reader = new HolderTracker(name, pastMax);
+  const streams = new WatchStreamPool((await context.client()).core);
+  const tracker = new HolderTracker(name, pastMax);
   // A member responds to a progress request only after it has sent all pending events.
-  const progressTimer = setInterval(() => lanes.requestProgress(), progressIntervalMs);
+  const progressTimer = setInterval(() => streams.requestProgress(), progressIntervalMs);
   try {
     for (let startRevision = 1n; ; ) {
-      const watcher = new RawWatcher(lanes, { ...range, startRevision });
+      const watcher = new RawWatcher(streams, { ...range, startRevision });
       let compacted = 0n;
       try {
         for await (const response of watcher.responses()) {
-          for (const event of response.events) reader.apply(event);
-          if (isProgress(response) && getHeader(response).revision >= currentRevision) return reader.history;
+          for (const event of response.events) tracker.apply(event);
+          if (isProgress(response) && getHeader(response).revision >= currentRevision) return tracker.history;
           if (!response.canceled) continue;
           compacted = response.compactRevision;
           if (compacted === 0n) throw new Exit(exitCodes.error, response.cancelReason);
@@ -131,7 +131,7 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
         { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
         'read',
       );
-      for (const kv of kvs) reader.apply({ type: 0, kv }, 0n);
+      for (const kv of kvs) tracker.apply({ type: 0, kv }, 0n);
       startRevision = compacted + 1n;
     }
   } finally {

@@ -138,13 +138,13 @@ const metricChecks: readonly MetricCheck[] = [
 function checkMembers(members: readonly MemberStatus[], unreachable: readonly UnreachableMember[]): Finding {
   const leader = members.find(({ isLeader }) => isLeader);
   const fixes = unreachable.length > 0 ? suggestRemedy(unreachable, leader === undefined) : '';
-  const lost = unreachable.map(({ name, error }) => `${name} is not responding (${error})`);
-  const leads = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
+  const failures = unreachable.map(({ name, error }) => `${name} is not responding (${error})`);
+  const leaderText = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
   const noLeader = 'a majority must run and reach one another: start members, check ports and --peer-* flags';
   return {
     check: 'members',
     ok: unreachable.length === 0 && leader !== undefined,
-    says: [`${members.length} responding`, leads, ...lost].join('; '),
+    says: [`${members.length} responding`, leaderText, ...failures].join('; '),
     fix: fixes === '' && leader === undefined ? noLeader : fixes,
   };
 }
@@ -158,8 +158,8 @@ function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: 
   const start = 'start the members that are down, or check their advertised addresses';
   const noLeader =
     'a member that reports "no leader" is running, but needs a leader or a snapshot: check its log and its peers';
-  const lost = 'if a majority is permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
-  return [...(hasError('no leader') ? [noLeader] : []), start, ...(isLeaderless ? [lost] : [])].join('; ');
+  const lostQuorum = 'if a majority is permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
+  return [...(hasError('no leader') ? [noLeader] : []), start, ...(isLeaderless ? [lostQuorum] : [])].join('; ');
 }
 
 /** A member that waits for a snapshot may respond and know the leader, so no other check detects it. */
@@ -188,8 +188,8 @@ function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined 
 function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
   if (members.length === 0) return undefined;
   const raised = [...new Set(members.flatMap((member) => member.alarms))];
-  const isSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
-  const page = isSpace ? 'docs/OPERATING.md#space' : 'docs/operate/troubleshooting.md';
+  const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
+  const page = isOutOfSpace ? 'docs/OPERATING.md#space' : 'docs/operate/troubleshooting.md';
   const fix = `see that member's log and ${page}; then run leasectl alarm disarm`;
   return {
     check: 'alarms',
@@ -214,9 +214,9 @@ function checkVersions(members: readonly MemberStatus[]): Finding | undefined {
 }
 
 function checkClocks(members: readonly MemberStatus[]): Finding | undefined {
-  const ahead = members.flatMap(({ clockAheadMs }) => (clockAheadMs === undefined ? [] : [clockAheadMs]));
-  if (ahead.length < 2) return undefined;
-  const skewMs = Math.max(...ahead) - Math.min(...ahead);
+  const offsetsMs = members.flatMap(({ clockAheadMs }) => (clockAheadMs === undefined ? [] : [clockAheadMs]));
+  if (offsetsMs.length < 2) return undefined;
+  const skewMs = Math.max(...offsetsMs) - Math.min(...offsetsMs);
   const ok = skewMs <= clockSkewMsMax;
   const says = ok ? 'agree' : `${formatDuration(Math.round(skewMs / 1_000) * 1_000)} apart`;
   return {

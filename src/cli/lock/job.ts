@@ -7,12 +7,12 @@ import type { Context } from '../context.ts';
 import { Exit, exitCodes } from '../exit.ts';
 import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
 import { directLauncher, type Launcher, sessionLauncher } from './launcher.ts';
-import { type Holder, lossReason, notRenewed } from './loss.ts';
+import { type Holder, lossReason, notRenewedReason } from './loss.ts';
 import type { JobEvent, JobState } from './supervision.ts';
 import { Supervisor } from './supervisor.ts';
 
 /** How often the supervisor receives the current deadline. */
-const updateMs = 100;
+const updateIntervalMs = 100;
 const shownPidsMax = 10;
 
 /** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
@@ -53,7 +53,7 @@ class Job {
   async run(program: readonly string[], launcher: Launcher): Promise<void> {
     const tree = { ...this.#state.tree, leader: launcher.leader };
     const env = treeEnvironment(tree.name, this.#environment());
-    await this.#untilSafeToStart();
+    await this.#waitUntilSafeToStart();
     // If leasectl is killed before it can send the PID, the supervisor finds the command by the tree's name.
     this.#update({ tree });
     const startedMs = Date.now();
@@ -78,11 +78,11 @@ class Job {
   }
 
   /** A lock that is acquired just after an outage may need a renewal first, or its command would be stopped at once. */
-  async #untilSafeToStart(): Promise<void> {
+  async #waitUntilSafeToStart(): Promise<void> {
     while (this.#holder.held.held()) {
       if (this.#context.interrupted.aborted) throw new Exit(exitCodes.error, 'context canceled');
-      if (msUntil(this.#deadline()) > this.#state.expiryGraceMs + updateMs) return;
-      await sleep(updateMs);
+      if (msUntil(this.#deadline()) > this.#state.expiryGraceMs + updateIntervalMs) return;
+      await sleep(updateIntervalMs);
     }
     throw new Exit(exitCodes.error, `lock lost: ${await lossReason(this.#holder)}; the command was not run`);
   }
@@ -95,7 +95,7 @@ class Job {
     const stop = (): void => this.#update({ stop: 'interrupted' });
     let delayedStop: NodeJS.Timeout | undefined;
     const done = this.#supervisor.watch((event) => this.#report(event));
-    const timer = setInterval(() => this.#update({}), updateMs);
+    const timer = setInterval(() => this.#update({}), updateIntervalMs);
     const subscriptions = [
       onAbort(interrupted, () => {
         // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would end the cleanup that it has just begun.
@@ -132,7 +132,7 @@ class Job {
 
   #report({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
-    if (type === 'expiring') this.#reportLoss(async () => notRenewed);
+    if (type === 'expiring') this.#reportLoss(async () => notRenewedReason);
     if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);
     if (type === 'unkillable') this.#print(`waiting for processes that could not be killed (${list})`);
     if (type === 'background')

@@ -8,12 +8,13 @@ export interface Holder {
   readonly held: Held;
 }
 
-export const notRenewed = 'its lease was not renewed in time (the cluster is unreachable, or leasectl was suspended)';
+export const notRenewedReason =
+  'its lease was not renewed in time (the cluster is unreachable, or leasectl was suspended)';
 
 const leaseReasons: Readonly<Record<LostReason, string>> = {
   expired: 'its lease expired',
   revoked: 'its lease was revoked',
-  unreachable: notRenewed,
+  unreachable: notRenewedReason,
   closed: 'its session was closed',
 };
 

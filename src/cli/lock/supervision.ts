@@ -30,7 +30,7 @@ export interface JobEvent {
 const scanMsMin = 10;
 const scanMsMax = 1_000;
 /** A shorter wait for processes is not reported. */
-const quietMs = 1_000;
+const reportDelayMs = 1_000;
 
 export class Supervision {
   readonly #listener: (event: JobEvent) => void;
@@ -94,7 +94,7 @@ export class Supervision {
     }
     this.#wasEmpty = isEmpty;
     const waitedMs = monotonicMs() - this.#changedMs;
-    if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= quietMs) this.#report('background', pids);
+    if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
     // An immediate runs after pending messages have been received; a timer may run before.
     this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
@@ -127,7 +127,7 @@ export class Supervision {
   #kill(pids: readonly number[]): void {
     if (pids.length === 0) return;
     this.#tree.kill();
-    this.#report(monotonicMs() - this.#changedMs < quietMs ? 'killed' : 'unkillable', pids);
+    this.#report(monotonicMs() - this.#changedMs < reportDelayMs ? 'killed' : 'unkillable', pids);
   }
 
   #enter(phase: 'terminating' | 'killing' | 'done'): void {

@@ -60,7 +60,7 @@ function formatCommand(tuple: Tuple, formatKey: KeyFormatter): Part {
   return { text, json: { ...json, origin } };
 }
 
-function line(type: string, ...parts: readonly Part[]): Part {
+function commandPart(type: string, ...parts: readonly Part[]): Part {
   return joinParts([{ text: type, json: { type } }, ...parts]);
 }
 
@@ -74,18 +74,20 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
   const kind = tuple.number();
   switch (kind) {
     case 1:
-      return line('grant', lease('id', tuple.id()), time('ttl', tuple.number()));
+      return commandPart('grant', lease('id', tuple.id()), durationPart('ttl', tuple.number()));
     case 2:
-      return line('revoke', lease('id', tuple.id()));
+      return commandPart('revoke', lease('id', tuple.id()));
     case 3:
       return formatPut(tuple, formatKey);
     case 4:
-      return line('delete', ...formatKeyRange(tuple, formatKey), ...switches(tuple.number(), ['prev-kv']));
+      return commandPart('delete', ...formatKeyRange(tuple, formatKey), ...flagParts(tuple.number(), ['prev-kv']));
     case 5:
       return formatTxn(tuple, formatKey);
     case 21: {
       const txnPart = formatTxn(tuple, formatKey);
-      const newLeases = tuple.list((list) => joinParts([lease('new-lease', list.id()), time('ttl', list.number())]));
+      const newLeases = tuple.list((list) =>
+        joinParts([lease('new-lease', list.id()), durationPart('ttl', list.number())]),
+      );
       return joinParts([
         txnPart,
         { text: newLeases.map(({ text }) => text).join(' '), json: { leases: newLeases.map(({ json }) => json) } },
@@ -97,50 +99,60 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return leases('checkpoint', tuple, (list) => [
         lease('id', list.id()),
         json('stamp', list.number()),
-        time('remaining', list.number()),
+        durationPart('remaining', list.number()),
       ]);
     case 8:
       return leases('clear-checkpoint', tuple, (list) => [lease('id', list.id()), json('stamp', list.number())]);
     case 9: {
       const [member, name, urls] = [tuple.id(), tuple.text(), tuple.list((list) => list.text())];
-      return line('publish', memberId(member), plain('name', name), plain('client-urls', urls));
+      return commandPart('publish', memberPart(member), fieldPart('name', name), fieldPart('client-urls', urls));
     }
     case 10:
       return formatGet(tuple, formatKey);
     case 11:
-      return line('compact', plain('revision', tuple.number()));
+      return commandPart('compact', fieldPart('revision', tuple.number()));
     case 12: {
       const action = tuple.choice(['activate', 'deactivate']);
-      return line(
+      return commandPart(
         'alarm',
-        plain('action', action),
-        memberId(tuple.id()),
-        plain('alarm', tuple.choice(['NOSPACE', 'CORRUPT'])),
+        fieldPart('action', action),
+        memberPart(tuple.id()),
+        fieldPart('alarm', tuple.choice(['NOSPACE', 'CORRUPT'])),
       );
     }
     case 13:
-      return line('sweep', plain('revision', tuple.number()), plain('change', tuple.number()));
+      return commandPart('sweep', fieldPart('revision', tuple.number()), fieldPart('change', tuple.number()));
     case 14: {
       const action = tuple.choice(['add', 'add-learner', 'remove', 'update', 'promote']);
       const [member, urls] = [tuple.id(), tuple.list((list) => list.text())];
-      return line('change-member', plain('action', action), memberId(member), plain('peer-urls', urls));
+      return commandPart(
+        'change-member',
+        fieldPart('action', action),
+        memberPart(member),
+        fieldPart('peer-urls', urls),
+      );
     }
     case 15:
       return formatAuthChange(tuple, formatKey);
     case 16:
     case 17: {
-      const caller = plain('by', tuple.text());
+      const caller = fieldPart('by', tuple.text());
       tuple.number();
       return joinParts([formatOperation(tuple, formatKey), caller]);
     }
     case 18:
-      return line('raise', plain('data-format', tuple.number()));
+      return commandPart('raise', fieldPart('data-format', tuple.number()));
     case 19:
-      return line('freeze', time('for', tuple.number()), plain('by', tuple.text()), plain('why', tuple.text()));
+      return commandPart(
+        'freeze',
+        durationPart('for', tuple.number()),
+        fieldPart('by', tuple.text()),
+        fieldPart('why', tuple.text()),
+      );
     case 20:
-      return line('freeze-left', time('before', tuple.number()), time('left', tuple.number()));
+      return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
-      return line('bump', plain('revision', tuple.number()), plain('only-if-pending', tuple.number()));
+      return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
   }
@@ -162,23 +174,29 @@ function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
     'grant-permission',
     'revoke-permission',
   ]);
-  const names = [plain('user', tuple.text()), plain('role', tuple.text())];
+  const names = [fieldPart('user', tuple.text()), fieldPart('role', tuple.text())];
   tuple.bytes();
   const range = formatKeyRange(tuple, formatKey);
-  const access = plain('access', tuple.choice(['read', 'write', 'read-write']));
+  const access = fieldPart('access', tuple.choice(['read', 'write', 'read-write']));
   const given = names.filter(({ json }) => !Object.values(json).includes(''));
   const ranged = action.endsWith('-permission') ? range : [];
-  return line('auth', plain('action', action), ...given, ...ranged, ...(action === 'grant-permission' ? [access] : []));
+  return commandPart(
+    'auth',
+    fieldPart('action', action),
+    ...given,
+    ...ranged,
+    ...(action === 'grant-permission' ? [access] : []),
+  );
 }
 
 function formatPut(tuple: Tuple, formatKey: KeyFormatter): Part {
   const [key, value, id, flags] = [tuple.bytes(), tuple.bytes(), tuple.id(), tuple.number()];
-  return line(
+  return commandPart(
     'put',
     { text: `key=${formatKey(key)}`, json: { key } },
     { text: (flags & 2) === 0 ? `value=${formatLength(value)}` : '', json: { value } },
     ...(id === 0n ? [] : [lease('lease', id)]),
-    ...switches(flags, ['prev-kv', 'ignore-value', 'ignore-lease']),
+    ...flagParts(flags, ['prev-kv', 'ignore-value', 'ignore-lease']),
   );
 }
 
@@ -186,11 +204,21 @@ function formatGet(tuple: Tuple, formatKey: KeyFormatter): Part {
   const [range, limit, revision] = [formatKeyRange(tuple, formatKey), tuple.number(), tuple.number()];
   const order = tuple.choice(['', 'ASCEND', 'DESCEND']);
   const by = tuple.choice(['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE']);
-  const only = switches(tuple.number(), ['keys-only', 'count-only']);
+  const only = flagParts(tuple.number(), ['keys-only', 'count-only']);
   const bounds = ['min-mod-rev', 'max-mod-rev', 'min-create-rev', 'max-create-rev'];
-  const numbers = [plain('limit', limit), plain('rev', revision), ...bounds.map((name) => plain(name, tuple.number()))];
-  const sorted = order === '' ? [] : [plain('order', order), plain('sort-by', by)];
-  return line('get', ...range, ...numbers.filter(({ json }) => !Object.values(json).includes(0)), ...sorted, ...only);
+  const numbers = [
+    fieldPart('limit', limit),
+    fieldPart('rev', revision),
+    ...bounds.map((name) => fieldPart(name, tuple.number())),
+  ];
+  const sorted = order === '' ? [] : [fieldPart('order', order), fieldPart('sort-by', by)];
+  return commandPart(
+    'get',
+    ...range,
+    ...numbers.filter(({ json }) => !Object.values(json).includes(0)),
+    ...sorted,
+    ...only,
+  );
 }
 
 /** Prints comparisons as users write them: `mod("a") = 5`. */
@@ -204,7 +232,7 @@ function formatTxn(tuple: Tuple, formatKey: KeyFormatter): Part {
     text: parts.length === 0 ? '' : `${word} (${parts.map(({ text }) => text).join(', ')})`,
     json: { [name]: parts.map(({ json }) => json) },
   });
-  return line(
+  return commandPart(
     'txn',
     part('compares', 'if', compares),
     part('success', 'then', success),
@@ -238,7 +266,7 @@ function formatKeyRange(tuple: Tuple, formatKey: KeyFormatter): readonly Part[] 
 function leases(type: string, tuple: Tuple, read: (list: Tuple) => readonly Part[]): Part {
   const term = tuple.number();
   const each = tuple.list((list) => joinParts(read(list)));
-  return line(type, {
+  return commandPart(type, {
     text: each.map(({ text }) => text).join(' '),
     json: { term, leases: each.map(({ json }) => json) },
   });
@@ -248,15 +276,15 @@ function lease(name: string, id: bigint): Part {
   return { text: `${name}=${hex16(id)}`, json: { [name]: id } };
 }
 
-function memberId(member: bigint): Part {
+function memberPart(member: bigint): Part {
   return { text: `member=${formatId(member)}`, json: { member } };
 }
 
-function time(name: string, ms: number): Part {
+function durationPart(name: string, ms: number): Part {
   return { text: `${name}=${formatDuration(ms)}`, json: { [`${name}Ms`]: ms } };
 }
 
-function plain(name: string, value: string | number | readonly string[]): Part {
+function fieldPart(name: string, value: string | number | readonly string[]): Part {
   return { text: `${name}=${quoteIfNeeded(String(value))}`, json: { [toCamelCase(name)]: value } };
 }
 
@@ -265,8 +293,8 @@ function json(name: string, value: JsonValue): Part {
   return { text: '', json: { [name]: value } };
 }
 
-/** The names whose bit is set. */
-function switches(flags: number, names: readonly string[]): readonly Part[] {
+/** Returns a part for each name whose bit is set in `flags`. */
+function flagParts(flags: number, names: readonly string[]): readonly Part[] {
   return names
     .filter((_, bit) => (flags & (1 << bit)) !== 0)
     .map((name) => ({ text: name, json: { [toCamelCase(name)]: true } }));

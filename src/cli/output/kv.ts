@@ -15,7 +15,7 @@ import { messageBytes, messageJson } from './message.ts';
 import type { KeyStyle, ResponseView } from './output.ts';
 import { type FieldLines, formatId, type Piece } from './text.ts';
 
-const noKey: KeyValue = {
+const emptyKeyValue: KeyValue = {
   key: new Uint8Array(),
   createRevision: 0n,
   modRevision: 0n,
@@ -138,7 +138,7 @@ function eventLines(event: Event, style: KeyStyle, withCause: boolean): readonly
   return [
     `${typeName(event)}${causeText}\n`,
     ...(prevKv ? keyLines(prevKv, style) : []),
-    ...keyLines(kv ?? noKey, style),
+    ...keyLines(kv ?? emptyKeyValue, style),
   ];
 }
 
@@ -148,5 +148,5 @@ function eventFields(lines: FieldLines, event: Event, withCause: boolean): void 
   if (cause !== undefined) lines.plain('Cause', cause);
   if (lease !== undefined) lines.plain('EndedLease', formatId(lease));
   if (event.prevKv) lines.keyValue('Prev', event.prevKv);
-  lines.keyValue('', event.kv ?? noKey);
+  lines.keyValue('', event.kv ?? emptyKeyValue);
 }

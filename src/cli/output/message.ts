@@ -32,7 +32,6 @@ function toJsonObject(name: MessageName, message: Readonly<Record<string, unknow
     const value = message[label];
     const fieldName = protoName(name, label);
     if (hexIds && ['ID', 'clusterId', 'memberId'].includes(label)) return [fieldName, (value as bigint).toString(16)];
-    // Go wraps the field of a oneof in a struct.
     const convert = (each: unknown): JsonValue | undefined =>
       kind in schema && each !== null && each !== undefined
         ? toJsonObject(kind as MessageName, each as Readonly<Record<string, unknown>>, hexIds)

@@ -1,7 +1,6 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
 import { quoteGo } from './go-format.ts';
 
-/** A piece of output. */
 export type Piece = string | Uint8Array;
 
 /** Concatenates pieces to bytes. */
@@ -93,7 +92,7 @@ export class FieldLines {
   }
 
   /** An empty line between list items. */
-  gap(): this {
+  blankLine(): this {
     this.#text += '\n';
     return this;
   }

@@ -53,7 +53,7 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     renewal.client === 'responsive'
   )
     return `${leaderFailure}. The client was reachable, but ${tooShort}`;
-  return describeClient(renewal, timeline.backAgoMs, formatTime);
+  return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
 }
 
 function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: LeaseTimeline): string {
@@ -69,8 +69,13 @@ function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: Lease
 }
 
 /** Describes the client's state, as probed by the member that received the last renewal. */
-function describeClient({ client, member, isGrant }: Renewal, backAgoMs: number, formatTime: TimeFormatter): string {
-  const reappearance = backAgoMs > 0 ? `; it reappeared at ${formatTime(backAgoMs)}` : '; it has not reappeared';
+function describeClient(
+  { client, member, isGrant }: Renewal,
+  reappearedAgoMs: number,
+  formatTime: TimeFormatter,
+): string {
+  const reappearance =
+    reappearedAgoMs > 0 ? `; it reappeared at ${formatTime(reappearedAgoMs)}` : '; it has not reappeared';
   switch (client) {
     case 'closed':
       return `the client closed its connection to ${member}, or its process ended, without revoking the lease`;

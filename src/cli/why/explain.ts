@@ -5,11 +5,11 @@ import { type Holder, type HolderHistory, parseLockMode } from './holders.ts';
 import { formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
 import { buildTimeline, type LeaseTimeline, type MemberReport } from './timeline.ts';
 
-/** Former holders that are shown. */
+/** The number of former holders to show. */
 const pastMax = 3;
-/** Current holders whose leases are explained. Each takes a request to every member. */
+/** The number of current holders whose leases are explained. Each requires a request to every member. */
 const explainedMax = 10;
-/** Waiters that are listed by key. */
+/** The number of waiters to list by key. */
 const waitersMax = 10;
 /** A lease ID has up to 16 hexadecimal digits. The client library prints it with `0x`. */
 const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
@@ -41,7 +41,7 @@ type ExplainResult<W extends MemberReport> = { readonly rows: readonly Row[] } &
 export async function explain<W extends MemberReport>(name: string, sources: Sources<W>): Promise<ExplainResult<W>> {
   const digits = leaseIdPattern.exec(name)?.[1];
   const lease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
-  if (lease !== undefined && (lease.timeline.life ?? lease.timeline.end) !== undefined)
+  if (lease !== undefined && (lease.timeline.live ?? lease.timeline.end) !== undefined)
     return { type: 'lease', explanation: lease, rows: lease.rows };
   const { past, pastCount, present, waiting } = await sources.readHolderHistory(name, pastMax);
   const holders = await Promise.all(
@@ -87,6 +87,6 @@ async function explainLease<W extends MemberReport>(sources: Sources<W>, lease: 
   const nowMs = Date.now();
   const formatTime: TimeFormatter = (agoMs) => formatTimestamp(nowMs - agoMs, nowMs);
   const timeline = buildTimeline(reports, nowMs);
-  const conclusion = timeline.life === undefined ? inferCause(timeline, formatTime) : '';
+  const conclusion = timeline.live === undefined ? inferCause(timeline, formatTime) : '';
   return { lease, reports, timeline, conclusion, rows: timelineRows(lease, timeline, conclusion, formatTime) };
 }

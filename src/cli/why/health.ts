@@ -29,7 +29,7 @@ export function describeProblems<Id>(members: readonly ReportingMember<Id>[]): D
     (observer.report?.problems ?? []).flatMap(({ member, kind }) => {
       const subject = members.find(({ id }) => id === member);
       if (subject === undefined) return [];
-      // The other end of a one-way link, which the subject describes more precisely.
+      // Skip the other end of a one-way link, because the subject's own report is more precise.
       if (kind === 'unreachable' && observes(subject, observer.id, 'one_way_link')) return [];
       return [describe(kind, subject, observer)];
     }),
@@ -124,7 +124,7 @@ export function describeClients(
     .map((load) => ({
       client: load.user === '' ? load.address : `${load.user} (${load.address})`,
       member: load.member,
-      load: loadText(load),
+      load: formatLoad(load),
       isThrottled: isThrottled(load),
     }))
     .filter(({ load }) => load !== '');
@@ -134,7 +134,7 @@ function isThrottled({ refused, delayMs }: ClientLoad): boolean {
   return refused > 0n || delayMs >= throttledDelayMs;
 }
 
-function loadText(load: ClientLoad): string {
+function formatLoad(load: ClientLoad): string {
   return measures
     .filter(([field, , divisor, min]) => load[field] / divisor >= min)
     .map(([field, unit, divisor]) => `${(load[field] / divisor).toLocaleString('en')} ${unit}`)

@@ -31,25 +31,25 @@ export function timelineRows(
   conclusion: string,
   formatTime: TimeFormatter,
 ): readonly Row[] {
-  const { life, end, renewal, leaderChanges, freezes, missing } = timeline;
+  const { live, end, renewal, leaderChanges, freezes, missing } = timeline;
   const rows: Row[] = [];
-  if (life !== undefined && life.leftMs === 0)
-    rows.push([`lease ${hex16(id)}`, `active, remaining TTL unknown (no leader)${formatKeys(life)}`]);
-  else if (life !== undefined)
+  if (live !== undefined && live.leftMs === 0)
+    rows.push([`lease ${hex16(id)}`, `active, remaining TTL unknown (no leader)${formatKeys(live)}`]);
+  else if (live !== undefined)
     rows.push([
       `lease ${hex16(id)}`,
-      `active: ${formatDuration(life.leftMs)} left of ${formatDuration(life.grantedMs)}${formatKeys(life)}`,
+      `active: ${formatDuration(live.leftMs)} left of ${formatDuration(live.grantedMs)}${formatKeys(live)}`,
     ]);
   else if (end !== undefined) rows.push([`lease ${hex16(id)}`, formatEnd(end, formatTime)]);
-  else if (timeline.remembersMs === 0) rows.push([`lease ${hex16(id)}`, 'unknown: no member provided records']);
+  else if (timeline.recordedMs === 0) rows.push([`lease ${hex16(id)}`, 'unknown: no member provided records']);
   else
     rows.push([
       `lease ${hex16(id)}`,
-      `unknown: the members' records cover the last ${formatDuration(timeline.remembersMs)}`,
+      `unknown: the members' records cover the last ${formatDuration(timeline.recordedMs)}`,
     ]);
   if (renewal !== undefined)
     rows.push([renewal.isGrant ? '  granted' : '  last renewed', formatRenewal(renewal, formatTime)]);
-  else if (life !== undefined) rows.push(['  last renewed', 'not through any responding member']);
+  else if (live !== undefined) rows.push(['  last renewed', 'not through any responding member']);
   if (leaderChanges.length > 1)
     rows.push([
       '  meanwhile',
@@ -72,8 +72,8 @@ export function holderRows(
 ): Row[] {
   const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
   if (to === undefined) {
-    const without = lease === 0n ? ', without a lease: it never expires' : '';
-    return [[key, `holds it since ${formatRevision(from)}${without}`], ...indented];
+    const noLeaseNote = lease === 0n ? ', without a lease: it never expires' : '';
+    return [[key, `holds it since ${formatRevision(from)}${noLeaseNote}`], ...indented];
   }
   const held = `held it from ${formatRevision(from)} to revision ${to}`;
   if (timeline?.end?.revision === to) return [[key, `${held}, when its lease ended`], ...indented];
@@ -84,7 +84,7 @@ export function holderRows(
   // A holder that considers its lease lost deletes its key, if it can.
   if (timeline?.end?.cause === 'expired')
     return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
-  const isKnown = cause !== undefined || lease === 0n || timeline?.life !== undefined;
+  const isKnown = cause !== undefined || lease === 0n || timeline?.live !== undefined;
   return [
     [key, `${held}, when ${isKnown ? 'a client deleted or replaced it' : 'it was deleted for an unknown reason'}`],
   ];

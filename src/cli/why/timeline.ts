@@ -59,13 +59,13 @@ export interface LeaseEnd {
 }
 
 export interface LeaseTimeline {
-  readonly life:
+  readonly live:
     | { readonly grantedMs: number; readonly leftMs: number; readonly keyCount: number; readonly key: Uint8Array }
     | undefined;
   readonly end: LeaseEnd | undefined;
   readonly renewal: Renewal | undefined;
   /** When the client reappeared after the lease ended, or 0 if it has not. */
-  readonly backAgoMs: number;
+  readonly reappearedAgoMs: number;
   /** Oldest first. */
   readonly leaderChanges: readonly LeaderChange[];
   /** The longest period without a leader before the lease ended. */
@@ -77,7 +77,7 @@ export interface LeaseTimeline {
   /** Members whose records are missing, because they did not respond or restarted after a renewal could have reached them. */
   readonly missing: readonly { readonly name: string; readonly reason: string }[];
   /** How far back the records of the longest-running member reach. */
-  readonly remembersMs: number;
+  readonly recordedMs: number;
 }
 
 /** With leader changes, a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
@@ -138,7 +138,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     end !== undefined && Number(remembersMs) < neededMs(name) ? [{ name, reason: 'has restarted since' }] : [],
   );
   return {
-    life: life && {
+    live: life && {
       grantedMs: Number(life.grantedMs),
       leftMs: Number(life.leftMs),
       keyCount: Number(life.keyCount),
@@ -146,7 +146,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     },
     end,
     renewal,
-    backAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
+    reappearedAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges,
     leaderless: best?.gap,
     isolation: views.find(({ name }) => name === renewal?.member)?.gap,
@@ -155,7 +155,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
         ? []
         : freezes.filter((each) => each.fromAgoMs > toAgoMs && each.toAgoMs <= (renewal?.agoMs ?? lastTtlAgoMs)),
     missing: [...unreachable, ...restarted],
-    remembersMs: Math.max(0, ...received.map(({ response: { remembersMs } }) => Number(remembersMs))),
+    recordedMs: Math.max(0, ...received.map(({ response: { remembersMs } }) => Number(remembersMs))),
   };
 }
 

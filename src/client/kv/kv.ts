@@ -73,7 +73,7 @@ export class Kv {
     return read(await this.#core.calls.call('deleteRange', request, { kind: 'once' }, options));
   }
 
-  /** Ignores `compacted` on a retry, as an earlier attempt may have done it. */
+  /** Ignores `compacted` on a retry, since an earlier attempt may have succeeded. */
   async compact(revision: bigint, { physical = false, ...settings }: CompactOptions): Promise<void> {
     let attempts = 0;
     const plan = { kind: 'repeatable', onAttempt: () => attempts++ } as const;

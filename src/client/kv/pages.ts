@@ -27,7 +27,7 @@ const pageSizeDefault = 1_000;
 const attemptsMax = 5;
 const zero = Uint8Array.of(0);
 
-/** Yields at least one page; the last may be empty. `settings` apply to each page. Keys are in byte order. */
+/** Yields at least one page; the last may be empty. The timeout applies to each page. Keys are in byte order. */
 export async function* listPages<T>(
   { calls, namespace }: Core,
   range: KeyRange,

@@ -110,14 +110,14 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
       return this;
     }
     if (this.#clauses.success !== undefined) throw invalidArgument('then was already called');
-    return new Txn(this.#core, { ...this.#clauses, success: this.#operations(build) });
+    return new Txn(this.#core, { ...this.#clauses, success: this.#buildBranch(build) });
   }
 
   /** Operations to run if a condition does not hold. */
   else<const M extends Made>(build: Branch<M>): Txn<S, OperationsOf<M>>;
   else(build: Branch<Made>): Txn<S, AnyOperations> {
     if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');
-    return new Txn(this.#core, { ...this.#clauses, failure: this.#operations(build) });
+    return new Txn(this.#core, { ...this.#clauses, failure: this.#buildBranch(build) });
   }
 
   /**
@@ -148,7 +148,7 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
     };
   }
 
-  #operations(build: Branch<Made>): AnyOperations {
+  #buildBranch(build: Branch<Made>): AnyOperations {
     const operations = build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core)));
     return 'request' in operations ? [operations] : operations;
   }

@@ -14,7 +14,7 @@ export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
 const [compareEqual, compareCreate] = [0, 1];
 
 export async function claimKey(
-  context: LeaseContext & { readonly lanes: WatchStreamPool },
+  context: LeaseContext & { readonly watchPool: WatchStreamPool },
   txns: LeasedTxns,
   key: KeyLike,
   value: ValueLike,
@@ -32,16 +32,21 @@ export async function claimKey(
   if (!response.succeeded) return undefined;
   const lease = new Lease(context, granted, label);
   if (!lease.held()) throw withFlags(lease.signal.reason, { mayHaveApplied: true });
-  void revokeWhenKeyLost(lease, context.lanes, keyCopy, getHeader(response).revision);
+  void revokeWhenKeyLost(lease, context.watchPool, keyCopy, getHeader(response).revision);
   return lease;
 }
 
 /**
  * Revokes the lease once the key is no longer attached to it. Renewals alone would keep succeeding on etcd, or if the lease has other keys.
  */
-async function revokeWhenKeyLost(lease: Lease, lanes: WatchStreamPool, key: KeyLike, revision: bigint): Promise<void> {
+async function revokeWhenKeyLost(
+  lease: Lease,
+  watchPool: WatchStreamPool,
+  key: KeyLike,
+  revision: bigint,
+): Promise<void> {
   try {
-    for await (const event of new Watch(lanes, key, { from: revision + 1n, signal: lease.signal })) {
+    for await (const event of new Watch(watchPool, key, { from: revision + 1n, signal: lease.signal })) {
       if (event.type === 'progress') continue;
       const current = event.type === 'resync' ? event.items[0] : event.type === 'put' ? event.kv : undefined;
       if (current?.lease !== lease.id && lease.held()) await lease.revoke();

@@ -1,4 +1,4 @@
-/** The base class of `Client`. */
+/** The lease API of the client. `LeaseCalls` sends the unary RPCs, `Renewer` keeps leases alive, and `Lease` is the user's handle. */
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration, KeyLike, LeaseIdLike, ValueLike } from '../values.ts';
@@ -12,26 +12,26 @@ import { Renewer } from './renewer.ts';
 import { type LeaseInfo, type ScanLeasesOptions, scanLeases } from './scan.ts';
 import type { Renewed } from './tracked-lease.ts';
 
-/** The lease methods of `Client`. */
+/** The base class of `Client`, with its lease methods. */
 export class LeaseClient {
   /** @internal */ readonly core: Core;
-  readonly #calls: LeaseCalls;
+  readonly #leaseCalls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
-  /** @internal */ readonly lanes: WatchStreamPool;
+  /** @internal The client's watch streams. */ readonly lanes: WatchStreamPool;
 
   /** @internal */
   constructor(core: Core) {
     this.core = core;
-    this.#calls = new LeaseCalls(core);
+    this.#leaseCalls = new LeaseCalls(core);
     this.#renewer = new Renewer(core);
-    this.leasedTxns = new LeasedTxns(core, this.#calls);
+    this.leasedTxns = new LeasedTxns(core, this.#leaseCalls);
     this.lanes = new WatchStreamPool(core);
   }
 
-  /** @internal */
+  /** @internal The dependencies of a `Lease`. */
   get leaseParts(): LeaseContext {
-    return { core: this.core, calls: this.#calls, renewer: this.#renewer };
+    return { core: this.core, calls: this.#leaseCalls, renewer: this.#renewer };
   }
 
   /** Grants a lease and keeps it alive until it is closed, revoked, detached or lost; see `Lease`. */
@@ -47,12 +47,12 @@ export class LeaseClient {
    * if (job !== undefined) await work({ signal: job.signal });
    */
   claim(key: KeyLike, value: ValueLike, options: ClaimOptions): Promise<Lease | undefined> {
-    return claimKey({ ...this.leaseParts, lanes: this.lanes }, this.leasedTxns, key, value, options);
+    return claimKey({ ...this.leaseParts, watchPool: this.lanes }, this.leasedTxns, key, value, options);
   }
 
   /** Grants a lease without keeping it alive; `lease` does both. */
   grant(ttl: Duration, options?: GrantOptions): Promise<Granted> {
-    return this.#calls.grant(ttl, options);
+    return this.#leaseCalls.grant(ttl, options);
   }
 
   /**
@@ -76,17 +76,17 @@ export class LeaseClient {
 
   /** Revokes a lease and deletes its keys. */
   revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
-    return this.#calls.revoke(id, settings);
+    return this.#leaseCalls.revoke(id, settings);
   }
 
   /** Returns the remaining TTL of a lease, and its keys if `keys` is true. A missing lease is not an error: its `ttl` is -1. */
   timeToLive(id: LeaseIdLike, options?: CallSettings & { readonly keys?: boolean }): Promise<TimeToLive> {
-    return this.#calls.timeToLive(id, options);
+    return this.#leaseCalls.timeToLive(id, options);
   }
 
   /** Lists the ids of all leases in the cluster, including those of other clients. */
   leases(settings?: CallSettings): Promise<readonly bigint[]> {
-    return this.#calls.leases(settings);
+    return this.#leaseCalls.leases(settings);
   }
 
   /**

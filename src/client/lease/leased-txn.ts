@@ -12,7 +12,7 @@ import type { Sparse } from '../wire/codec.ts';
 import type { TxnRequest, TxnResponse } from '../wire/messages.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 
-export interface LeasedTxn {
+export interface LeasedTxnResult {
   readonly response: TxnResponse;
   /** Valid only if the transaction succeeded. */
   readonly granted: Granted;
@@ -20,13 +20,13 @@ export interface LeasedTxn {
 
 export class LeasedTxns {
   readonly #core: Core;
-  readonly #calls: LeaseCalls;
+  readonly #leaseCalls: LeaseCalls;
   /** True once the cluster has rejected the combined RPC as unimplemented. */
   #unsupported = false;
 
   constructor(core: Core, calls: LeaseCalls) {
     this.#core = core;
-    this.#calls = calls;
+    this.#leaseCalls = calls;
   }
 
   /** `buildTxn` returns the transaction, whose `success` puts use the given lease. Like any write, it is sent only once. */
@@ -34,7 +34,7 @@ export class LeasedTxns {
     ttl: Duration,
     buildTxn: (lease: bigint) => Sparse<TxnRequest>,
     settings: CallSettings,
-  ): Promise<LeasedTxn> {
+  ): Promise<LeasedTxnResult> {
     const budget = createBudget(this.#core, settings);
     if (!this.#unsupported) {
       try {
@@ -51,11 +51,11 @@ export class LeasedTxns {
     ttl: Duration,
     buildTxn: (lease: bigint) => Sparse<TxnRequest>,
     settings: CallSettings,
-  ): Promise<LeasedTxn> {
+  ): Promise<LeasedTxnResult> {
     const { calls, clock } = this.#core;
     const seconds = ttlSeconds(ttl);
     const ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
-    const id = this.#calls.newId();
+    const id = this.#leaseCalls.newId();
     let sent: Instant = readClocks(clock);
     const onAttempt = (): void => {
       sent = readClocks(clock);
@@ -69,13 +69,13 @@ export class LeasedTxns {
     ttl: Duration,
     buildTxn: (lease: bigint) => Sparse<TxnRequest>,
     budget: Budget,
-  ): Promise<LeasedTxn> {
-    const granted = await this.#calls.grant(ttl, budget()).catch((error: unknown) => {
+  ): Promise<LeasedTxnResult> {
+    const granted = await this.#leaseCalls.grant(ttl, budget()).catch((error: unknown) => {
       // The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
     });
     // A lease that cannot be revoked in time expires.
-    const revoke = (): Promise<void> => this.#calls.revoke(granted.id, budget()).catch(() => undefined);
+    const revoke = (): Promise<void> => this.#leaseCalls.revoke(granted.id, budget()).catch(() => undefined);
     try {
       const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, budget());
       if (!response.succeeded) await revoke();

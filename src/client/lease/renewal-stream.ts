@@ -48,7 +48,7 @@ export class RenewalStream {
   readonly #clock: Clock;
   readonly #listener: RenewalStreamListener;
   /** Members without the batch protocol, until their connection breaks. */
-  readonly #withoutBatch = new WeakSet<Channel>();
+  readonly #batchUnsupported = new WeakSet<Channel>();
   #inFlight = new Map<bigint, RenewalBatch>();
   /** The number of the last batch. */
   #batchCount = 0;
@@ -171,7 +171,7 @@ export class RenewalStream {
     };
     let protocol: RenewalProtocol = etcdProtocol;
     const selectPath = (channel: Channel): string => {
-      protocol = this.#withoutBatch.has(channel) ? etcdProtocol : batchProtocol;
+      protocol = this.#batchUnsupported.has(channel) ? etcdProtocol : batchProtocol;
       return protocol.path;
     };
     const sink = {
@@ -202,9 +202,9 @@ export class RenewalStream {
     stream.call.cancel();
     if (signal.aborted || moved) return { error, shouldFallBack: false, moved };
     const shouldFallBack = error.code === 'unimplemented' && protocol === batchProtocol;
-    if (shouldFallBack) this.#withoutBatch.add(stream.channel);
+    if (shouldFallBack) this.#batchUnsupported.add(stream.channel);
     else {
-      this.#withoutBatch.delete(stream.channel);
+      this.#batchUnsupported.delete(stream.channel);
       this.#core.streams.reportFailure(stream.channel, error);
     }
     return { error, shouldFallBack, moved };

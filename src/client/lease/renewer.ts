@@ -19,7 +19,7 @@ import {
   type RenewalBatch,
   TrackedLease,
 } from './tracked-lease.ts';
-import { stallMs, WakeTimer } from './wake-timer.ts';
+import { stallThresholdMs, WakeTimer } from './wake-timer.ts';
 
 export interface TrackOptions {
   /** The lease's grant, or an earlier renewal. */
@@ -34,9 +34,9 @@ export class Renewer {
   readonly #leases = new Map<bigint, TrackedLease>();
   readonly #schedule: Schedule;
   readonly #ready: ReadyQueue;
-  readonly #shortest = new ShortestTtl();
+  readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
-  #flushing = false;
+  #flushScheduled = false;
   /** Wall clock minus monotonic clock, when last read. */
   #wallAheadMs: number;
   #idleSinceMs = 0;
@@ -136,7 +136,7 @@ export class Renewer {
       onWritable: () => this.#flush(),
       onResponse: (id, ttlMs, batch) => this.#onResponse(id, ttlMs, batch),
       onBroken: (unanswered, error) => this.#onBroken(unanswered, error),
-      shortestTtlMs: () => this.#shortest.ttlMs,
+      shortestTtlMs: () => this.#shortestTtl.ttlMs,
     };
   }
 
@@ -174,7 +174,7 @@ export class Renewer {
     for (const lease of [...this.#ready]) if (!lease.confirmed) this.#markLost(lease, 'unreachable');
   }
 
-  /** Sends ready renewals, as many as the stream takes. */
+  /** Sends as many ready renewals as the stream has capacity for. */
   #flush(): void {
     if (this.#closed) return;
     for (
@@ -199,10 +199,10 @@ export class Renewer {
 
   #enqueue(lease: TrackedLease): void {
     this.#ready.add(lease);
-    if (this.#flushing) return;
-    this.#flushing = true;
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
     queueMicrotask(() => {
-      this.#flushing = false;
+      this.#flushScheduled = false;
       this.#flush();
     });
   }
@@ -211,7 +211,7 @@ export class Renewer {
     const previousTtlMs = lease.ttlMs;
     lease.extend(sent, ttlMs);
     if (previousTtlMs === ttlMs) return;
-    this.#shortest.change(previousTtlMs, ttlMs);
+    this.#shortestTtl.change(previousTtlMs, ttlMs);
     this.#schedule.scheduleDeadlineCheck(lease);
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
     else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#core.clock.random()));
@@ -234,7 +234,7 @@ export class Renewer {
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#core.clock);
     this.#checkWallClock(wallMs - nowMs);
     this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
-    const stalled = lateMs > stallMs && !this.#stalled;
+    const stalled = lateMs > stallThresholdMs && !this.#stalled;
     this.#stalled = stalled;
     if (stalled) {
       // Responses may be waiting in the socket, so read them first. This is not done twice in a row, since the process may always be slow.
@@ -285,7 +285,7 @@ export class Renewer {
     if (this.#leases.get(lease.id) === lease) this.#leases.delete(lease.id);
     this.#ready.delete(lease);
     this.#schedule.remove(lease);
-    this.#shortest.change(lease.ttlMs, 0);
+    this.#shortestTtl.change(lease.ttlMs, 0);
     if (this.#leases.size > 0 || this.#closed) return;
     this.#idleSinceMs = this.#core.clock.monotonicMs();
     this.#timer.cancel();

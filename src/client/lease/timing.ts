@@ -27,14 +27,14 @@ export function deadlineResolutionMs(ttlMs: number): number {
 }
 
 /**
- * The first renewal after a grant: a random point in the second half of a period. It sets the lease's phase, so that leases granted
- * together are not renewed together for ever. `random` is in [0, 1).
+ * Returns the time of the first renewal after a grant: a random point in the second half of a period. This sets the lease's phase, which
+ * spreads out the renewals of leases that were granted together. `random` is in [0, 1).
  */
 export function firstDueMs(sentMs: number, ttlMs: number, random: number): number {
   return sentMs + periodMs(ttlMs) * (0.5 + random / 2);
 }
 
-/** The next renewal after one that was sent: in phase, and at least half a period later. `dueMs` is any point of the phase. */
+/** Returns the time of the renewal after the one sent at `sentMs`: at least half a period later, and whole periods from `dueMs`. */
 export function nextDueMs(dueMs: number, sentMs: number, ttlMs: number): number {
   return alignToPhase(dueMs, sentMs + periodMs(ttlMs) / 2, periodMs(ttlMs));
 }

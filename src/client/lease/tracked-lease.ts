@@ -55,7 +55,7 @@ export class TrackedLease {
   #safeMs = 0;
   /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
   dueMs = 0;
-  /** Its slots in the schedule; undefined if it has none. */
+  /** The lease's slots in `Schedule`; undefined if it is not scheduled. */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
   /** The first batch whose response a caller is waiting for; 0 if no caller waits. */

@@ -1,8 +1,8 @@
 /** A timer that fires at the earliest of the requested times, and detects process pauses from its own lateness. */
 import type { Clock, Timer } from '../clock.ts';
 
-/** If the timer fires this much too late, the process is assumed to have been paused. */
-export const stallMs = 200;
+/** If the timer fires later than this, the process is assumed to have been paused. */
+export const stallThresholdMs = 200;
 
 export class WakeTimer {
   readonly #clock: Clock;
@@ -35,7 +35,7 @@ export class WakeTimer {
   stallSinceMs(sinceMs: number): number {
     const lateMs = this.#clock.monotonicMs() - this.#atMs;
     const lastStallMs = this.#lastStall.detectedMs > sinceMs ? this.#lastStall.ms : 0;
-    return Math.max(lastStallMs, lateMs > stallMs ? lateMs : 0);
+    return Math.max(lastStallMs, lateMs > stallThresholdMs ? lateMs : 0);
   }
 
   cancel(): void {
@@ -49,7 +49,7 @@ export class WakeTimer {
   #recordLateness(): number {
     const detectedMs = this.#clock.monotonicMs();
     const ms = detectedMs - this.#atMs;
-    if (ms > stallMs) this.#lastStall = { ms, detectedMs };
+    if (ms > stallThresholdMs) this.#lastStall = { ms, detectedMs };
     return ms;
   }
 }

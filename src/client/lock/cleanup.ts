@@ -22,12 +22,12 @@ export interface Removal {
   readonly handle: SessionHandle;
 }
 
-/** Delays between checks for a late key: 1 s, 2 s and so on, 17 minutes in all. */
+/** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
 /** The same limit for a key whose lease is not renewed: half a minute in total. A key that arrives later expires. */
 const strayRechecksMax = 5;
-/** Retries after the session is lost. The cluster may restart the lease's TTL after an outage, and the key would block others that long. */
+/** Maximum retries after the session is lost. They matter because an outage may restart the TTL, and the key blocks other waiters. */
 const retriesWithoutSessionMax = 16;
 /** Deletions per transaction; the default of `--max-txn-ops` is 128. */
 const batchMax = 64;
@@ -70,7 +70,7 @@ export class Cleanup {
     }
   }
 
-  /** Deletes a key that an unanswered request may have created with a lease of its own, or may still create. Never rejects. */
+  /** Deletes a key that an unanswered `TryLockFastPath` request may have created, or may still create. Never rejects. */
   async removeStray(key: Uint8Array): Promise<void> {
     const { clock, closed } = this.#core;
     this.track(key);
@@ -124,7 +124,7 @@ export class Cleanup {
     for (let check = 0; check < rechecksMax; check++) {
       await sleep(this.#core.clock, recheckMs * 2 ** check, session.signal);
       if (!session.held()) return;
-      // A late key has another create revision.
+      // A key that was created late has a different create revision, so no token is compared.
       await this.delete({ key, token: undefined }, { signal: session.signal }).catch(() => {});
     }
   }

@@ -49,7 +49,7 @@ export class TryLockFastPath {
       this.#lastRejection = { seconds, untilMs: clock.monotonicMs() + rejectionCacheMs };
       if (!attempts.inDoubt) return 'undecided';
     }
-    await this.#clear(key, wait);
+    await this.#deleteOwnKey(key, wait);
     return 'undecided';
   }
 
@@ -84,7 +84,7 @@ export class TryLockFastPath {
   }
 
   /** Deletes a key that the next attempt would mistake for another client's. */
-  async #clear(key: Uint8Array, wait: Wait): Promise<void> {
+  async #deleteOwnKey(key: Uint8Array, wait: Wait): Promise<void> {
     try {
       await wait.retry(() => this.#cleanup.delete({ key, token: undefined }, { signal: wait.signal }));
     } finally {

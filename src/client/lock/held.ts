@@ -22,9 +22,9 @@ export class Held implements AsyncDisposable {
    * with each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
    */
   readonly token: bigint;
-  /** @internal */
+  /** @internal The state that all locks of the client share. */
   protected readonly parts: QueueContext;
-  /** @internal */
+  /** @internal The lock's key in its queue. */
   protected readonly place: AcquiredKey;
   readonly #lost = new AbortController();
   readonly #unsubscribes: (() => void)[] = [];
@@ -32,7 +32,7 @@ export class Held implements AsyncDisposable {
   /** The last request to delete the key failed. */
   #releaseFailed = false;
 
-  /** Internal: created for an admitted key. */
+  /** Use `client.lock`. */
   constructor(parts: QueueContext, place: AcquiredKey) {
     this.parts = parts;
     this.place = place;
@@ -158,7 +158,7 @@ export class Held implements AsyncDisposable {
   async #watchKey(): Promise<void> {
     const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {
-      for await (const event of new Watch(this.parts.lanes, this.key, options)) {
+      for await (const event of new Watch(this.parts.watchPool, this.key, options)) {
         const stillExists =
           event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);
         if (!stillExists && event.type !== 'progress') this.end(keyDeletedError());

@@ -14,9 +14,9 @@ export class Locking {
   readonly #context: QueueContext;
   readonly #sessions: Sessions;
 
-  constructor(leaseContext: LeaseContext, lanes: WatchStreamPool, createLease: LeaseFactory) {
+  constructor(leaseContext: LeaseContext, watchPool: WatchStreamPool, createLease: LeaseFactory) {
     const { core } = leaseContext;
-    this.#context = { core, lanes, cleanup: new Cleanup(core) };
+    this.#context = { core, watchPool, cleanup: new Cleanup(core) };
     this.#sessions = new Sessions(createLease);
     this.locks = new Locks(this.#context, this.#sessions, new TryLockFastPath(leaseContext, this.#context.cleanup));
   }

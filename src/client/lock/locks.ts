@@ -30,7 +30,7 @@ export interface SemaphoreOptions extends LockOptions {
 /** A callback that runs while a lock is held. */
 export type LockCallback<T> = (held: Held) => T | Promise<T>;
 
-type Kind = 'lock' | 'read lock' | 'semaphore';
+type LockKind = 'lock' | 'read lock' | 'semaphore';
 
 interface LockRequest {
   readonly queue: WireRange;
@@ -55,7 +55,7 @@ export class Locks {
   }
 
   /** `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the `Held`. */
-  async acquire(kind: Kind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
+  async acquire(kind: LockKind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
     const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
     const acquired = await (request.timeoutMs === 0 ? this.#try(request) : this.#waitFor(request));
     if (acquired !== undefined) return await this.#hold(acquired, request);
@@ -63,7 +63,7 @@ export class Locks {
   }
 
   /** Like `acquire`, but resolves to undefined if the lock is not free. */
-  async tryAcquire(kind: Kind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
+  async tryAcquire(kind: LockKind, name: KeyLike, args: readonly unknown[]): Promise<unknown> {
     const request = parseLockRequest(kind, name, args, this.#context.core.namespace);
     const acquired = await this.#try(request);
     return acquired === undefined ? undefined : await this.#hold(acquired, request);
@@ -117,7 +117,7 @@ export class Locks {
 }
 
 /** Validates the arguments of a lock method. Throws `invalid_argument`. */
-function parseLockRequest(kind: Kind, name: KeyLike, args: readonly unknown[], namespace: Uint8Array): LockRequest {
+function parseLockRequest(kind: LockKind, name: KeyLike, args: readonly unknown[], namespace: Uint8Array): LockRequest {
   const [argument, callback] = typeof args[0] === 'function' ? [undefined, args[0]] : args;
   const options: Partial<SemaphoreOptions> = argument ?? {};
   const { limit, timeout } = options;

@@ -49,7 +49,10 @@ export interface Blockers {
   readonly count: number;
 }
 
-/** Undefined if the waiter is admitted. Its own mode comes first, so that a writer's release does not wake a whole semaphore queue. */
+/**
+ * Returns undefined if the waiter is admitted. Keys of its own mode are checked first, so that a writer's release does not wake a whole
+ * semaphore queue.
+ */
 export function findBlockers({ capacity }: Mode, { sameMode, otherMode }: Predecessors): Blockers | undefined {
   if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };
   if (otherMode !== undefined) return { keys: [otherMode], count: 1 };

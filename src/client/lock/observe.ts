@@ -11,7 +11,7 @@ import type { WatchEvent } from '../watch/events.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { QueueContext } from './queue.ts';
-import { oldestRange } from './queue-txns.ts';
+import { oldestKeyRequest } from './queue-txns.ts';
 
 /** A leader, as other clients see it. */
 export interface Leader {
@@ -27,7 +27,7 @@ export interface Leader {
 
 /** Reads the current leader: the oldest key in the queue. */
 export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
-  const { kvs } = await core.calls.call('range', oldestRange(queue), { kind: 'read' }, settings);
+  const { kvs } = await core.calls.call('range', oldestKeyRequest(queue), { kind: 'read' }, settings);
   return kvs[0] === undefined
     ? undefined
     : toLeader(new KeyValue(kvs[0], { namespace: core.namespace, codec: rawCodec }));
@@ -39,7 +39,7 @@ function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
 
 /** Yields the current leader, then each change. Ends when `stop` aborts. Throws on a permanent error. */
 export async function* observeLeaders(
-  { core, lanes }: QueueContext,
+  { core, watchPool }: QueueContext,
   queue: WireRange,
   stop: AbortSignal,
 ): AsyncGenerator<Leader | undefined, void, undefined> {
@@ -48,11 +48,11 @@ export async function* observeLeaders(
   try {
     const { items, revision } = await listCandidates(core, range, stop);
     candidates.reset(items);
-    yield* candidates.unread();
-    await using watch = new Watch(lanes, range, { from: revision + 1n, signal: stop });
+    yield* candidates.takeUnread();
+    await using watch = new Watch(watchPool, range, { from: revision + 1n, signal: stop });
     for (let events = await watch.batch(); events !== undefined; events = await watch.batch()) {
       candidates.apply(events);
-      yield* candidates.unread();
+      yield* candidates.takeUnread();
     }
   } catch (error) {
     if (!stop.aborted || core.closed.aborted) throw error;
@@ -96,8 +96,8 @@ class Candidates {
     this.#checkLeader();
   }
 
-  /** Leaders not yet reported. */
-  *unread(): Generator<Leader | undefined, void, undefined> {
+  /** Removes and yields the leaders that have not been reported yet. */
+  *takeUnread(): Generator<Leader | undefined, void, undefined> {
     while (this.#unread.length > 0) yield this.#unread.shift();
   }
 

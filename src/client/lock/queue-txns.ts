@@ -57,17 +57,17 @@ function subtractRange(inner: WireRange, outer: WireRange): readonly WireRange[]
   ];
 }
 
-function otherModes({ queue, mode }: QueueKey): readonly WireRange[] {
+function otherModeRanges({ queue, mode }: QueueKey): readonly WireRange[] {
   return mode === exclusive ? [] : subtractRange(tagRange(queue, mode.tag), queue);
 }
 
-function otherLimits({ queue, mode }: QueueKey): readonly WireRange[] {
+function otherLimitRanges({ queue, mode }: QueueKey): readonly WireRange[] {
   return mode.tag.startsWith(semaphoreTag)
     ? subtractRange(tagRange(queue, mode.tag), tagRange(queue, semaphoreTag))
     : [];
 }
 
-/** A candidate's key as of one response. */
+/** The revisions of a candidate's key, as of one response. */
 export interface Revisions {
   /** Create revision of the key. */
   readonly token: bigint;
@@ -88,12 +88,12 @@ export interface Entry extends Revisions {
  */
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, onlyIfFree: boolean): Txn {
   const { queue, mode, key } = candidate;
-  const excluding = mode === exclusive ? [queue] : otherModes(candidate);
-  const absent = [{ key }, ...(onlyIfFree ? excluding : otherLimits(candidate))];
+  const excluding = mode === exclusive ? [queue] : otherModeRanges(candidate);
+  const absent = [{ key }, ...(onlyIfFree ? excluding : otherLimitRanges(candidate))];
   const counts = (): readonly Range[] =>
     [queue, tagRange(queue, mode.tag)].map((range) => ({ ...range, countOnly: true }));
-  const state = mode === exclusive ? [oldestRange(queue)] : counts();
-  const conflicts = otherLimits(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
+  const state = mode === exclusive ? [oldestKeyRequest(queue)] : counts();
+  const conflicts = otherLimitRanges(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
   return {
     // A compare on a range holds if it does for every key in it.
     compare: absent.map((range) => ({ ...range, target: target.create, result: equal, createRevision: 0n })),
@@ -107,7 +107,7 @@ function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
 }
 
 /** Reads the oldest key of the queue. */
-export function oldestRange(queue: WireRange): Range {
+export function oldestKeyRequest(queue: WireRange): Range {
   return { ...queue, limit: 1n, sortOrder: sort.ascend, sortTarget: sort.byCreate };
 }
 
@@ -117,7 +117,7 @@ export function parseEntry(candidate: QueueKey, response: TxnResponse): Entry | 
   const own = firstKv(response, 0);
   if (!response.succeeded && own === undefined) {
     const conflict = firstKv(response, 3) ?? firstKv(response, 4);
-    if (conflict !== undefined) throw limitConflict(candidate, conflict.key);
+    if (conflict !== undefined) throw limitConflictError(candidate, conflict.key);
     return undefined;
   }
   const token = own?.createRevision ?? revision;
@@ -132,7 +132,7 @@ function allFit({ capacity }: Mode, { responses }: TxnResponse): boolean {
   return count(1) === count(2) && count(2) <= capacity;
 }
 
-function limitConflict({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {
+function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): LeaseError {
   const name = JSON.stringify(decodeUtf8(queue.key.subarray(0, -1)));
   const [limit] = decodeUtf8(other.subarray(queue.key.length + semaphoreTag.length)).split(':');
   const remedy = 'use the same limit, or change it when the semaphore has no holders or waiters';
@@ -146,7 +146,7 @@ function limitConflict({ queue, mode }: QueueKey, other: Uint8Array): LeaseError
 export function positionTxn(candidate: QueueKey, token: bigint): Txn {
   const older = { keysOnly: true, maxCreateRevision: token - 1n, sortOrder: sort.descend, sortTarget: sort.byCreate };
   const limit = BigInt(lookahead(candidate.mode));
-  const others = otherModes(candidate).map((range) => ({ ...range, ...older, limit: 1n }));
+  const others = otherModeRanges(candidate).map((range) => ({ ...range, ...older, limit: 1n }));
   const same = limit === 0n ? [] : [{ ...tagRange(candidate.queue, candidate.mode.tag), ...older, limit }];
   return { success: [{ key: candidate.key }, ...others, ...same].map(toRangeOp) };
 }
@@ -159,7 +159,7 @@ export function parsePosition(candidate: QueueKey, response: TxnResponse, token:
   const own = firstKv(response, 0);
   if (own?.createRevision !== token) return undefined;
   const ranges = response.responses.slice(1).map(({ responseRange }) => responseRange?.kvs ?? []);
-  const others = ranges.splice(0, otherModes(candidate).length).flat();
+  const others = ranges.splice(0, otherModeRanges(candidate).length).flat();
   return {
     token,
     modRevision: own.modRevision,
@@ -169,7 +169,7 @@ export function parsePosition(candidate: QueueKey, response: TxnResponse, token:
   };
 }
 
-/** Holds while the key has this token and this lease. */
+/** Returns compares that succeed while the key has this token and this lease. */
 export function heldCompares(key: Uint8Array, token: bigint, lease: bigint): Guard['compare'] {
   return [
     { target: target.create, result: equal, key, createRevision: token },

@@ -27,14 +27,13 @@ import { lostError, type Wait } from './wait.ts';
 /** Shared by all locks and elections of a client. */
 export interface QueueContext {
   readonly core: Core;
-  /** The client's watch streams. */
-  readonly lanes: WatchStreamPool;
+  readonly watchPool: WatchStreamPool;
   readonly cleanup: Cleanup;
 }
 
 /** An admitted key, which its holder must eventually delete. */
 export interface AcquiredKey extends Revisions {
-  /** Full key. */
+  /** The key, including the client's namespace. */
   readonly key: Uint8Array;
   /** See `Removal`. */
   readonly createInDoubt: boolean;
@@ -76,7 +75,7 @@ export class Candidate {
     const admitted = await this.#underSession(async (signal) => {
       const entry = await this.#enter(false, signal);
       if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
-      return entry.admitted ? entry : await this.#untilAdmitted(entry.token, signal);
+      return entry.admitted ? entry : await this.#waitForAdmission(entry.token, signal);
     });
     return this.#complete(admitted);
   }
@@ -132,7 +131,7 @@ export class Candidate {
     return { key, token, modRevision, revision, createInDoubt: this.#unanswered > 0, handle };
   }
 
-  /** Never rejects. */
+  /** Leaves the queue and releases the session handle. Never rejects. */
   async #leave(): Promise<void> {
     const { cleanup } = this.#context;
     const removal = {
@@ -165,13 +164,13 @@ export class Candidate {
     return entry;
   }
 
-  async #untilAdmitted(token: bigint, signal: AbortSignal): Promise<Revisions> {
+  async #waitForAdmission(token: bigint, signal: AbortSignal): Promise<Revisions> {
     for (;;) {
       const position = await this.#readPosition(token, signal);
       const blockers = findBlockers(this.#queueKey.mode, position);
       if (blockers === undefined) return position;
       this.#wait.blockedBy = 'earlier requests were still in its queue';
-      await this.#untilDeleted(blockers, position.revision, signal);
+      await this.#waitForDeletions(blockers, position.revision, signal);
     }
   }
 
@@ -185,15 +184,17 @@ export class Candidate {
   }
 
   /** Resolves when enough blockers or the candidate's own key may have been deleted after `revision`, or when `signal` aborts. */
-  async #untilDeleted({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
-    const { core, lanes } = this.#context;
-    const local = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
-    const own = local(this.#queueKey.key);
+  async #waitForDeletions({ keys, count }: Blockers, revision: bigint, signal: AbortSignal): Promise<void> {
+    const { core, watchPool } = this.#context;
+    const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
+    const own = stripNamespace(this.#queueKey.key);
     const ownId = keyId(own);
-    const blockers = new Set(keys.map(local).map(keyId));
+    const blockers = new Set(keys.map(stripNamespace).map(keyId));
     const ranges: readonly KeyRange[] =
-      keys.length < keyWatchesMax ? [own, ...keys.map(local)] : [{ prefix: local(this.#queueKey.queue.key) }];
-    const watches = ranges.map((range) => new Watch(lanes, range, { from: revision + 1n, only: 'delete', signal }));
+      keys.length < keyWatchesMax
+        ? [own, ...keys.map(stripNamespace)]
+        : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
+    const watches = ranges.map((range) => new Watch(watchPool, range, { from: revision + 1n, only: 'delete', signal }));
     const follow = async (watch: Watch): Promise<void> => {
       for await (const event of watch) {
         // Any other event is a resync, after which deletions may have been missed.

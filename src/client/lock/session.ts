@@ -113,12 +113,12 @@ export class Sessions {
   }
 
   /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */
-  async acquire(given: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
-    if (given !== undefined) {
+  async acquire(explicit: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
+    if (explicit !== undefined) {
       if (ttl !== undefined)
         throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
-      if (!given.held()) throw lostError(given.signal);
-      return explicitHandle(given);
+      if (!explicit.held()) throw lostError(explicit.signal);
+      return explicitHandle(explicit);
     }
     const ttlMs = durationMs(ttl ?? defaultSessionTtl, 'ttl');
     const entry = this.#getOrCreate(ttlMs);

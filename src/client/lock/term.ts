@@ -14,26 +14,26 @@ import { firstKv, heldCompares, proclaimTxn } from './queue-txns.ts';
 const attemptsMax = 3;
 
 export class Term extends Held {
-  readonly #signal = new AbortController();
+  readonly #abort = new AbortController();
   #modRevision: bigint;
   /** Proclamations run in order, so that the last one requested is the last one visible. */
   #lastProclaim: Promise<void> = Promise.resolve();
 
-  /** Internal. `signal` also fires with `stop`, the end of the campaign. */
+  /** Use `Election.campaign`. `stop` aborts when the campaign ends, and aborts the term's `signal` too. */
   constructor(context: QueueContext, acquired: AcquiredKey, stop: AbortSignal) {
     super(context, acquired);
     this.#modRevision = acquired.modRevision;
-    const unsubscribe = onAbort(stop, () => this.#signal.abort(stop.reason));
+    const unsubscribe = onAbort(stop, () => this.#abort.abort(stop.reason));
     onAbort(this.lost(), () => {
       unsubscribe();
-      this.#signal.abort(this.lost().reason);
+      this.#abort.abort(this.lost().reason);
     });
   }
 
   /** Like a lock's `signal`, but it also aborts with the campaign's signal. The term is then still held until its loop iteration ends. */
   override get signal(): AbortSignal {
     this.lost();
-    return this.#signal.signal;
+    return this.#abort.signal;
   }
 
   /**

@@ -9,7 +9,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** May be infinite. If undefined, each request has the client's timeout, and the first failure ends the wait. */
   readonly timeoutMs: number | undefined;
-  /** What is awaited, for the timeout error. */
+  /** Names the lock or election in the timeout error. */
   readonly subject: string;
 }
 

@@ -21,9 +21,9 @@ interface Waiter {
 export class DesiredValue {
   readonly #clock: Clock;
   #value: Uint8Array;
-  /** Number of the newest value. */
+  /** The version of `#value`. Each `set` increments it. */
   #version = 1;
-  /** Number of the newest value that was written or rejected. */
+  /** The latest version that was written or rejected. */
   #settledVersion = 0;
   #lastWritten: Uint8Array;
   readonly #waiters = new Set<Waiter>();
@@ -63,7 +63,7 @@ export class DesiredValue {
     });
   }
 
-  /** The newest value, written or not. */
+  /** Returns a write of the latest value, even if that value has been written before. */
   take(): PendingWrite {
     const version = this.#version;
     const value = this.#value;

@@ -26,7 +26,7 @@ export interface LeaseSource {
 }
 
 /** Maximum number of lost leases to remember. */
-const formerMax = 8;
+const formerIdsMax = 8;
 const backoffMsMin = 100;
 const backoffMsMax = 5_000;
 
@@ -34,10 +34,10 @@ class DedicatedLeaseSource implements LeaseSource {
   readonly exhausted = false;
   readonly #context: LeaseContext;
   readonly #ttl: Duration;
-  /** Newest last. */
-  #former: bigint[] = [];
+  /** Earlier leases that have not been revoked yet, newest last. */
+  #formerIds: bigint[] = [];
   #lease: Lease | undefined;
-  #fresh = false;
+  #isNewlyGranted = false;
 
   constructor(context: LeaseContext, ttl: Duration) {
     this.#context = context;
@@ -46,7 +46,7 @@ class DedicatedLeaseSource implements LeaseSource {
 
   async lease(settings: CallSettings): Promise<Lease> {
     if (this.#lease?.held() !== true) this.detach();
-    this.#fresh = this.#lease === undefined;
+    this.#isNewlyGranted = this.#lease === undefined;
     this.#lease ??= await createLease(this.#context, { ...settings, ttl: this.#ttl });
     return this.#lease;
   }
@@ -54,18 +54,18 @@ class DedicatedLeaseSource implements LeaseSource {
   /** A reused lease may have expired along with the key, so retry. A newly granted one should still exist. */
   onLeaseNotFound(): boolean {
     this.detach();
-    return !this.#fresh;
+    return !this.#isNewlyGranted;
   }
 
   detach(): void {
     if (this.#lease === undefined) return;
-    this.#former = [...this.#former, this.#lease.id].slice(-formerMax);
+    this.#formerIds = [...this.#formerIds, this.#lease.id].slice(-formerIdsMax);
     void this.#lease.detach();
     this.#lease = undefined;
   }
 
   owns(lease: bigint): boolean {
-    return lease === this.#lease?.id || this.#former.includes(lease);
+    return lease === this.#lease?.id || this.#formerIds.includes(lease);
   }
 
   onRegistered(): void {
@@ -78,7 +78,7 @@ class DedicatedLeaseSource implements LeaseSource {
   }
 
   async #revokeFormer(): Promise<void> {
-    await Promise.all(this.#former.splice(0).map((id) => this.#context.calls.revoke(id).catch(() => {})));
+    await Promise.all(this.#formerIds.splice(0).map((id) => this.#context.calls.revoke(id).catch(() => {})));
   }
 }
 

@@ -19,7 +19,7 @@ import type { LeaseSource } from './lease-source.ts';
 
 /** The parts of a client that registrations need. */
 export interface RegistrationContext extends LeaseContext {
-  readonly lanes: WatchStreamPool;
+  readonly watchPool: WatchStreamPool;
 }
 
 export interface RegistrarOptions {
@@ -107,12 +107,12 @@ export class Registrar {
     const unsubscribe = onAbort(closed, () => this.#stop.abort());
     for (let current: RegisteredKey | undefined = first, failures = 0; current !== undefined; ) {
       const startMs = clock.monotonicMs();
-      const loss = await this.#untilLost(current);
+      const loss = await this.#waitForLoss(current);
       this.#current = undefined;
       if (this.stopped) break;
       onLost(loss.reason);
       failures = clock.monotonicMs() - startMs > backoffMsMax ? 0 : failures + 1;
-      current = await this.#restore(loss, failures);
+      current = await this.#reregister(loss, failures);
       if (current !== undefined) onRegistered(current.revision);
     }
     unsubscribe();
@@ -123,7 +123,7 @@ export class Registrar {
   }
 
   /** Resolves when the key is lost or the registration is closed. Writes new values meanwhile. */
-  async #untilLost(current: RegisteredKey): Promise<Loss> {
+  async #waitForLoss(current: RegisteredKey): Promise<Loss> {
     const { lease } = current;
     const stop = new AbortController();
     const unsubscribes = [
@@ -141,7 +141,7 @@ export class Registrar {
   /** Resolves when the key is deleted or taken by another client. If the signal aborts, the result is meaningless. */
   async #watchKey({ key, lease, revision }: RegisteredKey, signal: AbortSignal): Promise<Loss> {
     try {
-      for await (const event of new Watch(this.#context.lanes, key, { from: revision + 1n, signal })) {
+      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal })) {
         if (event.type === 'delete') return { reason: 'deleted' };
         if (event.type === 'progress') continue;
         const kv = event.type === 'put' ? event.kv : event.items[0];
@@ -180,11 +180,11 @@ export class Registrar {
   }
 
   /** Puts the key again. Returns undefined if the registration is closed. */
-  async #restore({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
+  async #reregister({ conflict }: Loss, failuresBefore: number): Promise<RegisteredKey | undefined> {
     const { signal } = this.#stop;
     const { leaseSource } = this.#options;
     for (let failures = failuresBefore, blocker = conflict; ; failures++) {
-      if (blocker !== undefined) await this.#untilFree(blocker, signal);
+      if (blocker !== undefined) await this.#waitUntilFree(blocker, signal);
       if (!leaseSource.exhausted) await this.#backOff(failures, signal);
       if (signal.aborted || leaseSource.exhausted) return undefined;
       try {
@@ -226,9 +226,9 @@ export class Registrar {
   }
 
   /** Resolves when the key seems to be free. */
-  async #untilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
+  async #waitUntilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
     try {
-      for await (const event of new Watch(this.#context.lanes, key, { from: revision + 1n, signal }))
+      for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal }))
         if (event.type === 'delete' || (event.type === 'resync' && event.items.length === 0)) return;
     } catch (error) {
       this.#failure = wrapError(error);

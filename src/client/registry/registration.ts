@@ -17,15 +17,15 @@ export interface RegisterSettings extends CallSettings {
 }
 
 /** The key and value to register. */
-export interface RegistrationPlan<T> {
+export interface RegistrationSpec<T> {
   /** The key may contain the lease's id, and then changes with each new lease. */
   readonly keyOf: (lease: bigint) => KeyLike;
   readonly encode: (value: T) => Uint8Array;
   readonly value: T;
 }
 
-/** A plan for a fixed key; without a codec, values are written as they are. */
-export function fixedKeyPlan<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationPlan<T> {
+/** Describes the registration of a fixed key. Without a codec, values are written as they are. */
+export function fixedKeySpec<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationSpec<T> {
   const encode = (next: T): Uint8Array => toBytes(codec === undefined ? (next as ValueLike) : codec.encode(next));
   return { keyOf: () => key, encode, value };
 }
@@ -44,18 +44,18 @@ const ttlDefault: Duration = '15s';
  * me.addEventListener('registered', () => log.info('registered again'));
  */
 export class Registration<T> extends EventTarget implements AsyncDisposable {
-  readonly #plan: RegistrationPlan<T>;
+  readonly #spec: RegistrationSpec<T>;
   readonly #timeoutMs: number;
   readonly #desired: DesiredValue;
   readonly #registrar: Registrar;
 
-  private constructor(context: RegistrationContext, plan: RegistrationPlan<T>, leaseSource: LeaseSource) {
+  private constructor(context: RegistrationContext, spec: RegistrationSpec<T>, leaseSource: LeaseSource) {
     super();
-    this.#plan = plan;
+    this.#spec = spec;
     this.#timeoutMs = context.core.timeoutMs;
-    this.#desired = new DesiredValue(plan.encode(plan.value), context.core.clock);
+    this.#desired = new DesiredValue(spec.encode(spec.value), context.core.clock);
     this.#registrar = new Registrar(context, {
-      keyOf: plan.keyOf,
+      keyOf: spec.keyOf,
       leaseSource,
       desired: this.#desired,
       onRegistered: (revision) => this.dispatchEvent(new RegisteredEvent(revision)),
@@ -66,12 +66,12 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   /** Use `client.register`. Rejects, and leaves no key behind, if the first put fails. */
   static async open<T>(
     context: RegistrationContext,
-    plan: RegistrationPlan<T>,
+    spec: RegistrationSpec<T>,
     { ttl, session, ...settings }: RegisterSettings,
   ): Promise<Registration<T>> {
     if (session !== undefined && ttl !== undefined)
       throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
-    const registration = new Registration(context, plan, createLeaseSource(context, session ?? ttl ?? ttlDefault));
+    const registration = new Registration(context, spec, createLeaseSource(context, session ?? ttl ?? ttlDefault));
     await registration.#registrar.start(settings);
     return registration;
   }
@@ -104,7 +104,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   async update(value: T, settings: CallSettings = {}): Promise<void> {
     if (this.#registrar.stopped) throw closedError('the registration');
     const { signal, timeout = this.#timeoutMs } = settings;
-    await this.#desired.set(this.#plan.encode(value), { signal, timeout });
+    await this.#desired.set(this.#spec.encode(value), { signal, timeout });
   }
 
   /**

@@ -69,7 +69,7 @@ export class Registry {
     const layout = this.#layout;
     // The key stays the same when the value changes.
     const idOf = (lease: bigint): string => layout.idOf(instance, lease);
-    const plan = {
+    const spec = {
       keyOf: (lease: bigint) => `${prefix}${idOf(lease)}`,
       encode: (input: InstanceInput) => {
         if (input.addr === '') throw new LeaseError('invalid_argument', 'addr is empty');
@@ -78,7 +78,7 @@ export class Registry {
       value: instance,
     };
     const ttl = settings.session === undefined ? this.#ttl : undefined;
-    return await Registration.open(this.#context, plan, { ttl, ...settings });
+    return await Registration.open(this.#context, spec, { ttl, ...settings });
   }
 
   /** Lists the current instances of a service, in key order. */
@@ -116,7 +116,7 @@ export class Registry {
     service: string,
     view: View,
     signal: AbortSignal,
-    gone: FollowOptions['gone'],
+    onRemoved: FollowOptions['gone'],
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     try {
       let { revision } = view;
@@ -128,7 +128,7 @@ export class Registry {
       for (;;) {
         const change = await next;
         if (change.done === true) return;
-        if (gone !== undefined) this.#notifyRemoved(service, change.value, gone);
+        if (onRemoved !== undefined) this.#notifyRemoved(service, change.value, onRemoved);
         // Changes arrive per key; the last list may already contain this one.
         if (view.revision !== revision) {
           ({ revision } = view);
@@ -141,28 +141,24 @@ export class Registry {
     }
   }
 
-  #notifyRemoved(service: string, { kv, prev, cause }: Change, gone: NonNullable<FollowOptions['gone']>): void {
+  #notifyRemoved(service: string, { kv, prev, cause }: Change, onRemoved: NonNullable<FollowOptions['gone']>): void {
     if (kv !== undefined || prev === undefined) return;
     const reason = cause === undefined ? undefined : cause === 'expired' ? 'lost' : 'left';
-    for (const instance of this.#toInstances(service, [prev])) gone(instance, reason);
+    for (const instance of this.#toInstances(service, [prev])) onRemoved(instance, reason);
   }
 
-  /** Undefined if the signal fires first. */
-  async #openView(
-    service: string,
-    signal: AbortSignal,
-    troubled: FollowOptions['troubled'],
-  ): Promise<View | undefined> {
-    const { lanes, core } = this.#context;
+  /** Opens a view of the service's keys, with retries. Returns undefined if the signal aborts first. */
+  async #openView(service: string, signal: AbortSignal, onError: FollowOptions['troubled']): Promise<View | undefined> {
+    const { watchPool, core } = this.#context;
     const range = { prefix: this.#servicePrefix(service) };
     for (let failures = 0; !signal.aborted; failures++) {
       try {
-        return await View.open(lanes, range, undefined, { signal });
+        return await View.open(watchPool, range, undefined, { signal });
       } catch (cause) {
         if (signal.aborted) return undefined;
         const error = cause instanceof LeaseError ? cause : new LeaseError('internal', String(cause), { cause });
         if (isPermanentError(error)) throw error;
-        troubled?.(error);
+        onError?.(error);
         await sleep(core.clock, retryBackoffMs(core, failures), signal);
       }
     }
@@ -177,9 +173,9 @@ export class Registry {
   #toInstances(service: string, items: readonly KeyValue[]): readonly Instance[] {
     const prefix = this.#servicePrefix(service);
     return items.flatMap(({ keyText, bytes, lease }) => {
-      const read = this.#tryDecode(service, bytes);
-      if (read === undefined) return [];
-      const { addr, metadata, version = '', endpoints = [] } = read;
+      const decoded = this.#tryDecode(service, bytes);
+      if (decoded === undefined) return [];
+      const { addr, metadata, version = '', endpoints = [] } = decoded;
       const id = keyText.slice(prefix.length);
       return [{ service, id, addr, metadata, version, endpoints, key: keyText, lease }];
     });

@@ -28,7 +28,7 @@ interface Endpoint {
 export class Balancer {
   readonly #connect: Connect;
   readonly #clock: Clock;
-  readonly #connectMs: number;
+  readonly #connectTimeoutMs: number;
   readonly #endpoints: Endpoint[] = [];
   readonly #closed = new AbortController();
   readonly #listeners: (() => void)[] = [];
@@ -38,9 +38,9 @@ export class Balancer {
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;
 
-  /** `connectMs` is the timeout of one connection attempt, after which the endpoint counts as failed and is retried later. */
-  constructor(endpoints: readonly string[], connect: Connect, clock: Clock, connectMs = 3_000) {
-    this.#connectMs = connectMs;
+  /** `connectTimeoutMs` limits one connection attempt, after which the endpoint counts as failed and is retried later. */
+  constructor(endpoints: readonly string[], connect: Connect, clock: Clock, connectTimeoutMs = 3_000) {
+    this.#connectTimeoutMs = connectTimeoutMs;
     this.#connect = connect;
     this.#clock = clock;
     for (const endpoint of endpoints) this.add(endpoint);
@@ -148,7 +148,7 @@ export class Balancer {
       const done = new AbortController();
       const unsubscribe = onAbort(signal, () => done.abort());
       let winner: Endpoint | undefined;
-      for (const endpoint of this.#order()) {
+      for (const endpoint of this.#connectionOrder()) {
         if (signal.aborted) break;
         attempts.push(
           this.#tryConnect(endpoint, done.signal).then((reached) => {
@@ -179,7 +179,7 @@ export class Balancer {
 
   async #tryConnect(endpoint: Endpoint, signal: AbortSignal): Promise<boolean> {
     try {
-      await endpoint.channel.ready(this.#connectMs, signal);
+      await endpoint.channel.ready(this.#connectTimeoutMs, signal);
       endpoint.lastError = undefined;
       return true;
     } catch (error) {
@@ -190,13 +190,13 @@ export class Balancer {
     }
   }
 
-  /** Random order, but endpoints that failed lately come last. */
-  #order(): readonly Endpoint[] {
+  /** Returns the endpoints in random order, with those that failed recently last. */
+  #connectionOrder(): readonly Endpoint[] {
     const nowMs = this.#clock.monotonicMs();
     const shuffled = this.#endpoints.map((endpoint) => ({ endpoint, rank: this.#clock.random() }));
     shuffled.sort((a, b) => a.rank - b.rank);
-    const avoided = (endpoint: Endpoint): number => Math.max(0, endpoint.avoidedUntilMs - nowMs);
-    return shuffled.map(({ endpoint }) => endpoint).sort((a, b) => avoided(a) - avoided(b));
+    const remainingAvoidMs = (endpoint: Endpoint): number => Math.max(0, endpoint.avoidedUntilMs - nowMs);
+    return shuffled.map(({ endpoint }) => endpoint).sort((a, b) => remainingAvoidMs(a) - remainingAvoidMs(b));
   }
 }
 

@@ -87,7 +87,7 @@ export class Calls {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Rejects with a `LeaseError`. */
+  /** Sends an RPC, and retries it as `plan` allows. Rejects with a `LeaseError`. */
   async call<N extends CallName>(
     name: N,
     request: RequestOf<N>,

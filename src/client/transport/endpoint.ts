@@ -13,7 +13,7 @@ export interface Endpoint {
   readonly secure: boolean;
 }
 
-/** `secure` applies to endpoints without a scheme. Throws `invalid_argument` with a correction. */
+/** `secure` applies to endpoints without a scheme. Throws `invalid_argument` with a suggested correction. */
 export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
   const invalid = (text: string): LeaseError =>
     new LeaseError('invalid_argument', `endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);

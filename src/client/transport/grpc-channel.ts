@@ -26,13 +26,13 @@ export interface GrpcChannelOptions {
   readonly pingTimeoutMs?: number | undefined;
 }
 
-const identity = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+const serialize = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 const deserialize = (bytes: Buffer): Uint8Array => bytes;
 
 /** A nonexistent method, called only to obtain the connection error from grpc-js. */
 const unreachablePath = '/leasehold.client/Unreachable';
 
-const healthCheck = '/grpc.health.v1.Health/Check';
+const healthCheckPath = '/grpc.health.v1.Health/Check';
 
 /** The library's default transport. Throws `invalid_argument` for invalid TLS material. */
 export function grpcConnect(options: GrpcChannelOptions): Connect {
@@ -90,7 +90,7 @@ class GrpcChannel implements Channel {
   /** Rejects only at the timeout: an error response also shows that the member is running. */
   async #probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     try {
-      await this.unary(healthCheck, new Uint8Array(), { metadata: {}, timeoutMs, signal });
+      await this.unary(healthCheckPath, new Uint8Array(), { metadata: {}, timeoutMs, signal });
     } catch (error) {
       if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded)
         throw new CallFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`, false);
@@ -136,7 +136,7 @@ class GrpcChannel implements Channel {
       let timedOut = false;
       const call = this.#client.makeUnaryRequest(
         path,
-        identity,
+        serialize,
         deserialize,
         request,
         toGrpcMetadata(metadata),
@@ -165,7 +165,7 @@ class GrpcChannel implements Channel {
     if (this.#isClosed) return closedStream(sink);
     const tracker = new SendTracker();
     const { credentials } = tracker;
-    const call = this.#client.makeBidiStreamRequest(path, identity, deserialize, toGrpcMetadata(metadata), {
+    const call = this.#client.makeBidiStreamRequest(path, serialize, deserialize, toGrpcMetadata(metadata), {
       credentials,
     });
     const stream = new GrpcStream(call, tracker, {
@@ -191,7 +191,7 @@ class GrpcChannel implements Channel {
   async #describeConnectionError(deadline: number): Promise<string> {
     const details = await new Promise<string>((resolve) => {
       const empty = new Uint8Array();
-      this.#client.makeUnaryRequest(unreachablePath, identity, deserialize, empty, { deadline }, (error) =>
+      this.#client.makeUnaryRequest(unreachablePath, serialize, deserialize, empty, { deadline }, (error) =>
         resolve(error?.details ?? ''),
       );
     });
@@ -204,14 +204,14 @@ class GrpcChannel implements Channel {
 /** Returns a stream that fails immediately because the channel is closed. */
 function closedStream(sink: StreamSink): StreamCall {
   queueMicrotask(() => sink.end(new CallFailure(grpcCodes.unavailable, 'the channel is closed', false)));
-  const nothing = (): void => {};
+  const noop = (): void => {};
   return {
     write: () => true,
     whenWritable: () => Promise.resolve(),
-    end: nothing,
-    cancel: nothing,
-    pause: nothing,
-    resume: nothing,
+    end: noop,
+    cancel: noop,
+    pause: noop,
+    resume: noop,
   };
 }
 

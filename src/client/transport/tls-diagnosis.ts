@@ -14,7 +14,7 @@ export const diagnosisProtocol = 'leasehold-diagnosis';
 /** Starts the line with that reason. */
 export const rejectionPrefix = 'leasehold: client certificate rejected: ';
 
-/** For the handshake, and again for the response. A member that accepts the certificate sends none. */
+/** The timeout of the handshake, and then of the response. A member that accepts the certificate sends no response. */
 const probeMsMax = 1_000;
 /** A client that keeps reconnecting reuses a result for this long. */
 const reuseMs = 5_000;

@@ -20,7 +20,7 @@ export interface TlsOptions {
   readonly onCertificateError?: (message: string) => void;
 }
 
-/** What error messages call each option. */
+/** The name of each option in error messages. */
 type OptionNames = Readonly<Record<'ca' | 'cert' | 'key', string>>;
 
 /** With `names`, `leasectl` makes errors refer to its flags and files. */

@@ -30,7 +30,7 @@ export class Tokens {
   readonly #balancer: Balancer;
   readonly #credentials: Credentials;
   readonly #clock: Clock;
-  /** `token` is undefined if the cluster has authentication disabled. */
+  /** The cached token, which is undefined if the cluster has authentication disabled. */
   #cached: { readonly token: string | undefined } | undefined;
   #pendingFetch: Promise<string | undefined> | undefined;
 

@@ -57,7 +57,7 @@ export class Position {
     this.#fragments = [];
   }
 
-  /** Continues after `revision`, whose state was read in another way. */
+  /** Continues after `revision`, at which a resync has listed the keys. */
   restart(revision: bigint): void {
     this.#fragments = [];
     this.#next = revision + 1n;

@@ -34,9 +34,9 @@ interface OpenWatch {
 
 export class WatchStreamPool {
   readonly core: Core;
-  readonly #open = new Set<OpenWatch>();
-  readonly #lanes: Lane[] = [];
-  readonly #laneBySubscriber = new Map<Subscriber, Lane>();
+  readonly #openWatches = new Set<OpenWatch>();
+  readonly #groups: WatchGroup[] = [];
+  readonly #groupBySubscriber = new Map<Subscriber, WatchGroup>();
 
   constructor(core: Core) {
     this.core = core;
@@ -46,49 +46,49 @@ export class WatchStreamPool {
   /** Notifies the watch when the client is closed, until `remove`. */
   add(watch: OpenWatch): void {
     if (this.core.closed.aborted) watch.clientClosed(closedError('the client'));
-    else this.#open.add(watch);
+    else this.#openWatches.add(watch);
   }
 
   remove(watch: OpenWatch): void {
-    this.#open.delete(watch);
+    this.#openWatches.delete(watch);
   }
 
   /** Creates the watch on a stream, and again whenever that breaks, until `leave`. */
   join(subscriber: Subscriber): void {
     if (this.core.closed.aborted) return;
-    let lane = this.#lanes.find(({ size }) => size < watchesPerStreamMax);
-    if (lane === undefined) {
-      lane = new Lane(this.core);
-      this.#lanes.push(lane);
+    let group = this.#groups.find(({ size }) => size < watchesPerStreamMax);
+    if (group === undefined) {
+      group = new WatchGroup(this.core);
+      this.#groups.push(group);
     }
-    this.#laneBySubscriber.set(subscriber, lane);
-    lane.join(subscriber);
+    this.#groupBySubscriber.set(subscriber, group);
+    group.join(subscriber);
   }
 
   leave(subscriber: Subscriber): void {
-    this.#laneBySubscriber.get(subscriber)?.leave(subscriber);
-    this.#laneBySubscriber.delete(subscriber);
+    this.#groupBySubscriber.get(subscriber)?.leave(subscriber);
+    this.#groupBySubscriber.delete(subscriber);
   }
 
   /** Retries a rejected watch on a new stream with a new token, since the old token may have expired. */
   reauthenticate(subscriber: Subscriber): void {
-    this.#laneBySubscriber.get(subscriber)?.reauthenticate(subscriber);
+    this.#groupBySubscriber.get(subscriber)?.reauthenticate(subscriber);
   }
 
   /** Requests the progress of all watches on open streams. */
   requestProgress(): void {
-    for (const lane of this.#lanes) lane.requestProgress();
+    for (const group of this.#groups) group.requestProgress();
   }
 
   #close(): void {
-    for (const lane of this.#lanes) lane.close();
-    this.#laneBySubscriber.clear();
-    for (const watch of [...this.#open]) watch.clientClosed(closedError('the client'));
+    for (const group of this.#groups) group.close();
+    this.#groupBySubscriber.clear();
+    for (const watch of [...this.#openWatches]) watch.clientClosed(closedError('the client'));
   }
 }
 
 /** A group of watches that share one stream, which is reopened when it breaks. */
-class Lane {
+class WatchGroup {
   readonly #core: Core;
   /** False after a member turns out not to support deletion causes, until its stream is lost. */
   #requestsCauses = true;

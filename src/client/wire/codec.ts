@@ -70,13 +70,13 @@ function lookupType(name: MessageName): protobuf.Type {
   if (cached instanceof protobuf.Type) return cached;
   const type = new protobuf.Type(name);
   root.add(type);
-  const members: string[] = [];
+  const oneofFields: string[] = [];
   for (const { label, id, rule, kind } of parseSchemaFields(name)) {
     if (kind in schema) lookupType(kind as MessageName);
     type.add(new protobuf.Field(label, id, kind, rule === '*' ? 'repeated' : undefined));
-    if (rule === '?') members.push(label);
+    if (rule === '?') oneofFields.push(label);
   }
-  if (members.length > 0) type.add(new protobuf.OneOf('oneof', members));
+  if (oneofFields.length > 0) type.add(new protobuf.OneOf('oneof', oneofFields));
   return type;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Messages and calls that few programs need: alarms, members, users, snapshots, what `leasectl top` shows, watches with causes, and keys
- * with TTLs. `operator-messages.ts` derives their types from these rows.
+ * The schema of administrative RPCs (alarms, members, users, snapshots, cluster status) and of some leasehold extensions.
+ * `operator-messages.ts` derives their types from these rows.
  */
 
 /** Long rows are assembled with template literals, because `+` would lose their literal type. */

@@ -59,7 +59,7 @@ export function showMembers(status: ClusterStatus): void {
     for (const problem of problems) if (problem.member === member.id) card.append(element('p', 'error', problem.text));
     if (report === undefined) return card;
     const behind = commitIndex - Number(report.applied_index ?? 0);
-    const trip = queried?.report?.round_trips?.find((each) => each.member === member.id)?.microseconds;
+    const roundTripUs = queried?.report?.round_trips?.find((each) => each.member === member.id)?.microseconds;
     const facts: [string, string][] = [
       [
         'Log',
@@ -67,7 +67,11 @@ export function showMembers(status: ClusterStatus): void {
       ],
       [
         'Round trip',
-        member === queried ? 'this member' : trip === undefined ? '–' : `${(Number(trip) / 1000).toFixed(1)} ms`,
+        member === queried
+          ? 'this member'
+          : roundTripUs === undefined
+            ? '–'
+            : `${(Number(roundTripUs) / 1000).toFixed(1)} ms`,
       ],
       ['DB size', formatBytes(Number(report.size_bytes ?? 0))],
       ['Version', report.release ?? '–'],

@@ -111,7 +111,8 @@ export class CheckpointScheduler {
     this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
     this.#refill(nowMs, limits);
     const commands: Checkpoint[] = [];
-    // Otherwise each applied entry would be followed by one with the few leases that the rate allowed meanwhile.
+    // Batch checkpoints over a minimum interval. Otherwise every turn would propose a small entry with the few tokens refilled since the
+    // last.
     if (nowMs - this.#decidedMs < checkpointEveryMs) return commands;
     let leases: Checkpoint['leases'][number][] = [];
     // Skipped leases use no tokens, so their number per turn is limited separately.

@@ -21,8 +21,8 @@ export class LessorClock {
   #leaseMs = 0;
   #dueMs = 0;
   /** The remaining duration of the freeze according to the state, and when this member first saw that value. */
-  #recordedMs = 0;
-  #recordedAtMs = 0;
+  #freezeRemainingMs = 0;
+  #freezeUpdatedAtMs = 0;
   #frozenAtMs = 0;
 
   /**
@@ -36,7 +36,7 @@ export class LessorClock {
     this.#hostMs += elapsedMs;
     const stalled = elapsedMs > lessorClockStepMsMax;
     this.#nowMs += stalled ? lessorClockStepMsMax : elapsedMs;
-    if (frozenMs !== this.#recordedMs) this.#updateFreeze(frozenMs);
+    if (frozenMs !== this.#freezeRemainingMs) this.#updateFreeze(frozenMs);
     if (frozenMs > 0) return this.#nowMs;
     this.#leaseMs += elapsedMs;
     if (holdExpiry) return this.#nowMs;
@@ -45,12 +45,12 @@ export class LessorClock {
   }
 
   #updateFreeze(frozenMs: number): void {
-    if (this.#recordedMs === 0) this.#frozenAtMs = this.#hostMs;
-    this.#recordedMs = frozenMs;
-    this.#recordedAtMs = this.#hostMs;
+    if (this.#freezeRemainingMs === 0) this.#frozenAtMs = this.#hostMs;
+    this.#freezeRemainingMs = frozenMs;
+    this.#freezeUpdatedAtMs = this.#hostMs;
   }
 
-  /** All time since the first reading. */
+  /** The time since the first reading, including stalls and freezes. */
   get hostMs(): number {
     return this.#hostMs;
   }
@@ -74,11 +74,11 @@ export class LessorClock {
 
   /** The remaining duration of the freeze, or 0 if there is none or it is due to end. */
   get frozenLeftMs(): number {
-    return Math.max(0, this.#recordedMs - (this.#hostMs - this.#recordedAtMs));
+    return Math.max(0, this.#freezeRemainingMs - (this.#hostMs - this.#freezeUpdatedAtMs));
   }
 
   /** How long the current freeze has lasted on this member. */
   get frozenForMs(): number {
-    return this.#recordedMs === 0 ? 0 : this.#hostMs - this.#frozenAtMs;
+    return this.#freezeRemainingMs === 0 ? 0 : this.#hostMs - this.#frozenAtMs;
   }
 }

@@ -12,7 +12,7 @@ export type Decision = 'expire' | 'checkpoint' | 'clear';
 
 const NONE = 0;
 const CODES = { expire: 1, checkpoint: 2, clear: 4 } as const;
-/** Set together with the bit of a clear. */
+/** Set in addition to the `clear` bit once the clear is committed. */
 const COMMITTED = 8;
 
 /** The decisions about each slot, as bits, and the stamp they were made for. */

@@ -17,16 +17,16 @@ export function* findNextToExpire(
 ): Steps<LeaseId[]> {
   const pauses = new PauseCounter(slotsPerStep);
   const found: { readonly id: LeaseId; readonly order: number }[] = [];
-  let last = Number.POSITIVE_INFINITY;
+  let cutoff = Number.POSITIVE_INFINITY;
   for (let slot = 0; slot < table.slotCount; slot++) {
     if (pauses.due()) yield false;
     if (!table.isLive(slot)) continue;
     const order =
       primary.deadlineMsOf(slot) || unknownDeadlineBase + (table.remainingMsAt(slot) || table.grantedMsAt(slot));
-    if (order >= last) continue;
+    if (order >= cutoff) continue;
     found.splice(upperBound(order, found), 0, { id: table.idAt(slot), order });
     if (found.length > countMax) found.pop();
-    if (found.length === countMax) last = found.at(-1)?.order ?? 0;
+    if (found.length === countMax) cutoff = found.at(-1)?.order ?? 0;
   }
   return found.map(({ id }) => id);
 }

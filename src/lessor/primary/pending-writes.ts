@@ -9,7 +9,10 @@ import type { Command, DeleteRange, Put, TxnOp } from '../../state/commands/comm
 import { type Interval, toInterval } from '../../state/mvcc/key-index.ts';
 import type { Index } from '../../storage/format/entry.ts';
 
-/** Operations that are tracked; a long key counts as several. Beyond this, every key counts as written. Bounds memory and sorting time. */
+/**
+ * The limit on tracked operations, which bounds memory and sorting time. A long key counts as several. Above it, every key counts as
+ * written.
+ */
 export const pendingWritesMax = 2_000;
 
 interface Write {

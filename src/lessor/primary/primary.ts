@@ -226,7 +226,7 @@ export class Primary<Key> {
     leaderState.postpone(slot, query.receiptMs);
   }
 
-  /** Records that a quorum confirmed all tickets up to `upTo` in this term, with read index `index`. */
+  /** Records that a quorum confirmed all tickets (see `Raft.readIndex`) up to `upTo` in this term, with read index `index`. */
   confirmRound(upTo: number, index: Index): void {
     this.#queries.confirmRound(upTo, index);
   }

@@ -13,9 +13,9 @@ export interface LeaseQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** A quorum round requested after the query arrived. Never lower than that of an earlier query. */
+  /** The `Raft.readIndex` ticket of a quorum round requested after the query arrived. It is never lower than that of an earlier query. */
   readonly ticket: number;
-  /** Lessor time of the turn that received it. */
+  /** The arrival time, on the `LessorClock.leaseMs` clock. */
   readonly receiptMs: number;
   /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
   readIndex?: Index;
@@ -95,7 +95,7 @@ export class QueryQueue<Key> {
     return this.#deferred.splice(0, count);
   }
 
-  /** Whether `takeReady` has left some for the next turn. */
+  /** Whether `takeReady` has left queries for the next turn. */
   hasReady(applied: Index): boolean {
     const first = this.#deferred[0];
     return this.#start < this.#confirmedEnd || (first !== undefined && isCaughtUp(first, applied));

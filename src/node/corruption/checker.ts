@@ -4,7 +4,7 @@
  * or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a snapshot. A mismatch
  * also raises the member's CORRUPT alarm, which an operator must disarm.
  */
-import { compareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
+import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
@@ -19,7 +19,7 @@ import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-sc
 /** A request for this member's digest right after it applies `index`. */
 interface PendingDigestRequest {
   readonly index: Index;
-  /** Term of the leader that asked. */
+  /** The term of the requesting leader. */
   readonly term: Term;
   readonly from: MemberId;
 }
@@ -47,7 +47,7 @@ export class CorruptionChecker {
   #isMemoryCorrupt = false;
   /** The members whose alarm must be raised, and whether a proposal for it is in flight. */
   readonly #alarms = new Map<MemberId, boolean>();
-  #disputedMs = Number.NEGATIVE_INFINITY;
+  #disputeLoggedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     raft: Raft,
@@ -80,7 +80,7 @@ export class CorruptionChecker {
     if (index === undefined) return;
     const { id: from, term, configuration } = this.#raft;
     for (const to of [...configuration.voters, ...configuration.learners])
-      if (to !== from) this.#ports.peers.send(to, { type: 'askDigest', from, to, term, index });
+      if (to !== from) this.#ports.peers.send(to, { type: 'digestRequest', from, to, term, index });
     this.#request = { index, term, from };
     this.#maybeReportDigest(machine);
   }
@@ -88,13 +88,13 @@ export class CorruptionChecker {
   receive(message: DigestMessage, machine: StateMachine): void {
     const { type, from, term } = message;
     if (term !== this.#raft.term || this.#suspendReason !== undefined) return;
-    if (type === 'tellDigest') {
+    if (type === 'digestResponse') {
       if (this.#raft.role === 'leader') this.#reportMismatches(this.#comparison.record(from, message));
     } else if (this.#raft.leader !== from) return;
-    else if (type === 'askDigest') {
+    else if (type === 'digestRequest') {
       this.#request = message;
       this.#maybeReportDigest(machine);
-    } else if (type === 'otherDigest') this.#handleMismatch(message);
+    } else if (type === 'digestMismatch') this.#handleMismatch(message);
   }
 
   /** Whether this member's state is trusted enough to be sent as a snapshot. */
@@ -138,7 +138,7 @@ export class CorruptionChecker {
     const report = { index, entryTerm, digest: machine.digest() };
     this.#lastReport = { ...report, term };
     if (to === this.#raft.id) this.#ownReport = report;
-    else this.#ports.peers.send(to, { type: 'tellDigest', from: this.#raft.id, to, term, ...report });
+    else this.#ports.peers.send(to, { type: 'digestResponse', from: this.#raft.id, to, term, ...report });
   }
 
   /** Handles a reported mismatch. It is ignored unless we sent a different digest for the same index and term. */
@@ -164,7 +164,7 @@ export class CorruptionChecker {
       if (to === from) this.#discardState({ type: 'localMismatch', ...mismatch });
       else {
         this.#ports.report({ type: 'peerMismatch', ...mismatch });
-        this.#ports.peers.send(to, { type: 'otherDigest', from, to, term, index, digest, agreed: true });
+        this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: true });
       }
     }
   }
@@ -211,7 +211,7 @@ export class CorruptionChecker {
       this.#alarms.set(member, true);
       this.#clients.proposals.submit(
         { type: 'alarm', action: 'activate', member, kind: 'corrupt' },
-        compareEveryMs,
+        digestCompareEveryMs,
         (response) => {
           if (response.type === 'outcome') this.#alarms.delete(member);
           else if (this.#alarms.has(member)) this.#alarms.set(member, false);
@@ -226,8 +226,8 @@ export class CorruptionChecker {
     const dispute = this.#comparison.takeDispute(nowMs);
     if (dispute === undefined) return;
     const { index, digests } = dispute;
-    if (nowMs - this.#disputedMs >= mismatchLogEveryMs) {
-      this.#disputedMs = nowMs;
+    if (nowMs - this.#disputeLoggedAtMs >= mismatchLogEveryMs) {
+      this.#disputeLoggedAtMs = nowMs;
       this.#ports.report({ type: 'disputed', index, digests });
     }
     // A member whose memory changed can detect that itself.
@@ -236,6 +236,6 @@ export class CorruptionChecker {
     const digest = digests.get(from);
     for (const [to, theirs] of digests)
       if (digest !== undefined && theirs !== digest)
-        this.#ports.peers.send(to, { type: 'otherDigest', from, to, term, index, digest, agreed: false });
+        this.#ports.peers.send(to, { type: 'digestMismatch', from, to, term, index, digest, agreed: false });
   }
 }

@@ -6,7 +6,7 @@
  * There are no false positives: all reports of a round are for the same index and entry term under one leader, and members that applied the
  * same entries have the same digest (D1).
  */
-import { compareEveryMs, compareIdleMs, unverifiedSnapshotDelayMs } from '../../base/limits.ts';
+import { digestCompareEveryMs, digestCompareIdleMs, unverifiedSnapshotDelayMs } from '../../base/limits.ts';
 import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Index, MemberId, Term } from '../../storage/format/entry.ts';
@@ -176,7 +176,7 @@ export class DigestComparison {
     const { voters, learners } = this.#raft.configuration;
     const isSettled =
       round.index === lastIndex && round.digests.size === voters.length + learners.length && isUnanimous(round);
-    return isSettled ? compareIdleMs : compareEveryMs;
+    return isSettled ? digestCompareIdleMs : digestCompareEveryMs;
   }
 }
 

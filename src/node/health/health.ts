@@ -15,8 +15,8 @@ import type { Ports } from '../ports.ts';
 import { DiskLatency } from './disk-latency.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
-import { type Latency, SlowLeader } from './slow-leader.ts';
-import { Slowness } from './slowness.ts';
+import { type Latency, SlowLeaderDetector } from './slow-leader.ts';
+import { SlownessDetector } from './slowness.ts';
 
 export type ProblemKind = 'slow_disk' | 'hung_disk' | 'slow_link' | 'one_way_link' | 'unreachable' | 'cut_off';
 
@@ -38,13 +38,13 @@ type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 export class Health {
   readonly disk = new DiskLatency();
   readonly backend = new DiskLatency();
-  readonly slowLeader: SlowLeader;
+  readonly slowLeader: SlowLeaderDetector;
   readonly #leaderMonitor: LeaderMonitor;
   readonly #raft: Raft;
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #diskSlowness: Slowness;
+  readonly #diskSlowness: SlownessDetector;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
   #intervalEndMs = 0;
@@ -57,9 +57,9 @@ export class Health {
     this.#ports = ports;
     this.#clock = clock;
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
-    this.#diskSlowness = new Slowness(this.#timeoutMs);
+    this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
-    this.slowLeader = new SlowLeader(raft, ports, this.#timeoutMs);
+    this.slowLeader = new SlowLeaderDetector(raft, ports, this.#timeoutMs);
   }
 
   /** Whether this member cannot serve, and waiting for an election would not change that. */
@@ -72,7 +72,10 @@ export class Health {
     return this.#clock.nowMs - (this.#cutOffSinceMs ?? this.#clock.nowMs);
   }
 
-  /** Call on every tick. `isApplying`: a long command is being applied, which a new leader would have to finish before it serves. */
+  /**
+   * Call on every tick. `isApplying` means that a long command is being applied. A transfer would not help then, because the new leader
+   * must apply it too.
+   */
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;
     if (hostMs < this.#intervalEndMs) return;
@@ -140,7 +143,7 @@ export class Health {
     return Math.max(wal, backend > backendWriteMsMax ? backend : 0);
   }
 
-  #diskProblem(pendingMs: number, { isSlow }: Slowness): ProblemKind | undefined {
+  #diskProblem(pendingMs: number, { isSlow }: SlownessDetector): ProblemKind | undefined {
     if (pendingMs > this.#timeoutMs) return 'hung_disk';
     return isSlow ? 'slow_disk' : undefined;
   }

@@ -29,12 +29,14 @@ export class LeaderMonitor {
     return from === attempt.leader && (type === 'append' || type === 'heartbeat');
   }
 
-  /** A leader that has stepped down says so in its next report. */
+  /** Starts a pre-vote if the leader's report shows that it has stepped down. */
   receive({ from, term, leader }: HealthReport): void {
     if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.reportUnreachable(from);
   }
 
-  /** Followers time out at different moments. One that is about to joins the attempt of another, so that the attempts overlap. */
+  /**
+   * Joins another follower's attempt if our own timeout is near. Followers time out at different times, and their attempts must overlap.
+   */
   onPreVote(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
   }

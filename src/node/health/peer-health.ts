@@ -6,13 +6,13 @@
  * Silence is counted in this member's report intervals, so that a pause of this process is not held against the peer.
  */
 import type { HealthReport } from '../peer-message.ts';
-import { Slowness, slowThresholdMs } from './slowness.ts';
+import { SlownessDetector, slowThresholdMs } from './slowness.ts';
 
 /** Reports that each member sends to each peer in one election timeout. */
 export const reportsPerTimeout = 5;
-/** Two members send at different moments, so a healthy link can go this many intervals without a new echo. */
-const normalSilence = 2;
-/** One latency is much higher than another from this ratio on. */
+/** Members' report intervals are not aligned, so a healthy link can go this many intervals without a new echo. */
+const normalSilentIntervals = 2;
+/** A latency counts as much higher than another if it exceeds it by this factor. */
 export const slownessRatio = 4;
 /** The share of a peer's peak latency that is still remembered one interval later. */
 const peakDecay = 0.8;
@@ -22,9 +22,9 @@ export class PeerHealth {
   #receivedMs = 0;
   #intervalsWithoutReport = 0;
   #intervalsWithoutEcho = 0;
-  /** An echo is usable within an election timeout, which suffices to forward a renewal. */
+  /** An echo is *usable* if its round trip is below an election timeout, which suffices to forward a renewal. */
   #intervalsWithoutUsableEcho = 0;
-  /** It is timely within a third of that, which a leader needs: one renewal can take five of its round trips. */
+  /** An echo is *timely* below a third of an election timeout. A leader needs that, because one renewal can take five round trips. */
   #intervalsWithoutTimelyEcho = 0;
   #wasLastEchoFast = true;
   #lastRoundTripMs = 0;
@@ -37,13 +37,13 @@ export class PeerHealth {
   peakLatencyMs = 0;
   /** Whether the peer was asked for an immediate report in this interval. */
   isProbed = false;
-  readonly disk: Slowness;
-  readonly link: Slowness;
+  readonly disk: SlownessDetector;
+  readonly link: SlownessDetector;
 
   constructor(electionTimeoutMs: number) {
     this.#timeoutMs = electionTimeoutMs;
-    this.disk = new Slowness(electionTimeoutMs);
-    this.link = new Slowness(electionTimeoutMs);
+    this.disk = new SlownessDetector(electionTimeoutMs);
+    this.link = new SlownessDetector(electionTimeoutMs);
   }
 
   /** Whether the peer's reports arrive. */
@@ -61,14 +61,14 @@ export class PeerHealth {
     return this.#intervalsWithoutUsableEcho < reportsPerTimeout;
   }
 
-  /** The same for a timely echo. */
+  /** Whether a timely echo arrived within about an election timeout. */
   get isTimely(): boolean {
     return this.#intervalsWithoutTimelyEcho < reportsPerTimeout;
   }
 
   /** Whether no echo is overdue or late. */
   get isResponsive(): boolean {
-    return this.#intervalsWithoutTimelyEcho <= normalSilence;
+    return this.#intervalsWithoutTimelyEcho <= normalSilentIntervals;
   }
 
   /** Whether the link shows no sign of a fault. */
@@ -78,10 +78,10 @@ export class PeerHealth {
 
   /** Whether the peer has failed to respond in time for at least a whole election timeout. */
   get hasTimedOut(): boolean {
-    return this.#intervalsWithoutTimelyEcho >= reportsPerTimeout + normalSilence;
+    return this.#intervalsWithoutTimelyEcho >= reportsPerTimeout + normalSilentIntervals;
   }
 
-  /** `ownLinkMs`: this member's round-trip time to a majority. */
+  /** Records a report. `ownLinkMs` is this member's round-trip time to a majority. */
   receive(report: HealthReport, hostMs: number, ownLinkMs: number): void {
     this.#lastRoundTripMs = report.echoMs > 0 ? Math.max(0, hostMs - report.echoMs - report.echoDelayMs) : 0;
     this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
@@ -109,7 +109,7 @@ export class PeerHealth {
     this.#intervalsWithoutEcho++;
     this.#intervalsWithoutUsableEcho++;
     this.#intervalsWithoutTimelyEcho++;
-    const overdueMs = ((this.#intervalsWithoutEcho - normalSilence) * this.#timeoutMs) / reportsPerTimeout;
+    const overdueMs = ((this.#intervalsWithoutEcho - normalSilentIntervals) * this.#timeoutMs) / reportsPerTimeout;
     this.roundTripMs = Math.min(this.#timeoutMs, Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs, overdueMs));
     this.#longestRoundTripMs = 0;
     this.peakLatencyMs *= peakDecay;

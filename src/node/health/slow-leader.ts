@@ -7,7 +7,7 @@ import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { Ports } from '../ports.ts';
 import { type PeerHealth, reportsPerTimeout, slownessRatio } from './peer-health.ts';
-import { Slowness, slowThresholdMs } from './slowness.ts';
+import { SlownessDetector, slowThresholdMs } from './slowness.ts';
 
 /**
  * Client load follows the leader, so it can slow down the successor too. For 600 election timeouts after a transfer, the whole cluster
@@ -21,11 +21,11 @@ export interface Latency {
   readonly linkMs: number;
 }
 
-export class SlowLeader {
+export class SlowLeaderDetector {
   readonly #raft: Raft;
   readonly #ports: Pick<Ports, 'report'>;
   readonly #timeoutMs: number;
-  readonly #slowness: Slowness;
+  readonly #slowness: SlownessDetector;
   #cooldown = 0;
   /** How often this member began to give up leadership because it was slow. */
   transfers = 0;
@@ -34,7 +34,7 @@ export class SlowLeader {
     this.#raft = raft;
     this.#ports = ports;
     this.#timeoutMs = electionTimeoutMs;
-    this.#slowness = new Slowness(electionTimeoutMs);
+    this.#slowness = new SlownessDetector(electionTimeoutMs);
   }
 
   get isCoolingDown(): boolean {
@@ -57,7 +57,7 @@ export class SlowLeader {
       return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * slownessRatio < latencyMs;
     });
     const thresholdMs = this.#thresholdMs(peers);
-    // A disk that was slow and is now idle may have recovered. Only its next write tells.
+    // A disk that was slow and is now idle may have recovered, so wait for its next write.
     if (isDiskIdle && own.diskMs > thresholdMs && own.linkMs <= thresholdMs) return;
     this.#slowness.add(isOutperformed ? latencyMs : 0, thresholdMs);
     if (this.#slowness.isSlow && raft.leadTransferee === NO_MEMBER) this.#transferLeadership(own);

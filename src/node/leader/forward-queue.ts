@@ -74,7 +74,7 @@ export class ForwardQueue {
     const { from: to, term, boot } = message;
     return (['overloaded', 'noSpace'] as const)
       .filter((reason) => rejected[reason].length > 0)
-      .map((reason) => ({ type: 'forwardRefused', from: self, to, term, boot, reason, seqs: rejected[reason] }));
+      .map((reason) => ({ type: 'forwardRejection', from: self, to, term, boot, reason, seqs: rejected[reason] }));
   }
 
   /** Records the batch. Returns false for a repeated batch, one of an older boot, or one below the remembered window. */

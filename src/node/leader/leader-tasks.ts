@@ -23,7 +23,7 @@ import { FreezeCheckpointer } from './freeze-checkpointer.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
-/** Identifies a query: the member that sent it (perhaps this one), its boot, and the query's number there. */
+/** Identifies a query by the member that sent it (possibly this one), that member's boot number and a sequence number. */
 export interface QueryKey {
   readonly member: MemberId;
   readonly boot: number;
@@ -147,10 +147,12 @@ export class LeaderTasks {
 
   /** Whether work is left over, so that the next turn should follow immediately. */
   get hasPendingWork(): boolean {
-    return this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#isPaused());
+    return (
+      this.#isPromoting || this.primary.hasPendingWork || (this.primary.hasResponses && !this.#areResponsesPaused())
+    );
   }
 
-  #isPaused(): boolean {
+  #areResponsesPaused(): boolean {
     return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
   }
 
@@ -203,7 +205,7 @@ export class LeaderTasks {
     if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
     this.#ttlsSentAt = index;
     for (const leases of encodeTtls(lessor, this.primary.exportTtls(this.#clock.leaseMs)))
-      ports.peers.send(to, { type: 'handOver', from: this.#member, to, term, index, entryTerm, leases });
+      ports.peers.send(to, { type: 'ttlTransfer', from: this.#member, to, term, index, entryTerm, leases });
   }
 
   /** Stores the TTLs sent by the previous leader. They may arrive after this member is elected. */
@@ -282,12 +284,12 @@ export class LeaderTasks {
       this.#rejoinCount = this.#raft.rejoinCount;
       this.#nextRepeatMs = dueMs + repeatIntervalMs;
     }
-    const first =
+    const maintenance =
       this.#freezeCheckpointer.decide() ??
       this.#formatUpgrade.decide(peers, nowMs) ??
       this.#sweepScheduler.decide(term, nowMs);
     const commands = this.primary.decide(dueMs, limits);
-    return first === undefined ? commands : [first, ...commands];
+    return maintenance === undefined ? commands : [maintenance, ...commands];
   }
 
   /** Takes back a command from `decide` that could not be proposed. */
@@ -301,10 +303,10 @@ export class LeaderTasks {
     this.primary.onProposed(command, this.#raft.lastIndex, this.leaderTerm);
   }
 
-  /** Handles an applied command, successful or not. `late` means that it succeeded in an entry that took several turns. */
-  onCommandApplied(command: Command, late = false): void {
+  /** Handles an applied command, successful or not. `tookSeveralTurns` is set if it succeeded in an entry that took more than one turn. */
+  onCommandApplied(command: Command, tookSeveralTurns = false): void {
     // The client learns of the lease only now, so its TTL starts again.
-    for (const id of late ? grantedLeaseIds(command) : []) {
+    for (const id of tookSeveralTurns ? grantedLeaseIds(command) : []) {
       const slot = this.#machine.lessor.slotOf(id);
       if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore)
         this.applyObserver.onGranted(slot);
@@ -339,7 +341,7 @@ export class LeaderTasks {
   /** Returns the responses that can be sent now, in order. */
   takeResponses(): ReturnType<Primary<QueryKey>['takeResponses']> {
     if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];
-    if (this.#isPaused()) return [];
+    if (this.#areResponsesPaused()) return [];
     this.primary.commitTo(this.#raft.commit);
     return this.primary.takeResponses(this.#clock.leaseMs);
   }

@@ -19,7 +19,7 @@ export class LeaseResponder {
     this.#peers = peers;
   }
 
-  /** Returns queries for a retry, because leadership was lost before they were served. */
+  /** Rejects queries so that they are retried, because leadership was lost before they were served. */
   sendUnavailable(keys: readonly QueryKey[], term: Term, nowMs: number): void {
     if (keys.length === 0) return;
     const remote = new RemoteResponses();

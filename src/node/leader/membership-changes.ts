@@ -3,7 +3,7 @@
  * proposes one configuration entry at a time. It promotes learners that were added as voters, and transfers leadership before its own
  * removal. On every member, this also keeps the transport's peer list current. Invariants: K3, R15, D5, V12.
  */
-import { changedMembersDataFormat, oldestDataFormat } from '../../base/data-format.ts';
+import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { RaftStatus } from '../../raft/status.ts';
@@ -164,7 +164,7 @@ export class MembershipChanges {
     const { member: to, boot, seq } = origin;
     const from = this.#member;
     if (to === from) proposals.reject([seq], term, reason);
-    else this.#peers.send(to, { type: 'forwardRefused', from, to, term, boot, reason, seqs: [seq] });
+    else this.#peers.send(to, { type: 'forwardRejection', from, to, term, boot, reason, seqs: [seq] });
   }
 
   #changeContext({ followers }: RaftStatus): ChangeContext {
@@ -179,7 +179,7 @@ export class MembershipChanges {
     };
   }
 
-  #lacksFormat(member: MemberId, format = changedMembersDataFormat): boolean {
+  #lacksFormat(member: MemberId, format = membershipDataFormat): boolean {
     return (this.#peers.supportedFormat?.(member) ?? format) < format;
   }
 

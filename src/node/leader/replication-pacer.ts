@@ -20,7 +20,7 @@ export class ReplicationPacer {
   /** Time since which a follower's commit index is outdated; undefined if none is. */
   #deferredSinceMs: number | undefined;
   /** The earliest time of the next send to spare followers. Each send advances it by one interval. */
-  #sparesFromMs = Number.NEGATIVE_INFINITY;
+  #nextSpareSendMs = Number.NEGATIVE_INFINITY;
 
   constructor(raft: Raft, ports: Pick<Ports, 'wakeIn'>, burst = spareBurstMax) {
     this.#raft = raft;
@@ -31,12 +31,12 @@ export class ReplicationPacer {
   /** Calls `Raft.takeReady`, flushing the messages that are due, and schedules a turn for the rest. */
   takeReady(nowMs: number, mayApply: boolean): Ready | undefined {
     const commit = this.#deferredSinceMs !== undefined && nowMs - this.#deferredSinceMs >= commitNoticeMsMax;
-    const ready = this.#raft.takeReady({ commit, spares: nowMs >= this.#sparesFromMs }, mayApply);
+    const ready = this.#raft.takeReady({ commit, spares: nowMs >= this.#nextSpareSendMs }, mayApply);
     const { commitDeferred, sparesDeferred, sparesFlushed } = this.#raft.lastBroadcast;
-    if (sparesFlushed) this.#sparesFromMs = Math.max(this.#sparesFromMs, nowMs - this.#burstMs) + spareWaitMsMax;
+    if (sparesFlushed) this.#nextSpareSendMs = Math.max(this.#nextSpareSendMs, nowMs - this.#burstMs) + spareWaitMsMax;
     this.#deferredSinceMs = commitDeferred ? (this.#deferredSinceMs ?? nowMs) : undefined;
     if (this.#deferredSinceMs !== undefined) this.#ports.wakeIn(commitNoticeMsMax - (nowMs - this.#deferredSinceMs));
-    else if (sparesDeferred) this.#ports.wakeIn(this.#sparesFromMs - nowMs);
+    else if (sparesDeferred) this.#ports.wakeIn(this.#nextSpareSendMs - nowMs);
     return ready;
   }
 }

@@ -19,7 +19,7 @@ export class SweepScheduler {
     this.#machine = machine;
   }
 
-  /** The next sweep for a leader of `term`, if one is due. */
+  /** Returns the command to propose, if one is due. */
   decide(term: Term, nowMs: number): Sweep | undefined {
     const { position } = this.#machine.compaction;
     if (position === undefined) return undefined;

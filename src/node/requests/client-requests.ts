@@ -34,13 +34,13 @@ export class ClientRequests {
   #term: Term = 0;
   #leader = NO_MEMBER;
 
-  /** `holdTimeoutMs` is how long a request may wait for a leader. */
-  constructor(options: NodeOptions, holdTimeoutMs: number) {
+  /** A request waits up to `electionTimeoutMs` for a leader. */
+  constructor(options: NodeOptions, electionTimeoutMs: number) {
     this.#boot = options.boot;
-    this.proposals = new Proposals(options.member, options.boot, holdTimeoutMs);
-    this.quota = new Quota(options, this.proposals, holdTimeoutMs);
-    this.reads = new ReadBarriers(holdTimeoutMs);
-    this.leaseQueries = new LeaseQueries(holdTimeoutMs);
+    this.proposals = new Proposals(options.member, options.boot, electionTimeoutMs);
+    this.quota = new Quota(options, this.proposals, electionTimeoutMs);
+    this.reads = new ReadBarriers(electionTimeoutMs);
+    this.leaseQueries = new LeaseQueries(electionTimeoutMs);
   }
 
   /** Whether all requests are rejected, because this member is shutting down or has no valid state. */
@@ -98,7 +98,7 @@ export class ClientRequests {
   /** Handles the leader's reply to forwarded requests, if they are from this boot. */
   handleLeaderResponse(message: ForwardRejection | ForwardReplies, nowMs: number): void {
     if (message.boot !== this.#boot) return;
-    if (message.type === 'forwardRefused') this.proposals.reject(message.seqs, message.term, message.reason);
+    if (message.type === 'forwardRejection') this.proposals.reject(message.seqs, message.term, message.reason);
     else for (const response of message.responses) this.leaseQueries.onResponse(response, nowMs);
   }
 
@@ -125,10 +125,10 @@ export class ClientRequests {
     this.compactionWaits.expire(nowMs);
   }
 
-  /** This member has been cut off for `cutOffMs`: fails the requests that clients can safely retry at another member. */
-  abandon(cutOffMs: number, nowMs: number): void {
-    this.reads.abandon(nowMs);
-    this.leaseQueries.abandon(cutOffMs, nowMs);
+  /** Fails the requests that clients can safely retry on another member, because this one has been cut off for `cutOffMs`. */
+  failWhileCutOff(cutOffMs: number, nowMs: number): void {
+    this.reads.failWhileCutOff(nowMs);
+    this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);
   }
 
   /** Extends all timeouts by the time for which a long command has blocked requests. */

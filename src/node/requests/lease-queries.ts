@@ -13,11 +13,11 @@ import type { PeerQuery, PeerResponse } from '../peer-message.ts';
 import { ClientLeaseQuery, type LeaseQueryBatch } from './lease-query.ts';
 import type { ClientLeaseResponse, RejectReason } from './response.ts';
 
-/** With more open queries, a late response is more likely due to load than to loss. */
+/** Above this number of pending queries, a late response is more likely due to load than to loss. */
 const lightLoadQueriesMax = 256;
 
 export class LeaseQueries {
-  readonly #holdTimeoutMs: number;
+  readonly #electionTimeoutMs: number;
   readonly #pending = new AscendingMap<ClientLeaseQuery>();
   #unsent: ClientLeaseQuery[] = [];
   /**
@@ -27,8 +27,8 @@ export class LeaseQueries {
   #rejected: ClientLeaseQuery[] = [];
   #seq = 0;
 
-  constructor(holdTimeoutMs: number) {
-    this.#holdTimeoutMs = holdTimeoutMs;
+  constructor(electionTimeoutMs: number) {
+    this.#electionTimeoutMs = electionTimeoutMs;
   }
 
   get count(): number {
@@ -135,12 +135,12 @@ export class LeaseQueries {
    * timeout, or a whole one under load.
    */
   expire(nowMs: number, hasLeader: boolean, lossy: boolean): void {
-    const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#holdTimeoutMs / 4 : this.#holdTimeoutMs;
+    const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
     let unchanged = true;
     for (const query of this.#pending.values()) {
       const waitedMs = nowMs - query.sinceMs;
       const isUnsent = query.sentTerm === 0;
-      if (isUnsent && !hasLeader && waitedMs >= this.#holdTimeoutMs) this.#fail(query, 'noLeader');
+      if (isUnsent && !hasLeader && waitedMs >= this.#electionTimeoutMs) this.#fail(query, 'noLeader');
       else if (nowMs >= query.deadlineMs) this.#fail(query, 'timedOut');
       else if (lossy && !isUnsent && waitedMs >= resendMs) this.#requeue(query, nowMs);
       else continue;
@@ -154,13 +154,13 @@ export class LeaseQueries {
   }
 
   /**
-   * This member is cut off: fails the queries that get no prompt response, so that their clients try another member (V13). Like etcd, it
-   * tells renewals "no leader" only after three election timeouts, as that ends the sessions of Go clients that require a leader.
+   * Fails the queries that get no prompt response, so that their clients try another member (V13). As in etcd, renewals fail with "no
+   * leader" only after three election timeouts, because that error ends the sessions of Go clients that require a leader.
    */
-  abandon(cutOffMs: number, nowMs: number): void {
-    const reason = cutOffMs < 3 * this.#holdTimeoutMs ? 'timedOut' : 'noLeader';
+  failWhileCutOff(cutOffMs: number, nowMs: number): void {
+    const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
     for (const query of this.#pending.values())
-      if (nowMs - query.sinceMs >= this.#holdTimeoutMs / 10)
+      if (nowMs - query.sinceMs >= this.#electionTimeoutMs / 10)
         this.#fail(query, query.kind === 'keepAlive' ? reason : 'noLeader');
     this.#unsent = this.#unsent.filter((query) => !query.isDone);
   }

@@ -32,11 +32,11 @@ export class ClientLeaseQuery implements PeerQuery {
   }
 }
 
-/** Queries with one timeout: an `Input` that accepts more of them until its turn comes. */
+/** An `Input` with queries that share a timeout. Queries can be added until the node takes the batch. */
 export class LeaseQueryBatch {
   readonly type = 'leaseQueries';
   readonly timeoutMs: number;
-  readonly #list: ClientLeaseQuery[] = [];
+  readonly #queries: ClientLeaseQuery[] = [];
   #taken = false;
 
   constructor(timeoutMs: number) {
@@ -49,15 +49,15 @@ export class LeaseQueryBatch {
   }
 
   get count(): number {
-    return this.#list.length;
+    return this.#queries.length;
   }
 
   add(query: ClientLeaseQuery): void {
-    append(this.#list, query);
+    append(this.#queries, query);
   }
 
   take(): readonly ClientLeaseQuery[] {
     this.#taken = true;
-    return this.#list;
+    return this.#queries;
   }
 }

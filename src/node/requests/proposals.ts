@@ -38,18 +38,18 @@ export interface Waiter {
 export class Proposals {
   readonly #member: MemberId;
   readonly #boot: number;
-  readonly #holdTimeoutMs: number;
+  readonly #electionTimeoutMs: number;
   readonly #waiting = new AscendingMap<Waiter>();
   #unsent: Waiter[] = [];
   #waitingBytes = 0;
   #seq = 0;
   #oldestSentTerm: Term = UNSENT;
 
-  /** `holdTimeoutMs` is how long a command may stay unsent (one election timeout). */
-  constructor(member: MemberId, boot: number, holdTimeoutMs: number) {
+  /** A command fails if it stays unsent for `electionTimeoutMs`. */
+  constructor(member: MemberId, boot: number, electionTimeoutMs: number) {
     this.#member = member;
     this.#boot = boot;
-    this.#holdTimeoutMs = holdTimeoutMs;
+    this.#electionTimeoutMs = electionTimeoutMs;
   }
 
   /** Commands that wait for an outcome. */
@@ -161,7 +161,7 @@ export class Proposals {
     for (const waiter of this.#waiting.values()) {
       if (exempt.has(waiter.seq)) continue;
       const isUnsent = waiter.sentTerm === UNSENT;
-      if (isUnsent && nowMs - waiter.queuedAtMs >= this.#holdTimeoutMs)
+      if (isUnsent && nowMs - waiter.queuedAtMs >= this.#electionTimeoutMs)
         this.#fail(waiter, hasLeader ? 'overloaded' : 'noLeader');
       else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
     }

@@ -21,8 +21,8 @@ interface ConfirmedBarriers {
 }
 
 export class ReadBarriers {
-  readonly #holdTimeoutMs: number;
-  /** Barriers without a ticket. */
+  readonly #electionTimeoutMs: number;
+  /** Barriers that have no ticket from `Raft.readIndex` yet. */
   #queued: Barrier[] = [];
   /** Barriers with a ticket, ascending. */
   #inFlight: TicketedBarriers[] = [];
@@ -30,8 +30,8 @@ export class ReadBarriers {
   #confirmed: ConfirmedBarriers[] = [];
   #count = 0;
 
-  constructor(holdTimeoutMs: number) {
-    this.#holdTimeoutMs = holdTimeoutMs;
+  constructor(electionTimeoutMs: number) {
+    this.#electionTimeoutMs = electionTimeoutMs;
   }
 
   /** Number of waiting barriers. */
@@ -95,7 +95,7 @@ export class ReadBarriers {
       return true;
     };
     this.#queued = this.#queued.filter((barrier) => {
-      if (!hasLeader && nowMs - barrier.queuedAtMs >= this.#holdTimeoutMs) {
+      if (!hasLeader && nowMs - barrier.queuedAtMs >= this.#electionTimeoutMs) {
         this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
         return false;
       }
@@ -105,10 +105,10 @@ export class ReadBarriers {
     this.#confirmed = removeLate(this.#confirmed, failIfLate);
   }
 
-  /** This member is cut off: fails the barriers that have waited as long as they would for an election. */
-  abandon(nowMs: number): void {
+  /** Fails the barriers that have waited for an election timeout, so that their clients try another member. */
+  failWhileCutOff(nowMs: number): void {
     const failIfLate = (barrier: Barrier): boolean => {
-      if (nowMs - barrier.queuedAtMs < this.#holdTimeoutMs) return false;
+      if (nowMs - barrier.queuedAtMs < this.#electionTimeoutMs) return false;
       this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
       return true;
     };

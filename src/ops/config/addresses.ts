@@ -45,13 +45,17 @@ export function readAddresses(
     ['listen-metrics-urls', listenMetricsUrls],
   ]);
   const advertised = advertisedClientUrls(values, listenClientUrls);
-  const peer = readPeerTls(values, listenPeerUrls, dataDir);
+  const peerTls = readPeerTls(values, listenPeerUrls, dataDir);
   const isInsecurePeer = (url: ListenUrl): boolean =>
-    !isLocal(url) && !(url.secure && peer?.requiresClientCert === true);
+    !isLocal(url) && !(url.secure && peerTls?.requiresClientCert === true);
   checkMetricsTls(values, listenMetricsUrls);
-  const tls = readClientTls(values, [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls], dataDir);
+  const clientTls = readClientTls(
+    values,
+    [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls],
+    dataDir,
+  );
   const isInsecureClient = (url: ListenUrl): boolean =>
-    !isLocal(url) && !(url.secure && tls?.requiresClientCert === true);
+    !isLocal(url) && !(url.secure && clientTls?.requiresClientCert === true);
   const advertiseWarning = advertised.map(unreachableReason).find((reason) => reason !== undefined);
   return {
     listenPeerUrls,
@@ -59,13 +63,13 @@ export function readAddresses(
     listenClientHttpUrls,
     listenMetricsUrls,
     advertiseClientUrls: advertised.map(({ text }) => text),
-    clientTls: tls,
-    peerTls: peer,
+    clientTls,
+    peerTls,
     warnings: [
       ...(allowInsecurePeers ? [] : listenPeerUrls.filter(isInsecurePeer).map(insecurePeerWarning)),
       ...[...listenClientUrls, ...listenClientHttpUrls].filter(isInsecureClient).map(insecureClientWarning),
-      ...tlsWarnings(tls, [...listenClientUrls, ...listenClientHttpUrls]),
-      ...tlsWarnings(peer, listenPeerUrls),
+      ...tlsWarnings(clientTls, [...listenClientUrls, ...listenClientHttpUrls]),
+      ...tlsWarnings(peerTls, listenPeerUrls),
       ...(advertiseWarning === undefined ? [] : [`${values.sourceOf('advertise-client-urls')}: ${advertiseWarning}`]),
     ],
   };

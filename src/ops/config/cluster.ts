@@ -102,11 +102,11 @@ function checkStrayCharacters(flagName: string, text: string): void {
 }
 
 /** A single member may advertise an unreachable address. It only gets a warning to change it before the cluster grows. */
-function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, from: string): readonly string[] {
+function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFlag: string): readonly string[] {
   const reason = urls.map(unreachableReason).find((each) => each !== undefined);
   if (reason === undefined) return [];
-  if (hasPeers) throw new ConfigError(from === advertiseFlag ? from : advertiseFlag, reason);
-  return [`--${from}: ${reason} in --${advertiseFlag} before other members join`];
+  if (hasPeers) throw new ConfigError(sourceFlag === advertiseFlag ? sourceFlag : advertiseFlag, reason);
+  return [`--${sourceFlag}: ${reason} in --${advertiseFlag} before other members join`];
 }
 
 /**
@@ -115,22 +115,22 @@ function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, from: str
  */
 export function parseInitialCluster(text: string, isJoining = false): readonly InitialMember[] {
   const members = new Map<string, string[]>();
-  const given: { readonly name: string; readonly url: ListenUrl }[] = [];
+  const seen: { readonly name: string; readonly url: ListenUrl }[] = [];
   for (const part of text.split(',').map((one) => one.trim())) {
     // From a trailing comma.
     if (part === '') continue;
     const { name, url } = parseMember(part, isJoining);
-    const duplicate = given.find((other) => sameUrl(other.url.text, url.text));
+    const duplicate = seen.find((other) => sameUrl(other.url.text, url.text));
     if (duplicate?.name === name) continue;
     if (duplicate !== undefined)
       throw new ConfigError(flag, `gives ${duplicate.name} and ${name} the same URL ${url.text}`);
-    given.push({ name, url });
+    seen.push({ name, url });
     members.set(name, [...(members.get(name) ?? []), url.text]);
   }
   const urlError =
     members.size === 1
       ? undefined
-      : given.map(({ url }) => unreachableReason(url)).find((reason) => reason !== undefined);
+      : seen.map(({ url }) => unreachableReason(url)).find((reason) => reason !== undefined);
   if (urlError !== undefined) throw new ConfigError(flag, urlError);
   return [...members].map(([name, peerUrls]) => ({ name, peerUrls })).sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -61,7 +61,7 @@ export interface MemberConfig extends Addresses {
   readonly watchProgressMs: number;
   /** Thresholds above which a turn of the node or a unary call is logged as slow. */
   readonly slowTurnMs: number;
-  readonly slowCallMs: number;
+  readonly slowRequestMs: number;
   /** 0 if the data directory is not scrubbed periodically. */
   readonly scrubIntervalMs: number;
   /** Whether /v3/ is served. */
@@ -86,19 +86,19 @@ export interface MemberConfig extends Addresses {
   readonly warnings: readonly string[];
 }
 
-/** For `refused`, the caller prints `line` to stderr and exits with `exitCode`. */
+/** For `error`, the caller prints `line` to stderr and exits with `exitCode`. */
 export type ConfigResult =
   | { readonly type: 'run'; readonly config: MemberConfig }
   | { readonly type: 'print'; readonly text: string }
-  | { readonly type: 'refused'; readonly line: string; readonly exitCode: number };
+  | { readonly type: 'error'; readonly line: string; readonly exitCode: number };
 
 const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'panic', 'fatal'];
 
 /** Scripts search for both of these names. */
-const versions = `leasehold Version: ${leaseholdVersion}\netcd Version: ${etcdVersion}\n`;
+const versionText = `leasehold Version: ${leaseholdVersion}\netcd Version: ${etcdVersion}\n`;
 
 /** All flags that the command line accepts. */
-export const memberSpecs: readonly FlagSpec[] = [
+export const memberFlagSpecs: readonly FlagSpec[] = [
   ...memberFlags.flatMap((flag) =>
     namesAndAliases(flag).map((name) => ({
       name,
@@ -112,23 +112,23 @@ export const memberSpecs: readonly FlagSpec[] = [
 
 /** Never throws for user input. */
 export function readConfig(argv: readonly string[], env: Readonly<Record<string, string | undefined>>): ConfigResult {
-  const parsed = parseArgv(argv, memberSpecs);
+  const parsed = parseArgv(argv, memberFlagSpecs);
   if (parsed.type === 'unknownFlag') {
     const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
-    return reject(2, `unknown flag --${parsed.flag}${hint}; leasehold --help lists all`);
+    return errorResult(2, `unknown flag --${parsed.flag}${hint}; leasehold --help lists all`);
   }
-  if (parsed.type === 'missingValue') return reject(2, `--${parsed.flag} needs a value, as in --${parsed.flag}=…`);
+  if (parsed.type === 'missingValue') return errorResult(2, `--${parsed.flag} needs a value, as in --${parsed.flag}=…`);
   if (isOn(parsed, 'help')) return { type: 'print', text: memberHelp() };
-  if (isOn(parsed, 'version')) return { type: 'print', text: versions };
+  if (isOn(parsed, 'version')) return { type: 'print', text: versionText };
   const [extra] = parsed.args;
-  if (extra !== undefined) return reject(2, describeStrayArgument(extra, argv));
+  if (extra !== undefined) return errorResult(2, describeStrayArgument(extra, argv));
   let values = new FlagValues(parsed.flags, env);
   try {
     const file = values.text('config-file');
     if (file !== '') values = new FlagValues(parsed.flags, env, readConfigFile(file));
     return { type: 'run', config: buildConfig(values) };
   } catch (error) {
-    if (error instanceof ConfigError) return reject(1, `${values.sourceOf(error.flag)}: ${error.message}`);
+    if (error instanceof ConfigError) return errorResult(1, `${values.sourceOf(error.flag)}: ${error.message}`);
     throw error;
   }
 }
@@ -137,8 +137,8 @@ function isOn({ flags }: ParsedArgv, name: string): boolean {
   return parseBool(flags.get(name) ?? '') === true;
 }
 
-function reject(exitCode: number, message: string): ConfigResult {
-  return { type: 'refused', exitCode, line: `leasehold: ${message}` };
+function errorResult(exitCode: number, message: string): ConfigResult {
+  return { type: 'error', exitCode, line: `leasehold: ${message}` };
 }
 
 /** Explains an unexpected positional argument. As in Go, a boolean flag takes its value only after `=`. */

@@ -27,10 +27,13 @@ export function readScrubInterval(flagText: FlagText): number {
 }
 
 /** Thresholds above which a turn of the node loop or an RPC is logged as slow. */
-export function readSlowThresholds(flagText: FlagText): { readonly slowTurnMs: number; readonly slowCallMs: number } {
+export function readSlowThresholds(flagText: FlagText): {
+  readonly slowTurnMs: number;
+  readonly slowRequestMs: number;
+} {
   return {
     slowTurnMs: readDuration(flagText, 'warning-apply-duration', dayMs) ?? 100,
-    slowCallMs: readDuration(flagText, 'warning-unary-request-duration', dayMs) ?? 300,
+    slowRequestMs: readDuration(flagText, 'warning-unary-request-duration', dayMs) ?? 300,
   };
 }
 

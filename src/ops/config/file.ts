@@ -78,7 +78,7 @@ export function readConfigFile(path: string): ConfigFile {
       : `is not valid YAML: ${error.message}`;
     throw new ConfigError('config-file', `line ${lines.linePos(error.pos[0]).line} of ${path} ${reason}`);
   }
-  return new FileReader(path, document, lines).read();
+  return new ConfigFileReader(path, document, lines).read();
 }
 
 function readText(path: string): string {
@@ -102,7 +102,7 @@ function decodeText(bytes: Buffer): string {
 
 type Section = YAMLMap<Node, Node | null>;
 
-class FileReader {
+class ConfigFileReader {
   readonly #path: string;
   readonly #document: Document;
   readonly #lines: LineCounter;

@@ -51,9 +51,9 @@ export class IntegerFlags {
     const flag = 'quota-backend-bytes';
     const bytes = parseInteger(this.#values.text(flag));
     if (bytes === undefined) {
-      const which =
+      const reason =
         'is not a whole number of bytes (2147483648 is 2 GiB); 0 selects the default, and -1 disables the quota';
-      throw this.#error(flag, which);
+      throw this.#error(flag, reason);
     }
     if (bytes === 0) return Number(findFlag(flag)?.defaultValue);
     return bytes < 0 ? Number.POSITIVE_INFINITY : this.inRange(flag, 1, 2 ** 40);

@@ -43,31 +43,31 @@ const peerSide: Side = {
   folder: 'peer',
 };
 
-/** Returns the TLS settings for the client URLs in `listening`, or undefined if no certificate is configured. */
+/** Returns the TLS settings of the client ports, or undefined if no certificate is configured. */
 export function readClientTls(
   values: FlagValues,
-  listening: readonly ListenUrl[],
+  listenUrls: readonly ListenUrl[],
   dataDir: string,
 ): TlsSettings | undefined {
-  return readTls(values, clientSide, listening, dataDir);
+  return readTls(values, clientSide, listenUrls, dataDir);
 }
 
-/** The same for peer connections. */
+/** Returns the TLS settings of peer connections, or undefined if no certificate is configured. */
 export function readPeerTls(
   values: FlagValues,
-  listening: readonly ListenUrl[],
+  listenUrls: readonly ListenUrl[],
   dataDir: string,
 ): TlsSettings | undefined {
-  return readTls(values, peerSide, listening, dataDir);
+  return readTls(values, peerSide, listenUrls, dataDir);
 }
 
 /** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
-export function tlsWarnings(tls: TlsSettings | undefined, listening: readonly ListenUrl[]): readonly string[] {
+export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly ListenUrl[]): readonly string[] {
   if (tls === undefined) return [];
   const { prefix, requiresClientCert, caFile } = tls;
   const warnings: string[] = [];
-  const plain = listening.filter(({ secure }) => !secure).map(({ text }) => text);
-  if (plain.length === listening.length || (requiresClientCert && plain.length > 0))
+  const plain = listenUrls.filter(({ secure }) => !secure).map(({ text }) => text);
+  if (plain.length === listenUrls.length || (requiresClientCert && plain.length > 0))
     warnings.push(
       `--${prefix}cert-file does not apply to ${plain.join(', ')}: connections there need neither TLS nor a certificate; use https://`,
     );
@@ -81,19 +81,19 @@ export function tlsWarnings(tls: TlsSettings | undefined, listening: readonly Li
 function readTls(
   values: FlagValues,
   side: Side,
-  listening: readonly ListenUrl[],
+  listenUrls: readonly ListenUrl[],
   dataDir: string,
 ): TlsSettings | undefined {
   const { prefix } = side;
   const isAuto = isOn(values, side.auto);
   const files = keyPairFiles(values, prefix);
   if (files === undefined) {
-    checkWithoutCertificate(values, side, listening);
-    return isAuto ? selfSignedTls(values, side, listening, dataDir) : undefined;
+    checkWithoutCertificate(values, side, listenUrls);
+    return isAuto ? selfSignedTls(values, side, listenUrls, dataDir) : undefined;
   }
   const outgoing = side === peerSide ? keyPairFiles(values, 'peer-client-') : undefined;
   const access = readAccess(values, side);
-  const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listening.some(({ secure }) => secure);
+  const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
   // etcd then requires the domain in every certificate, which members do not check.
   if (usesSrv && access.caFile === undefined)
     throw new ConfigError(
@@ -115,7 +115,7 @@ function readTls(
 
 type Access = Pick<TlsSettings, 'caFile' | 'crlFile' | 'requiresClientCert' | 'hostsAllowed' | 'namesAllowed'>;
 
-/** Which certificates are admitted. Throws for a restriction that would not be enforced. */
+/** Reads the flags that select the accepted certificates. Throws for a restriction that would not be enforced. */
 function readAccess(values: FlagValues, side: Side): Access {
   const caFlag = `${side.prefix}trusted-ca-file`;
   const caFile = values.text(caFlag) || undefined;
@@ -123,24 +123,24 @@ function readAccess(values: FlagValues, side: Side): Access {
   if (hostsAllowed.length > 0 && namesAllowed.length > 0)
     throw new ConfigError(side.names, `cannot be combined with --${side.hosts}; set only one`);
   // As in etcd, a CA file alone also requires certificates.
-  const asksForCertificate = isOn(values, side.auth) || caFile !== undefined;
+  const requiresClientCert = isOn(values, side.auth) || caFile !== undefined;
   const restriction = firstRestriction(values, side);
-  if (!asksForCertificate && restriction !== undefined)
+  if (!requiresClientCert && restriction !== undefined)
     throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
   return {
     caFile,
     crlFile: values.text(side.crlFile) || undefined,
-    requiresClientCert: asksForCertificate,
+    requiresClientCert,
     hostsAllowed,
     namesAllowed,
   };
 }
 
 /** Throws if a flag or URL needs a certificate file. */
-function checkWithoutCertificate(values: FlagValues, side: Side, listening: readonly ListenUrl[]): void {
+function checkWithoutCertificate(values: FlagValues, side: Side, listenUrls: readonly ListenUrl[]): void {
   const remedy = `give --${side.prefix}cert-file and --${side.prefix}key-file`;
   const isAuto = isOn(values, side.auto);
-  const secure = listening.find((url) => url.secure);
+  const secure = listenUrls.find((url) => url.secure);
   if (secure !== undefined && !isAuto)
     throw new ConfigError(`${side.prefix}cert-file`, `is needed for ${secure.text}; ${remedy}`);
   const restriction = firstRestriction(values, side);
@@ -167,13 +167,13 @@ function allowList(values: FlagValues, flag: string): readonly string[] {
 function selfSignedTls(
   values: FlagValues,
   { prefix, folder }: Side,
-  listening: readonly ListenUrl[],
+  listenUrls: readonly ListenUrl[],
   dataDir: string,
 ): TlsSettings {
   const years = values.text('self-signed-cert-validity');
   if (!/^[1-9]\d{0,2}$/.test(years))
     throw new ConfigError('self-signed-cert-validity', `${JSON.stringify(years)} is not a whole number from 1 to 999`);
-  const hosts = listening.filter(({ secure, path }) => secure && path === undefined).map(({ host }) => host);
+  const hosts = listenUrls.filter(({ secure, path }) => secure && path === undefined).map(({ host }) => host);
   return {
     prefix,
     certFile: join(dataDir, 'fixtures', folder, 'cert.pem'),

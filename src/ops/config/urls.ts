@@ -45,7 +45,7 @@ export function unreachableReason({ host, port, path, text }: ListenUrl): string
   return isWildcard(host) ? `${text} is not reachable from other hosts; specify a host` : undefined;
 }
 
-/** Whether only this machine can reach a listener there. */
+/** Whether the address is reachable only from this host. */
 export function isLocal({ host, path }: Pick<ListenUrl, 'host' | 'path'>): boolean {
   return path !== undefined || host === 'localhost' || host === '::1' || /^127\./.test(host);
 }
@@ -60,7 +60,7 @@ export function sameUrl(a: string, b: string): boolean {
   return normalizeUrl(a) === normalizeUrl(b);
 }
 
-/** Whether they listen at the same address, perhaps with another scheme. */
+/** Whether two URLs have the same host and port, regardless of the scheme. */
 export function sameAddress(one: ListenUrl, other: ListenUrl): boolean {
   if (one === other) return true;
   return one.path === undefined && one.port !== 0 && one.host === other.host && one.port === other.port;

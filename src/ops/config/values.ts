@@ -53,8 +53,8 @@ export class FlagValues {
   rawValue(name: string): string | undefined {
     const found = this.#find(name);
     const variable = found === undefined ? undefined : / \(from (\w+)\)$/.exec(found.source)?.[1];
-    const written = variable === undefined ? undefined : this.#env[variable];
-    return written === found?.text ? undefined : written;
+    const raw = variable === undefined ? undefined : this.#env[variable];
+    return raw === found?.text ? undefined : raw;
   }
 
   /** Returns warnings for unknown variables, and for flags that a configuration file overrides. */

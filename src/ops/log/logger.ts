@@ -4,11 +4,11 @@
  */
 import { type GapFormatter, standardOutput } from './output.ts';
 
-/** As etcd's --log-level. We log nothing as panic. */
+/** The values of etcd's --log-level. Nothing is logged at `panic`. */
 export type LogLevel = LineLevel | 'panic';
 type LineLevel = (typeof lineLevels)[number];
 const lineLevels = ['debug', 'info', 'warn', 'error', 'fatal'] as const;
-/** As etcd's --log-format. */
+/** The values of etcd's --log-format. */
 export type LogFormat = 'json' | 'console';
 /** Extra fields of a line; bigints are printed in hex, as ids are. */
 export type LogFields = Readonly<Record<string, unknown>>;

@@ -37,8 +37,7 @@ export class LogOutput {
   #reportedDrops = 0;
   #droppedLines = 0;
   #dropReason = '';
-  /** The last write ended within a line. */
-  #torn = false;
+  #endsMidLine = false;
   #writingSinceMs: number | undefined;
   #retry: NodeJS.Timeout | undefined;
 
@@ -64,16 +63,16 @@ export class LogOutput {
       // The write finishes on its own thread; its callback cannot run meanwhile.
       sleep(10);
       // The write may have failed, in which case a partial line still needs its newline.
-      const wasTorn = this.#torn;
+      const endedMidLine = this.#endsMidLine;
       this.#onWritten(this.#batch.length);
-      this.#torn = wasTorn;
+      this.#endsMidLine = endedMidLine;
     }
     while (this.#fillBatch()) {
       try {
         this.#onWritten(writeSync(this.#fd, this.#batch));
       } catch (error) {
-        if (!isBusy(error)) this.#onError(error);
-        if (!isBusy(error) || performance.now() >= endMs) return;
+        if (!isPipeFull(error)) this.#onError(error);
+        if (!isPipeFull(error) || performance.now() >= endMs) return;
         sleep(5);
       }
     }
@@ -96,7 +95,7 @@ export class LogOutput {
         return this.#send();
       }
       if (error === null) this.#onWritten(bytes);
-      else if (isBusy(error)) return this.#retryAfter(fullPipeMs);
+      else if (isPipeFull(error)) return this.#retryAfter(fullPipeMs);
       else {
         this.#onError(error);
         return this.#retryAfter(retryMs);
@@ -116,7 +115,7 @@ export class LogOutput {
     const reportedDrops = this.#droppedLines;
     if (reportedDrops === 0 && this.#buffered.length === 0) return false;
     const text = reportedDrops > 0 ? this.#formatGap(reportedDrops, this.#dropReason) : this.#buffered.join('');
-    this.#batch = Buffer.from(this.#torn ? `\n${text}` : text);
+    this.#batch = Buffer.from(this.#endsMidLine ? `\n${text}` : text);
     this.#reportedDrops = reportedDrops;
     if (reportedDrops > 0) return true;
     this.#buffered = [];
@@ -125,7 +124,7 @@ export class LogOutput {
   }
 
   #onWritten(bytes: number): void {
-    if (bytes > 0) this.#torn = this.#batch[bytes - 1] !== newline;
+    if (bytes > 0) this.#endsMidLine = this.#batch[bytes - 1] !== newline;
     this.#batch = this.#batch.subarray(bytes);
     if (this.#batch.length > 0) return;
     this.#droppedLines -= this.#reportedDrops;
@@ -159,8 +158,7 @@ function errorCode(error: unknown): string {
   return error instanceof Error && 'code' in error ? String(error.code) : String(error);
 }
 
-/** The pipe is full. */
-function isBusy(error: unknown): boolean {
+function isPipeFull(error: unknown): boolean {
   return errorCode(error) === 'EAGAIN';
 }
 

@@ -62,8 +62,8 @@ export class DiskMetrics {
       'etcd_disk_backend_commit_duration_seconds',
       'Latency of a backend write, including its sync.',
     );
-    const defragmented = 'Duration of requested defragmentations.';
-    this.#defragDuration = latency('etcd_disk_backend_defrag_duration_seconds', defragmented, powersOfTwo(0.1, 13));
+    const defragHelp = 'Duration of requested defragmentations.';
+    this.#defragDuration = latency('etcd_disk_backend_defrag_duration_seconds', defragHelp, powersOfTwo(0.1, 13));
     const defragmenting = { name: 'etcd_disk_defrag_inflight', help: 'Defragmentations in progress.' };
     this.#defragInFlight = new Gauge({ ...defragmenting, registers: [registry] });
     this.#registerIntegrity(registry);

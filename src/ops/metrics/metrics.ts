@@ -3,7 +3,7 @@
  * to counters and histograms; gauges read the member's state at each scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
-import { openFiles } from '../../platform/proc.ts';
+import { countOpenFiles } from '../../platform/proc.ts';
 import type { SlowRequestLog } from '../log/slow-requests.ts';
 import { openFilesMax } from '../open-files.ts';
 import { etcdClusterVersion, etcdVersion } from '../version.ts';
@@ -114,8 +114,8 @@ export class Metrics {
   );
 
   /** `processMetrics` adds memory, CPU and event loop lag. Enable it for only one instance per process. */
-  constructor(options: { readonly processMetrics?: boolean; readonly slowCalls?: SlowRequestLog } = {}) {
-    this.#rpc = new RpcMetrics(this.registry, this.etcd, options.slowCalls);
+  constructor(options: { readonly processMetrics?: boolean; readonly slowRequestLog?: SlowRequestLog } = {}) {
+    this.#rpc = new RpcMetrics(this.registry, this.etcd, options.slowRequestLog);
     this.#constant('etcd_server_version', 'The etcd version that this member reports.', {
       server_version: etcdVersion,
     });
@@ -144,13 +144,13 @@ export class Metrics {
     this.#renewed.add(count);
   }
 
-  /** The primary was asked to renew a lease that had `remainingMs` left of `grantedMs`. */
+  /** Records a renewal that reached the primary with `remainingMs` of the lease's `grantedMs` left. */
   keepAliveMargin(remainingMs: number, grantedMs: number): void {
     this.#margin.observe(remainingMs / 1000);
     this.#marginRatio.observe(remainingMs / grantedMs);
   }
 
-  /** An expiry was applied `lagMs` after the lease's deadline. */
+  /** Records an expiry that was applied `lagMs` after the lease's deadline. */
   leaseExpired(lagMs: number): void {
     this.#expired.add(1);
     this.#lag.observe(lagMs / 1000);
@@ -264,7 +264,7 @@ export class Metrics {
     gauge('raft_log_applied_index', 'Raft applied index.', (stats) => stats.appliedIndex);
   }
 
-  /** The page a scraper reads, and its content type. */
+  /** Renders the body of /metrics, with its content type. */
   async page(): Promise<{ readonly type: string; readonly text: string }> {
     return { type: this.registry.contentType, text: await renderMetrics(this.registry) };
   }
@@ -285,10 +285,10 @@ export class Metrics {
     // prom-client's own gauge lists every descriptor to count them.
     if (this.registry.getSingleMetric('process_open_fds') !== undefined) {
       this.registry.removeSingleMetric('process_open_fds');
-      gauge('process_open_fds', 'Number of open file descriptors.', openFiles);
+      gauge('process_open_fds', 'Number of open file descriptors.', countOpenFiles);
     }
     // etcd exports these in addition to the standard process metrics.
-    gauge('os_fd_used', 'Open file descriptors.', openFiles);
+    gauge('os_fd_used', 'Open file descriptors.', countOpenFiles);
     gauge('os_fd_limit', 'Limit on open file descriptors.', openFilesMax);
   }
 

@@ -51,13 +51,13 @@ export class RpcMetrics {
   readonly #clients: ClientVersions;
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
-  readonly #slowCalls: SlowRequestLog | undefined;
+  readonly #slowRequestLog: SlowRequestLog | undefined;
   /** Cached, because startup creates the meters in steps before the listeners need them. */
   readonly #meters = new Map<string, RpcMeter>();
 
-  constructor(registry: Registry, etcd: EtcdCounters, slowCalls?: SlowRequestLog) {
+  constructor(registry: Registry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {
     this.#etcd = etcd;
-    this.#slowCalls = slowCalls;
+    this.#slowRequestLog = slowRequestLog;
     this.#clientReceived = createCounter(
       registry,
       'etcd_network_client_grpc_received_bytes_total',
@@ -94,7 +94,7 @@ export class RpcMetrics {
     const handling = this.#handling.series(labels);
     const observeMethod = this.#methods.observerFor(service, method);
     const clients = this.#clients.counterFor(type === 'unary' ? 'unary' : 'stream');
-    const logIfSlow = type === 'unary' ? this.#slowCalls?.observerFor(service, method) : undefined;
+    const logIfSlow = type === 'unary' ? this.#slowRequestLog?.observerFor(service, method) : undefined;
     const isRange = method === 'Range';
     const isWatch = service === 'etcdserverpb.Watch' || service === 'leasehold.v1.Watch';
     return {

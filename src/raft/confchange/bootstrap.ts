@@ -29,15 +29,15 @@ export function computeMemberId(token: string, name: string, peerUrls: readonly 
 
 /** Returns an error message for the operator, or undefined if the initial member list is valid. */
 export function validateInitialMembers(members: readonly MemberDescriptor[]): string | undefined {
-  if (members.length === 0) return 'the initial cluster names no member';
-  if (members.length > listedMembersMax) return `the initial cluster names more than ${listedMembersMax} members`;
+  if (members.length === 0) return 'the initial cluster has no members';
+  if (members.length > listedMembersMax) return `the initial cluster has more than ${listedMembersMax} members`;
   const ids = new Set<MemberId>();
   const names = new Set<string>();
   const urls = new Set<string>();
   for (const { id, name, peerUrls } of members) {
     if (id <= NO_MEMBER || id > 0xffff_ffff_ffff_ffffn) return `the id of member ${name} is not a positive uint64`;
     if (ids.has(id)) return `two members of the initial cluster have the id ${id.toString(16)}`;
-    if (names.has(name)) return `two members of the initial cluster are called ${name}`;
+    if (names.has(name)) return `two members of the initial cluster are named ${name}`;
     if (peerUrls.length === 0) return `member ${name} has no peer URL`;
     if (peerUrls.length > memberUrlsMax) return `member ${name} has more than ${memberUrlsMax} peer URLs`;
     for (const text of [name, ...peerUrls]) {
@@ -88,7 +88,7 @@ export function initialLog(payload: Uint8Array): WriteGroup {
   };
 }
 
-/** The log of a member that joins. */
+/** The initial log of a member that joins an existing cluster. */
 export const emptyLog: WriteGroup = { hardState: { term: 0, vote: NO_MEMBER, commit: 0 }, entries: [] };
 
 function byId(a: MemberDescriptor, b: MemberDescriptor): number {

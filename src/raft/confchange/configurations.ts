@@ -63,7 +63,7 @@ export class Configurations {
     while (this.#history.length > 1 && (this.#history[1] as IndexedConfiguration).from <= index) this.#history.shift();
   }
 
-  /** A snapshot replaced everything up to `base`; `entries` remain after it. */
+  /** Resets the history after a snapshot at `base`. `entries` are the log that remains after it. */
   restore(configuration: Configuration, base: Index, entries: readonly Entry[]): void {
     this.#history = [{ from: base, configuration }];
     this.append(entries);

@@ -8,12 +8,12 @@ import type { Logger } from '../../ops/log/logger.ts';
 import { type ExistingMember, inspectDataDir } from '../../storage/datadir/inspect.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
-import { makeNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
+import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
 import { checkClientPorts, checkPeerPorts } from '../network/listen.ts';
 import { checkFitsInMemory } from './memory-estimate.ts';
 
 /** Takes the member stored in the data directory, and returns the member to start. */
-export async function forceNewCluster(
+export async function handleForceNewCluster(
   config: MemberConfig,
   stored: ExistingMember | undefined,
   log: Logger,
@@ -30,7 +30,11 @@ export async function forceNewCluster(
   const lock = await lockDataDir(paths);
   try {
     const notice = (line: string): void => log.warn(line);
-    const result = await makeNewCluster(paths, { initial: stored.membership, checkMemory: checkFitsInMemory, notice });
+    const result = await convertToNewCluster(paths, {
+      initial: stored.membership,
+      checkMemory: checkFitsInMemory,
+      notice,
+    });
     if (result === undefined) {
       log.info('--force-new-cluster: nothing to do, because this is the only member; remove the flag');
       return stored;

@@ -72,8 +72,9 @@ export function foundingMember({ token, members, self: name }: InitialCluster): 
 export function restartingMember(config: MemberConfig, { identity, membership }: ExistingMember): RestartingMember {
   const { clusterId, memberId, dataFormat } = identity;
   const configured = deriveCluster(config.initialClusterToken, config.initialCluster);
-  const same = typeof configured === 'string' || configured.clusterId !== clusterId ? undefined : configured.membership;
-  return { fresh: false, clusterId, memberId, dataFormat, membership: membership ?? same };
+  const fromFlags =
+    typeof configured === 'string' || configured.clusterId !== clusterId ? undefined : configured.membership;
+  return { fresh: false, clusterId, memberId, dataFormat, membership: membership ?? fromFlags };
 }
 
 /**
@@ -112,7 +113,7 @@ export function peerAddresses(
     memberId,
     membership,
   }: { readonly memberId: MemberId; readonly membership: Pick<Membership, 'members'> | undefined },
-  names: Names = new Map(),
+  names: MemberNames = new Map(),
 ): readonly PeerAddress[] {
   const others = membership?.members.filter(({ id }) => id !== memberId) ?? [];
   return others.map(({ id, name, peerUrls: [url = '', ...more] }) => {
@@ -122,9 +123,9 @@ export function peerAddresses(
 }
 
 /** Published names by member id; the membership may have older ones. */
-type Names = ReadonlyMap<MemberId, string>;
+type MemberNames = ReadonlyMap<MemberId, string>;
 
-export function publishedNames({ machine }: Pick<BootResult, 'machine'>): Names {
+export function publishedNames({ machine }: Pick<BootResult, 'machine'>): MemberNames {
   return new Map(machine.memberAttributes.list().map(({ id, name }) => [id, name]));
 }
 

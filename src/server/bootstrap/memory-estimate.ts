@@ -31,11 +31,11 @@ type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan'> & {
 
 /** Skips leases, which are small, and unreadable records, which the load will report. */
 export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'>): Promise<number> {
-  const opener = new RecordChecker();
+  const checker = new RecordChecker();
   let bytes = 0;
   const add = (record: BackendRecord): boolean => {
-    const opened = opener.verify(record);
-    const version = opened === undefined ? undefined : readVersion(opened);
+    const verified = checker.verify(record);
+    const version = verified === undefined ? undefined : readVersion(verified);
     if (version !== undefined) bytes += versionQuotaBytes + version.keyLength + version.valueLength;
     return true;
   };

@@ -18,13 +18,13 @@ import type { SelfRepair } from './self-repair.ts';
 /** Interval between checks of the applied index. */
 const pollIntervalMs = 20;
 
-interface Storage extends Pick<BootResources, 'storage' | 'repair'> {
+interface MaintenanceDeps extends Pick<BootResources, 'storage' | 'repair'> {
   readonly integrity: { readonly repair: SelfRepair; readonly scrubber: Scrubber };
 }
 
 export class BackendMaintenance {
   readonly #node: Node;
-  readonly #storage: Storage;
+  readonly #deps: MaintenanceDeps;
   readonly #log: Logger;
   readonly #timed: (work: Promise<boolean>) => Promise<boolean>;
   /** The log's last index and commit index at startup. Only a leader knows whether the entries between them are committed. */
@@ -34,9 +34,9 @@ export class BackendMaintenance {
   #defragmentation: Promise<void> | undefined;
 
   /** Call before the first turn of `node`. `timed` records the duration of a defragmentation. */
-  constructor(node: Node, storage: Storage, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
+  constructor(node: Node, storage: MaintenanceDeps, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
     this.#node = node;
-    this.#storage = storage;
+    this.#deps = storage;
     this.#log = log;
     this.#timed = timed;
     this.#lastAtStart = node.raft.lastIndex;
@@ -55,8 +55,8 @@ export class BackendMaintenance {
     await this.#waitForReplay(deadlineMs);
     await this.#flush(deadlineMs - performance.now());
     try {
-      const { totalBytes, pieces, close } = await this.#storage.repair.openSnapshotFile();
-      return { totalBytes, pieces: this.#translateErrors(pieces()), close };
+      const { totalBytes, chunks, close } = await this.#deps.repair.openSnapshotFile();
+      return { totalBytes, pieces: this.#translateErrors(chunks()), close };
     } catch (error) {
       throw this.#unreadableError(error);
     }
@@ -100,7 +100,7 @@ export class BackendMaintenance {
 
   /** Returns whether all unused space was freed. */
   async #compactOrRepair(): Promise<boolean> {
-    const { storage, integrity } = this.#storage;
+    const { storage, integrity } = this.#deps;
     // Files that a scrub is reading are deleted only when it ends.
     void integrity.scrubber.finishPass();
     const { current } = storage;
@@ -119,14 +119,14 @@ export class BackendMaintenance {
     try {
       yield* pieces;
     } catch (error) {
-      this.#storage.integrity.scrubber.request();
+      this.#deps.integrity.scrubber.request();
       throw this.#unreadableError(error);
     }
   }
 
   #unreadableError(error: unknown): RpcError {
     this.#log.warn('failed to read or defragment the backend for a client', { error });
-    return rpcError('imageUnreadable');
+    return rpcError('backendUnreadable');
   }
 
   /** Waits until the backend has all applied state, or is known to be damaged, because a repair suspends its writes. */
@@ -135,7 +135,7 @@ export class BackendMaintenance {
     const flushed = new Promise<true>((resolve) =>
       this.#node.enqueue({ type: 'flushBackend', reply: () => resolve(true) }),
     );
-    while (this.#storage.storage.current.damage === undefined) {
+    while (this.#deps.storage.current.damage === undefined) {
       if (await Promise.race([flushed, sleep(pollIntervalMs, false)])) return;
       if (performance.now() >= deadlineMs) throw new UnavailableError('timedOut');
     }

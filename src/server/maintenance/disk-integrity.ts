@@ -49,7 +49,7 @@ export class DiskIntegrity {
       },
       onMemoryDamage: () => {
         node.corruptionChecker.onBackendCorrupt();
-        // V4: it has no intact state to send to a follower.
+        // Give up leadership, because this member has no intact state to send to a follower (V4).
         node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
       },
     };
@@ -72,11 +72,11 @@ export class DiskIntegrity {
   }
 
   /** Resolves when the member may exit without losing the only intact copy of its data. */
-  async untilSafeToStop(member: LocalMember): Promise<void> {
-    if (this.scrubber.hasOpenRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
-    while (this.scrubber.hasOpenRequest) await sleep(pollMs);
+  async waitUntilSafeToStop(member: LocalMember): Promise<void> {
+    if (this.scrubber.hasPendingRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
+    while (this.scrubber.hasPendingRequest) await sleep(pollMs);
     let reported: Promise<void> | undefined;
-    await this.repair.untilSafe(async () => {
+    await this.repair.waitUntilSafe(async () => {
       if (member.isRemoved || member.suspendReason !== undefined) return true;
       // Makes each peer verify its files before it counts as healthy.
       reported ??= this.#options.peers.reportDiskDamage();
@@ -85,17 +85,17 @@ export class DiskIntegrity {
     });
   }
 
-  /** Ends scrubbing and repairs, so that the disks can be closed. */
+  /** Stops scrubbing and repairs, so that storage can be closed. */
   async stop(): Promise<void> {
     await Promise.all([this.scrubber.stop(), this.repair.stop()]);
   }
 
   /** Further errors for this member's report to its peers. */
   get reportErrors(): readonly string[] {
-    return this.scrubber.hasOpenRequest ? ['leasehold: this member is verifying its data directory'] : [];
+    return this.scrubber.hasPendingRequest ? ['leasehold: this member is verifying its data directory'] : [];
   }
 
-  /** Whether another member has all that is committed, and reports no error. */
+  /** Whether another voter has all committed entries and reports no error. */
   async #hasHealthyPeer(member: LocalMember): Promise<boolean> {
     const { id: self, commit, configuration } = this.#options.node.raft;
     const reports = await Promise.all(

@@ -43,7 +43,7 @@ export class Scrubber {
     if (this.#pass === undefined) this.#schedule((this.#options.intervalMs * (1 + Math.random())) / 2);
   }
 
-  /** Starts a fast pass now. One in progress is finished first, and does not count: it has read some files too early. */
+  /** Starts a fast pass. A pass in progress finishes first but does not count, because it read some files before the request. */
   request(): void {
     this.#isRequested = true;
     if (this.#pass === undefined) this.#schedule(0);
@@ -51,7 +51,7 @@ export class Scrubber {
   }
 
   /** Whether a requested pass has yet to end. Until then, there is reason to suspect unknown damage. */
-  get hasOpenRequest(): boolean {
+  get hasPendingRequest(): boolean {
     return !this.#isStopped && (this.#isRequested || this.#servesRequest);
   }
 

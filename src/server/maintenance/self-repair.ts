@@ -63,7 +63,7 @@ export class SelfRepair {
    * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isDispensable` says that its memory is not
    * the only intact copy.
    */
-  async untilSafe(isDispensable: () => Promise<boolean>): Promise<void> {
+  async waitUntilSafe(isDispensable: () => Promise<boolean>): Promise<void> {
     if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
     for (let checks = 0; this.#disk.damage !== undefined && !(await isDispensable()); checks++) {

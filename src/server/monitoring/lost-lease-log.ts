@@ -11,10 +11,10 @@ const linesPerSecond = 10;
 
 const clientStateTexts: Readonly<Record<ClientState, string>> = {
   unknown: 'unknown',
-  there: 'reachable, but stopped renewing',
+  responsive: 'reachable, but stopped renewing',
   closed: 'connection closed',
-  stopped: 'paused',
-  cut: 'unreachable',
+  paused: 'paused',
+  unreachable: 'unreachable',
   silent: 'paused or unreachable',
 };
 
@@ -39,9 +39,9 @@ export function createLostLeaseLog(
   };
 }
 
-function logFields({ state }: Pick<Member, 'state'>, { end, endedMs, renewal, probe }: LostLease) {
+function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, renewal, probe }: LostLease) {
   const { history, compactRevision } = state;
-  const { id, grantedMs, keyCount, revision } = end;
+  const { id, grantedMs, keyCount, revision } = revocation;
   const isKnown = revision >= compactRevision && history.changeCount(revision) > 0;
   const { address, user } = renewal.caller;
   return {
@@ -51,7 +51,7 @@ function logFields({ state }: Pick<Member, 'state'>, { end, endedMs, renewal, pr
     keys: keyCount,
     renewedBy: address,
     ...(user === '' ? {} : { user }),
-    silentMs: Math.round(endedMs - renewal.atMs),
+    silentMs: Math.round(revokedMs - renewal.atMs),
     client: clientStateTexts[probe.state],
   };
 }

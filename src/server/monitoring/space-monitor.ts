@@ -14,7 +14,7 @@ import { MemoryMonitor } from './memory-monitor.ts';
 import { SpaceLog } from './space-log.ts';
 
 export interface SpaceMonitorDeps {
-  readonly disks: Pick<MemberStorage, 'space'>;
+  readonly storage: Pick<MemberStorage, 'space'>;
   readonly log: Logger;
   readonly node: Pick<Node, 'enqueue' | 'machine' | 'options'>;
   readonly config: Pick<MemberConfig, 'dataDir' | 'quotaBytes' | 'autoCompaction' | 'requestBytesMax'>;
@@ -56,9 +56,9 @@ export class SpaceMonitor {
 
   /** Never rejects. */
   async measure(): Promise<void> {
-    const { disks, log, node, config } = this.#deps;
+    const { storage, log, node, config } = this.#deps;
     try {
-      const { freeBytes, reserveBytes } = await disks.space();
+      const { freeBytes, reserveBytes } = await storage.space();
       // The WAL and the backend together write a request up to four times.
       const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
       const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);

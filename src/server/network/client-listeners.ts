@@ -42,7 +42,7 @@ export function createListeners(
     originsAllowed: origins,
   } = config;
   const guard = hosts === undefined && origins === undefined ? {} : { guard: { hosts, origins } };
-  const port = {
+  const portOptions = {
     ...options,
     ...guard,
     admission: new Admission(options.member, options.metrics.clients),
@@ -50,7 +50,7 @@ export function createListeners(
     console: config.console,
     certificatesNameUsers: config.certificatesNameUsers,
   };
-  const make = (
+  const createForUrls = (
     flag: string,
     urls: readonly ListenUrl[],
     listener: (accept: Pick<ClientPortOptions, 'accept'>) => ClientListener,
@@ -60,13 +60,19 @@ export function createListeners(
       return { flag, url, listener: listener({ accept: { ...options.accept, ...tls } }) };
     });
   return [
-    ...make(clientFlag, listenClientUrls, (accept) =>
-      createClientListener({ ...port, ...accept, ...(listenClientHttpUrls.length === 0 ? {} : { only: 'grpc' }) }),
+    ...createForUrls(clientFlag, listenClientUrls, (accept) =>
+      createClientListener({
+        ...portOptions,
+        ...accept,
+        ...(listenClientHttpUrls.length === 0 ? {} : { only: 'grpc' }),
+      }),
     ),
-    ...make('listen-client-http-urls', listenClientHttpUrls, (accept) =>
-      createClientListener({ ...port, ...accept, only: 'http' }),
+    ...createForUrls('listen-client-http-urls', listenClientHttpUrls, (accept) =>
+      createClientListener({ ...portOptions, ...accept, only: 'http' }),
     ),
-    ...make('listen-metrics-urls', listenMetricsUrls, (accept) => createMetricsListener({ ...options, ...accept })),
+    ...createForUrls('listen-metrics-urls', listenMetricsUrls, (accept) =>
+      createMetricsListener({ ...options, ...accept }),
+    ),
   ];
 }
 

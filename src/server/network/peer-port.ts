@@ -20,9 +20,9 @@ import { createSnapshotReceiver } from '../host-ports.ts';
 import { StartupError } from '../startup-error.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
-/** What the peer port needs from the running member. */
+/** The parts of the running member that the peer port uses. */
 export interface PeerPortHost {
-  readonly disks: MemberStorage;
+  readonly storage: MemberStorage;
   readonly knownBoots: KnownBoots;
   /** See `PeersOptions.fresh`. */
   readonly fresh: () => boolean;
@@ -70,19 +70,19 @@ export async function openPeerPort(
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
-    dataFormat: () => sharedDataFormat(running?.disks.identity.dataFormat ?? self.dataFormat),
+    dataFormat: () => sharedDataFormat(running?.storage.identity.dataFormat ?? self.dataFormat),
     membersForJoiner: () => running?.membersForJoiner() ?? Promise.resolve(undefined),
     report: () => running?.report() ?? Promise.resolve(new Uint8Array()),
     listNumber: () => running?.listNumber() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only bootstrap queries are served.
     knownBoots: {
-      highestBoot: (member) => running?.knownBoots.seen(member) ?? 0,
+      highestBoot: (member) => running?.knownBoots.highestBoot(member) ?? 0,
       check: (member, boot, token) => running?.knownBoots.check(member, boot, token) ?? 'new',
-      record: (member, boot, token) => running?.knownBoots.note(member, boot, token) ?? Promise.resolve(),
+      record: (member, boot, token) => running?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
     },
     secrets: () => secrets,
     fresh: () => (running === undefined ? self.fresh : running.fresh()),
-    snapshots: createSnapshotReceiver(() => running?.disks, log, enqueue),
+    snapshots: createSnapshotReceiver(() => running?.storage, log, enqueue),
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),
       onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
@@ -93,7 +93,12 @@ export async function openPeerPort(
           // Mark the rejected data so that it is not used again, unless file locks failed and another process now owns the directory.
           let isTakenOver = false;
           try {
-            isTakenOver = !disownMember(dataPaths(config.dataDir), text, running?.disks.identity, reason === 'removed');
+            isTakenOver = !disownMember(
+              dataPaths(config.dataDir),
+              text,
+              running?.storage.identity,
+              reason === 'removed',
+            );
           } finally {
             const takeoverMessage = `--data-dir: another process has taken ${config.dataDir} over, and the peers have accepted it; exiting`;
             if (reason === 'removed' && !isTakenOver) running?.onRemoved();
@@ -126,10 +131,10 @@ export async function openPeerPort(
       if (decision.type === 'refuse') throw new StartupError(`--${decision.flag}: ${decision.text}`);
       log.info(decision.text);
     },
-    start(booted, runningMember) {
+    start(booted, host) {
       const { identity, membership } = booted;
-      running = runningMember;
-      runningMember.knownBoots.onFatalError = (error) => runningMember.fatal(error);
+      running = host;
+      host.knownBoots.onFatalError = (error) => host.fatal(error);
       names = publishedNames(booted);
       bootMembership = membership;
       secrets = booted.secrets;

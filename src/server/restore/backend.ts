@@ -76,8 +76,8 @@ export async function buildRestoredBackend(
   }
   for (const record of contents.auth()) records.putRecord(authRecord(record));
   put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
-  const numbers = new Scalars();
-  numbers.set('bumpPending', Number(bumpPending));
+  const scalars = new Scalars();
+  scalars.set('bumpPending', Number(bumpPending));
   const counters = {
     revision,
     compactRevision: revision,
@@ -86,9 +86,9 @@ export async function buildRestoredBackend(
     stamps: lessor.lastStamp,
     configuration,
   };
-  const digest = stateDigest([lessor.sum, records.sum, numbers.records.sum], counters);
+  const digest = stateDigest([lessor.sum, records.sum, scalars.records.sum], counters);
   const meta: BackendMeta = { appliedIndex: restoredAt.index, appliedTerm: restoredAt.term, digest, ...counters };
   await write(records.drain());
-  await write([...lessor.drainBackendOps(), ...numbers.records.drain(), sealRecord(metaRecord(meta))]);
+  await write([...lessor.drainBackendOps(), ...scalars.records.drain(), sealRecord(metaRecord(meta))]);
   return { digest, keys, leases: lessor.count, quotaBytes: quotaBytes + lessor.sizeBytes };
 }

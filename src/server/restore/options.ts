@@ -3,7 +3,7 @@
  * accepted too, so that a member's own command line can be reused.
  */
 import { type FlagSpec, parseArgv, parseBool, parseInteger } from '../../base/argv.ts';
-import { type MemberConfig, memberSpecs, readConfig } from '../../ops/config/config.ts';
+import { type MemberConfig, memberFlagSpecs, readConfig } from '../../ops/config/config.ts';
 
 export interface RestoreOptions {
   readonly source: string;
@@ -17,7 +17,7 @@ export interface RestoreOptions {
 export type RestoreArgsResult =
   | { readonly type: 'run'; readonly options: RestoreOptions }
   | { readonly type: 'print'; readonly text: string }
-  | { readonly type: 'refused'; readonly line: string; readonly exitCode: number };
+  | { readonly type: 'error'; readonly line: string; readonly exitCode: number };
 
 const bumpMax = 2 ** 50;
 
@@ -63,9 +63,9 @@ export function parseRestoreArgs(
   env: Readonly<Record<string, string | undefined>>,
 ): RestoreArgsResult {
   const usageError = (exitCode: number, message: string): RestoreArgsResult => {
-    return { type: 'refused', exitCode, line: `leasehold restore: ${message}` };
+    return { type: 'error', exitCode, line: `leasehold restore: ${message}` };
   };
-  const parsed = parseArgv(argv, [...restoreSpecs, ...memberSpecs]);
+  const parsed = parseArgv(argv, [...restoreSpecs, ...memberFlagSpecs]);
   if (parsed.type === 'unknownFlag') {
     const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
     return usageError(2, `unknown flag --${parsed.flag}${hint}; leasehold restore --help lists all`);
@@ -89,7 +89,7 @@ export function parseRestoreArgs(
   const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);
   const result = readConfig(rest, env);
   if (result.type === 'print') return result;
-  if (result.type === 'refused') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
+  if (result.type === 'error') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
   const isOn = (name: string): boolean => parseBool(flags.get(name) ?? '') === true;
   const options = {
     source,

@@ -46,7 +46,7 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
     process.stdout.write(parsed.text);
     return 0;
   }
-  if (parsed.type === 'refused') {
+  if (parsed.type === 'error') {
     process.stderr.write(`${parsed.line}\n`);
     return parsed.exitCode;
   }
@@ -64,10 +64,10 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
 }
 
 function formatError(error: unknown, { source }: RestoreOptions): string {
-  const known = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
-  if (known instanceof RestoreError || known instanceof DataDirError || known instanceof StartupError)
-    return known.message;
-  return known instanceof Error ? (known.stack ?? known.message) : String(known);
+  const cause = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
+  if (cause instanceof RestoreError || cause instanceof DataDirError || cause instanceof StartupError)
+    return cause.message;
+  return cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
 }
 
 /** Returns the summary to print. On failure, removes everything that it created. */
@@ -184,8 +184,11 @@ function newCluster(digest: string, { initialCluster, initialClusterToken }: Mem
     if (rejection !== undefined) throw new RestoreError(`--initial-cluster: ${rejection}`);
     return initialMembership(token, members);
   };
-  const own = deriveCluster(`restored ${digest} ${initialClusterToken}`);
-  return { ...own, clusterId: restoredClusterId(own.clusterId, deriveCluster(initialClusterToken).clusterId) };
+  const restored = deriveCluster(`restored ${digest} ${initialClusterToken}`);
+  return {
+    ...restored,
+    clusterId: restoredClusterId(restored.clusterId, deriveCluster(initialClusterToken).clusterId),
+  };
 }
 
 function createWriter(backend: DiskBackend): BatchWriter {

@@ -42,9 +42,9 @@ export function formatSummary(restored: RestoreResult): string {
     const quota = Math.ceil((state.quotaBytes * 1.5) / gibibyte) * gibibyte;
     lines.push(`  space       start it with --quota-backend-bytes=${quota}`);
   }
-  const first =
+  const nextStep =
     others.length === 0 ? 'Start it' : `Restore ${others.join(' and ')} from the same source, then start all`;
-  lines.push(`${first}. Never start a member of the old cluster again: clients that reach it would find old data.`);
+  lines.push(`${nextStep}. Never start a member of the old cluster again: clients that reach it would find old data.`);
   return `${lines.join('\n')}\n`;
 }
 

@@ -56,7 +56,7 @@ export class Authorizer {
   onApplied(caller: Caller | undefined, command: Command): void {
     if (this.#leaseCache.size === 0) return;
     const user = this.resolveUser(caller);
-    this.#invalidate(command, typeof user === 'object' ? this.#users.allowed(user).write : undefined);
+    this.#invalidate(command, typeof user === 'object' ? this.#users.effectivePermissions(user).write : undefined);
   }
 
   checkRead(caller: Caller | undefined, range: RequestRange): Denial | undefined {
@@ -83,7 +83,9 @@ export class Authorizer {
     const user = this.resolveUser(caller);
     if (typeof user === 'string') return user;
     if (user === undefined || user.roles.includes(root)) return undefined;
-    return (yield* this.#coversLease(this.#users.allowed(user)[access], id)) ? undefined : 'permissionDenied';
+    return (yield* this.#coversLease(this.#users.effectivePermissions(user)[access], id))
+      ? undefined
+      : 'permissionDenied';
   }
 
   /** Checks read access to all the given keys. */
@@ -91,7 +93,7 @@ export class Authorizer {
     const user = this.resolveUser(caller);
     if (typeof user === 'string') return user;
     if (user === undefined || user.roles.includes(root)) return undefined;
-    return (yield* coversAll(this.#users.allowed(user).read, keys)) ? undefined : 'permissionDenied';
+    return (yield* coversAll(this.#users.effectivePermissions(user).read, keys)) ? undefined : 'permissionDenied';
   }
 
   /** Checks read access to the keys of all the given leases. */
@@ -127,7 +129,7 @@ export class Authorizer {
       case 'grant':
         return true;
       case 'revoke':
-        return yield* this.#coversLease(this.#users.allowed(user).write, command.id);
+        return yield* this.#coversLease(this.#users.effectivePermissions(user).write, command.id);
       case 'put':
       case 'deleteRange':
       case 'txn':
@@ -160,9 +162,9 @@ export class Authorizer {
         return this.#mayWrite(user, op) && (!op.prevKv || this.#mayRead(user, op));
       case 'put': {
         const { key, lease, prevKv } = op;
-        const range = { key, rangeEnd: noEnd };
+        const range = { key, rangeEnd: emptyRangeEnd };
         if (!this.#mayWrite(user, range) || (prevKv && !this.#mayRead(user, range))) return false;
-        return lease === NO_LEASE || (yield* this.#coversLease(this.#users.allowed(user).write, lease));
+        return lease === NO_LEASE || (yield* this.#coversLease(this.#users.effectivePermissions(user).write, lease));
       }
       case 'txn':
         if (!op.compares.every((compare: Compare) => this.#mayRead(user, compare))) return false;
@@ -175,11 +177,17 @@ export class Authorizer {
   }
 
   #mayRead(user: User, { key, rangeEnd }: RequestRange): boolean {
-    return containsInterval(this.#users.allowed(user).read, toInterval(byteString(key), byteString(rangeEnd)));
+    return containsInterval(
+      this.#users.effectivePermissions(user).read,
+      toInterval(byteString(key), byteString(rangeEnd)),
+    );
   }
 
   #mayWrite(user: User, { key, rangeEnd }: RequestRange): boolean {
-    return containsInterval(this.#users.allowed(user).write, toInterval(byteString(key), byteString(rangeEnd)));
+    return containsInterval(
+      this.#users.effectivePermissions(user).write,
+      toInterval(byteString(key), byteString(rangeEnd)),
+    );
   }
 
   /** Whether the ranges cover all keys of the lease. An unknown lease has no keys. */
@@ -215,7 +223,7 @@ function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
   return true;
 }
 
-const noEnd = new Uint8Array(0);
+const emptyRangeEnd = new Uint8Array(0);
 
 /** Commands that members propose on their own, never for a client. */
 const internalCommands: ReadonlySet<Command['type']> = new Set([

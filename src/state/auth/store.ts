@@ -46,7 +46,7 @@ export class AuthStore {
   readonly #users = new Map<string, User>();
   readonly #roles = new Map<string, Role>();
   /** Cached by user name. */
-  readonly #allowed = new Map<string, UserPermissions>();
+  readonly #permissionCache = new Map<string, UserPermissions>();
   #sizeBytes = 0;
   /** Pending backend writes. */
   readonly records = new WriteQueue();
@@ -83,14 +83,17 @@ export class AuthStore {
   }
 
   /** Returns the union of the permissions of the user's roles. The object's identity changes whenever the permissions do. */
-  allowed(user: User): UserPermissions {
-    let allowed = this.#allowed.get(user.name);
-    if (allowed === undefined) {
+  effectivePermissions(user: User): UserPermissions {
+    let effectivePermissions = this.#permissionCache.get(user.name);
+    if (effectivePermissions === undefined) {
       const permissions = user.roles.flatMap((role) => this.#roles.get(role)?.permissions ?? []);
-      allowed = { read: permittedRanges(permissions, 'read'), write: permittedRanges(permissions, 'write') };
-      this.#allowed.set(user.name, allowed);
+      effectivePermissions = {
+        read: permittedRanges(permissions, 'read'),
+        write: permittedRanges(permissions, 'write'),
+      };
+      this.#permissionCache.set(user.name, effectivePermissions);
     }
-    return allowed;
+    return effectivePermissions;
   }
 
   apply(change: AuthChange): DoneResult | Rejection {
@@ -155,7 +158,7 @@ export class AuthStore {
     if (!user.roles.includes(root)) return rejectWith('rootRoleMissing');
     this.#putSettings({ ...this.#settings, enabled: true, tokenKey: Uint8Array.from(tokenKey) });
     // The authorizer's lease cache refers to these objects, and was not maintained while authentication was disabled.
-    this.#allowed.clear();
+    this.#permissionCache.clear();
     return done;
   }
 
@@ -177,7 +180,7 @@ export class AuthStore {
     if (action === 'deleteUser') {
       this.#nextRevision();
       this.#users.delete(name);
-      this.#allowed.delete(name);
+      this.#permissionCache.delete(name);
       this.#sizeBytes -= authQuotaBytes(name);
       this.records.removeRecord(userRecord(user));
     } else if (action === 'changePassword') {
@@ -257,23 +260,23 @@ export class AuthStore {
   }
 
   #putUser(user: User): void {
-    const before = this.#users.get(user.name);
-    this.#replace(before && userRecord(before), userRecord(user));
-    if (before === undefined) this.#sizeBytes += authQuotaBytes(user.name);
+    const previous = this.#users.get(user.name);
+    this.#replace(previous && userRecord(previous), userRecord(user));
+    if (previous === undefined) this.#sizeBytes += authQuotaBytes(user.name);
     this.#users.set(user.name, user);
-    this.#allowed.delete(user.name);
+    this.#permissionCache.delete(user.name);
   }
 
   #putRole(role: Role): void {
-    const before = this.#roles.get(role.name);
-    this.#replace(before && roleRecord(before), roleRecord(role));
-    this.#sizeBytes += roleQuotaBytes(role) - (before === undefined ? 0 : roleQuotaBytes(before));
+    const previous = this.#roles.get(role.name);
+    this.#replace(previous && roleRecord(previous), roleRecord(role));
+    this.#sizeBytes += roleQuotaBytes(role) - (previous === undefined ? 0 : roleQuotaBytes(previous));
     this.#roles.set(role.name, role);
-    this.#allowed.clear();
+    this.#permissionCache.clear();
   }
 
-  #replace(before: RawRecord | undefined, record: RawRecord): void {
-    if (before !== undefined) this.records.subtractFromSum(before);
+  #replace(previous: RawRecord | undefined, record: RawRecord): void {
+    if (previous !== undefined) this.records.subtractFromSum(previous);
     this.records.putRecord(record);
   }
 }

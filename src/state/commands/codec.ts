@@ -17,7 +17,7 @@ import { Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
 import { encodeTxnInSteps, packCommand, readCommand, readStrings } from './tuples.ts';
 
 /** Commands or txn operations processed per step. */
-const readsPerStep = 384;
+const opsPerStep = 384;
 const LENGTH_BYTES = 4;
 
 /** Encodes a command. The bytes are never overwritten. */
@@ -31,19 +31,19 @@ export function encodeCommand(command: OriginatedCommand): Uint8Array {
  */
 export function* preEncodeTxn(txn: Txn): Steps<Txn> {
   const { compares, success, failure } = txn;
-  const isShort = compares.length + success.length + failure.length <= readsPerStep;
+  const isShort = compares.length + success.length + failure.length <= opsPerStep;
   if (isShort && ![...success, ...failure].some(({ type }) => type === 'txn')) return txn;
-  return yield* encodeTxnInSteps(txn, new PauseCounter(readsPerStep));
+  return yield* encodeTxnInSteps(txn, new PauseCounter(opsPerStep));
 }
 
 /** The inverse of `encodeCommand`. Returns an error for malformed input, and never throws. */
 export function decodeCommand(encoded: Uint8Array): OriginatedCommand | MalformedCommand {
-  return runToCompletion(decodeInSteps(encoded, new PauseCounter(readsPerStep)));
+  return runToCompletion(decodeInSteps(encoded, new PauseCounter(opsPerStep)));
 }
 
 /** Decodes commands in steps; undefined for malformed ones. */
 export function* decodeForwarded(encoded: readonly Uint8Array[]): Steps<(OriginatedCommand | undefined)[]> {
-  const pauses = new PauseCounter(readsPerStep);
+  const pauses = new PauseCounter(opsPerStep);
   const commands: (OriginatedCommand | undefined)[] = [];
   for (const bytes of encoded) {
     const command = yield* decodeInSteps(bytes, pauses);
@@ -110,7 +110,7 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
     return 'D4: a commands entry has a known format';
   const commands: OriginatedCommand[] = [];
   const cursor = new Cursor(bytes);
-  const pauses = new PauseCounter(readsPerStep);
+  const pauses = new PauseCounter(opsPerStep);
   for (let at = 1; at < bytes.length; ) {
     if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry is complete';
     const end = at + LENGTH_BYTES + bytes.readUInt32BE(at);

@@ -22,7 +22,10 @@ export interface Origin {
   readonly seq: number;
 }
 
-/** A lease and its stamp. Grant and clear assign a new stamp, which invalidates commands proposed for the old one (L8). */
+/**
+ * A lease and its stamp, which is a generation number. `Grant` and `Clear` assign a new stamp, which invalidates commands proposed for the
+ * old one (L8).
+ */
 export interface StampedLease {
   readonly id: LeaseId;
   readonly stamp: number;
@@ -61,7 +64,7 @@ export interface Range {
   readonly type: 'range';
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** 0: no limit. */
+  /** 0 means no limit. */
   readonly limit: number;
   /** 0 means the current revision. So does a negative value, except in a txn (see `checkTxnRange`). */
   readonly revision: number;
@@ -81,11 +84,11 @@ export interface Compare {
   readonly result: 'equal' | 'greater' | 'less' | 'notEqual';
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
-  /** For version, create, mod: a number; for lease: a bigint; for value: bytes. */
+  /** A number for the version, create and mod targets, a bigint for lease, and bytes for value. */
   readonly operand: number | bigint | Uint8Array;
 }
 export type TxnOp = Put | DeleteRange | Range | Txn;
-/** All compares, also those of nested txns, see the state before the command. At most `txnDepthMax` deep. */
+/** All compares, including those of nested txns, see the state before the command. Nesting is limited to `txnDepthMax`. */
 export interface Txn {
   readonly type: 'txn';
   readonly compares: readonly Compare[];
@@ -125,7 +128,7 @@ export interface Checkpoint {
   readonly term: number;
   readonly leases: readonly (StampedLease & { readonly remainingMs: number })[];
 }
-/** Removes the recorded remaining TTL and sets a new stamp; the renewal may be acknowledged afterwards. */
+/** Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards. */
 export interface Clear {
   readonly type: 'clear';
   readonly term: number;

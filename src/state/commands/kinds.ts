@@ -2,7 +2,7 @@
  * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
  * format. Invariants: D4, D5.
  */
-import { changedMembersDataFormat, dataFormatOfEntry, entryFormats } from '../../base/data-format.ts';
+import { dataFormatOfEntry, entryFormats, membershipDataFormat } from '../../base/data-format.ts';
 import type { Command } from './command.ts';
 
 /** These numbers are stored and sent to peers. Never reuse or change one. */
@@ -37,11 +37,11 @@ export const CALLER_TAG = 16;
 export const CALLER_TAG_EXTRAS = 17;
 
 /** Returns the entry format that a command requires, given the first tag after its origin. */
-export function requiredEntryFormat(firstKind: number): number {
+export function requiredEntryFormat(firstTag: number): number {
   // A bump never has a caller.
-  if (firstKind >= KIND.bump) return entryFormats.withBump;
-  if (firstKind >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;
-  return firstKind >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;
+  if (firstTag >= KIND.bump) return entryFormats.withBump;
+  if (firstTag >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;
+  return firstTag >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;
 }
 
 export function commandKind(command: Command): keyof typeof KIND {
@@ -53,5 +53,5 @@ export function commandKind(command: Command): keyof typeof KIND {
  */
 export function dataFormatOfCommand(command: Command): number {
   const kind = commandKind(command);
-  return kind === 'changeMember' ? changedMembersDataFormat : dataFormatOfEntry(requiredEntryFormat(KIND[kind]));
+  return kind === 'changeMember' ? membershipDataFormat : dataFormatOfEntry(requiredEntryFormat(KIND[kind]));
 }

@@ -22,7 +22,7 @@ export type RejectionReason =
   | 'corrupt'
   | 'tooManyAlarms'
   /** The keys and values in the response would exceed the size limit. */
-  | 'answerTooLarge'
+  | 'responseTooLarge'
   /** The term of an `expire`, `checkpoint` or `clear` differs from its entry's. */
   | 'wrongTerm'
   /** Errors from changes to users and roles. */
@@ -42,7 +42,7 @@ export type RejectionReason =
   /** Membership change errors. The leader detects these before proposing. */
   | ChangeRejection;
 
-/** A key at one revision. `value` is shared, never changed. */
+/** A key at one revision. `value` may be shared and must not be modified. */
 export interface KeyValue {
   readonly key: Uint8Array;
   readonly createRevision: number;
@@ -95,8 +95,8 @@ export interface GrantResult {
   readonly ttlMs: number;
 }
 /**
- * For revoke, expire, checkpoint, clear, publish and alarm, `touched` counts the leases, members or alarms changed; for a sweep, the
- * versions removed.
+ * The result of a command that returns no data. `touched` counts the leases, members or alarms that it changed, or the versions that a
+ * sweep removed.
  */
 export interface DoneResult {
   readonly type: 'done';

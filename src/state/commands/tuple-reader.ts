@@ -71,7 +71,7 @@ export class TupleReader {
     this.#remaining = readTupleLength(cursor);
   }
 
-  /** The next value, a nested tuple. */
+  /** Opens the next value, which must be a nested tuple. */
   inner(): TupleReader {
     this.#consumeField();
     return new TupleReader(this.#cursor);
@@ -93,7 +93,7 @@ export class TupleReader {
     return items;
   }
 
-  /** A safe integer. */
+  /** Reads a safe integer. */
   int(): number {
     this.#consumeField();
     const cursor = this.#cursor;
@@ -101,35 +101,33 @@ export class TupleReader {
     return first < 0x80 ? first : readLongNumber(cursor, first);
   }
 
-  /** A safe integer, 0 or more. */
+  /** Reads a non-negative safe integer. */
   count(): number {
     const value = this.int();
     if (value < 0) throw new MalformedCommand('a count is expected');
     return value;
   }
 
-  /** A set of `bits` flags. */
+  /** Reads a bit set of `bits` flags. */
   flags(bits: number): number {
     const value = this.count();
     if (value >= 1 << bits) throw new MalformedCommand('unknown flags');
     return value;
   }
 
-  /** A bigint within uint64. */
   uint64(): bigint {
     const value = this.#bigint();
     if (value < 0n) throw new MalformedCommand('a uint64 is expected');
     return value;
   }
 
-  /** A bigint within int64. */
   int64(): bigint {
     const value = this.#bigint();
     if (value > INT64_MAX) throw new MalformedCommand('an int64 is expected');
     return value;
   }
 
-  /** A view of the bytes. */
+  /** Reads a binary value without copying it. */
   bytes(): Uint8Array {
     const start = this.#takeBytes();
     const cursor = this.#cursor;
@@ -170,7 +168,7 @@ export class TupleReader {
     return cursor.bytes.toString('utf8', start, start + length);
   }
 
-  /** A number, a bigint or bytes. */
+  /** Reads a number, a bigint or a binary value. */
   scalar(): number | bigint | Uint8Array {
     const { bytes, at, end } = this.#cursor;
     const first = at < end ? (bytes[at] as number) : 0;
@@ -178,14 +176,14 @@ export class TupleReader {
     return first >= 0xc4 && first <= 0xc6 ? this.bytes() : this.int();
   }
 
-  /** One of `choices`, by index. */
+  /** Reads an index and returns that element of `choices`. */
   choice<T>(choices: readonly T[]): T {
     const chosen = choices[this.count()];
     if (chosen === undefined) throw new MalformedCommand('an unknown choice');
     return chosen;
   }
 
-  /** A tuple of tuples. */
+  /** Reads a tuple of tuples, decoding each with `read`. */
   list<T>(read: (fields: TupleReader) => T): T[] {
     const list = this.inner();
     if (list.done) return [];

@@ -187,7 +187,7 @@ function readStampedLease(fields: TupleReader): StampedLease {
   return { id: fields.int64(), stamp: fields.count() };
 }
 
-/** One field for a txn that grants leases, else none. */
+/** Returns the extra field of a txn that grants leases. Other txns have none. */
 function newLeaseFields({ leases }: Txn): Tuple[] {
   return leases === undefined ? [] : [leases.flatMap(({ id, ttlMs }) => [int64(id), int(ttlMs)])];
 }

@@ -19,19 +19,19 @@ import { runBytes, type VersionRun } from './version-run.ts';
 
 /** Work units per step, and the key bytes or versions that make up one unit. */
 const workPerStep = 100;
-const keyBytesPerRecord = 512;
-const versionsPerRecord = 2;
+const keyBytesPerWorkUnit = 512;
+const versionsPerWorkUnit = 2;
 /** Large enough for a step to span several `NumberQueue` chunks, which are appended in bulk. */
 const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;
-const stepBytes = workPerStep * keyBytesPerRecord;
+const stepBytes = workPerStep * keyBytesPerWorkUnit;
 /** The headers of this many versions fit in the L1 cache. */
 const prefetchMax = 256;
 /** If versions are less than 512 bytes apart on average, the CPU prefetches them by itself. */
 const sequentialDistanceMax = 64;
 /** Each version starts at most one key, and one key is carried over from the previous step. */
-const keysPerStepMax = workPerStep * versionsPerRecord + 1;
+const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
 
 export class KeyLoader {
   readonly #loaded: LoadedVersions;
@@ -130,7 +130,7 @@ export class KeyLoader {
     this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
     if (!this.#attach(batch.leased)) return undefined;
     batch.keepLast();
-    return bytes / keyBytesPerRecord;
+    return bytes / keyBytesPerWorkUnit;
   }
 
   /** Assigns the next merged versions to their keys. Returns the work in key bytes, or undefined if a version is inconsistent. */
@@ -145,34 +145,34 @@ export class KeyLoader {
     let last = batch.count - 1;
     let at = this.#at;
     let bytes = 0;
-    let deletions = 0;
+    let tombstoneBytes = 0;
     for (; at < to && bytes < bytesMax; at++) {
       const address = addressAt(list, at);
       const { words } = blocks.blockAt(address);
       const word = wordOffset(address);
       const flags = flagsAt(words, word);
       const keyLength = keyLengthAt(words, word);
-      const before = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
+      const previous = last >= 0 ? this.#ifSameKey((newest[last] as number) >>> 0, address) : 0;
       // A key's first put is always valid.
-      const isFirstPut = before === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
-      if (!isFirstPut && !this.#isConsistent(address, before, firstRevision)) return undefined;
-      if (before === 0) {
+      const isFirstPut = previous === 0 && (flags & (FLAG.counters | FLAG.deletion)) === 0;
+      if (!isFirstPut && !this.#isConsistent(address, previous, firstRevision)) return undefined;
+      if (previous === 0) {
         batch.endKey();
         last = batch.count++;
-        deletions += deletionBytes(keyLength);
-      } else keys.addOlder(first + last, before);
+        tombstoneBytes += deletionBytes(keyLength);
+      } else keys.addOlder(first + last, previous);
       words[word] = first + last;
       newest[last] = address;
       batch.lastFlags = flags;
-      bytes += keyBytesPerRecord / versionsPerRecord + keyLength;
+      bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
     }
-    this.#advance(at, deletions);
+    this.#advance(at, tombstoneBytes);
     return bytes;
   }
 
-  /** Records progress up to index `at`. `deletions` is the total `deletionBytes` of the new keys. */
-  #advance(at: number, deletions: number): void {
-    this.#index.keys.reserveDeletionBytes(deletions);
+  /** Records progress up to index `at`. `tombstoneBytes` is the total `deletionBytes` of the new keys. */
+  #advance(at: number, tombstoneBytes: number): void {
+    this.#index.keys.reserveDeletionBytes(tombstoneBytes);
     this.#remaining -= at - this.#at;
     this.#at = at;
   }
@@ -193,22 +193,22 @@ export class KeyLoader {
     this.#prefetchedTo = to;
   }
 
-  /** Returns `before` if both versions have the same key, or else 0. */
-  #ifSameKey(before: VersionAddress, address: VersionAddress): VersionAddress {
+  /** Returns `previous` if both versions have the same key, or else 0. */
+  #ifSameKey(previous: VersionAddress, address: VersionAddress): VersionAddress {
     const { blocks } = this.#loaded;
-    return haveSameKey(blocks.blockAt(before), wordOffset(before), blocks.blockAt(address), wordOffset(address))
-      ? before
+    return haveSameKey(blocks.blockAt(previous), wordOffset(previous), blocks.blockAt(address), wordOffset(address))
+      ? previous
       : 0;
   }
 
-  /** `before` is the key's newest version so far, or 0. */
-  #isConsistent(address: VersionAddress, before: VersionAddress, firstRevision: number): boolean {
+  /** `previous` is the key's newest version so far, or 0. */
+  #isConsistent(address: VersionAddress, previous: VersionAddress, firstRevision: number): boolean {
     const { blocks } = this.#loaded;
     const version = blocks.at(address);
-    if (!isValidSuccessor(before === 0 ? undefined : blocks.at(before), version, this.#history.compactRevision))
+    if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision))
       return false;
     // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
-    return before !== 0 || version.version > 0 || version.modRevision >= firstRevision;
+    return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;
   }
 
   /** Attaches keys to their leases. Returns false if a lease does not exist. */

@@ -30,16 +30,16 @@ class ListCursor implements SortedAddresses {
   /** The rank of the key at `at`. */
   rank = 0;
   readonly #blocks: Blocks;
-  readonly #number: number;
+  readonly #listIndex: number;
   /** Keys below this index have been prefetched. */
   #prefetchedTo = 0;
 
-  constructor(blocks: Blocks, list: SortedAddresses, number: number) {
+  constructor(blocks: Blocks, list: SortedAddresses, listIndex: number) {
     this.list = list;
     this.sorted = list.sorted;
     this.base = list.base;
     this.#blocks = blocks;
-    this.#number = number;
+    this.#listIndex = listIndex;
   }
 
   get keyLength(): number {
@@ -62,7 +62,7 @@ class ListCursor implements SortedAddresses {
       blocks.blockAt(otherAddress),
       wordOffset(otherAddress),
     );
-    return (order || this.#number - other.#number) < 0;
+    return (order || this.#listIndex - other.#listIndex) < 0;
   }
 
   /**

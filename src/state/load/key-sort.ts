@@ -4,7 +4,7 @@
  */
 import { commonPrefixLength } from '../../base/binary/key-order.ts';
 import { PairSort } from '../../base/collections/pair-sort.ts';
-import { itemsPerRecord, itemsPerStep, visitInSteps } from '../../base/load-steps.ts';
+import { itemsPerStep, itemsPerWorkUnit, visitInSteps } from '../../base/load-steps.ts';
 import { allocBlockMemory, keyLengthAt, keyStartAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 
@@ -54,7 +54,7 @@ export class KeySort {
 
   /** Yields work units (see `visitInSteps`). */
   *sort(): Generator<number, void> {
-    yield this.#sortOrQueue(0, this.#addresses.length, 0) / itemsPerRecord;
+    yield this.#sortOrQueue(0, this.#addresses.length, 0) / itemsPerWorkUnit;
     for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) yield* this.#partition(group);
   }
 
@@ -80,14 +80,14 @@ export class KeySort {
       from = at;
     }
     [this.#equalFrom, this.#at] = [from, at];
-    return work / itemsPerRecord;
+    return work / itemsPerWorkUnit;
   }
 
   /** Sorts a small group immediately and queues a large one. Returns the work done, in items. */
   #sortOrQueue(from: number, to: number, depth: number): number {
     if (this.#isSmall(from, to, depth)) return this.#insertionSort(from, to, depth);
     this.#groups.push({ from, to, depth });
-    return itemsPerRecord;
+    return itemsPerWorkUnit;
   }
 
   /**
@@ -138,7 +138,7 @@ export class KeySort {
       addresses[at] = address;
       moves += i - at;
     }
-    return itemsPerRecord + moves;
+    return itemsPerWorkUnit + moves;
   }
 
   #isGreater(a: VersionAddress, b: VersionAddress, depth: number): boolean {

@@ -29,7 +29,7 @@ export class LoadedVersions {
   contentBytes = 0;
   readonly #runVersionsMax: number;
   #runs: (VersionRun | RunBuilder)[] = [];
-  #open: RunBuilder | undefined;
+  #openRun: RunBuilder | undefined;
 
   /** Tests lower `runSize` to get many runs. */
   constructor(blocks: Blocks, runSize = runVersionsMax) {
@@ -41,11 +41,11 @@ export class LoadedVersions {
   add(record: VersionRecord): boolean {
     if (record.version === 0 && record.createRevision > CAUSE_MAX) return false;
     if (record.modRevision > Number.MAX_SAFE_INTEGER) return false;
-    if (this.#open === undefined || this.#open.count === this.#runVersionsMax) {
-      this.#open = new RunBuilder();
-      this.#runs.push(this.#open);
+    if (this.#openRun === undefined || this.#openRun.count === this.#runVersionsMax) {
+      this.#openRun = new RunBuilder();
+      this.#runs.push(this.#openRun);
     }
-    this.#open.add(this.blocks.addRecord(record), record);
+    this.#openRun.add(this.blocks.addRecord(record), record);
     this.count += 1;
     this.contentBytes += record.keyLength + record.valueLength;
     return true;
@@ -65,7 +65,7 @@ export class LoadedVersions {
     this.blocks.releasedBytes += scratch.byteLength;
     for (const run of this.#runs) sorted.push(run instanceof RunBuilder ? yield* run.build(this.blocks, scratch) : run);
     this.#runs = [];
-    this.#open = undefined;
+    this.#openRun = undefined;
     return sorted;
   }
 
@@ -79,21 +79,21 @@ export class LoadedVersions {
 
   /** Appends versions that another instance loaded, and takes ownership of their blocks. */
   adopt({ blocks, runs, contentBytes }: TransferableVersions): void {
-    const numbers = blocks.map(({ memory, end, usedBytes, largeValues }) => {
+    const blockNumbers = blocks.map(({ memory, end, usedBytes, largeValues }) => {
       const block = Object.assign(new Block(memory), { end, usedBytes });
       for (const value of largeValues) block.largeValues.push(Buffer.from(value, 0, value.byteLength));
       return this.blocks.adopt(block);
     });
-    const [first = 0] = numbers;
+    const [first = 0] = blockNumbers;
     assert(
-      numbers.every((number, i) => number === first + i),
+      blockNumbers.every((number, i) => number === first + i),
       'D3: no block is released during a load',
     );
     for (const run of runs) {
       this.#runs.push(createRun(run, makeAddress(first, 0)));
       this.count += run.addresses.length;
     }
-    this.#open = undefined;
+    this.#openRun = undefined;
     this.contentBytes += contentBytes;
   }
 }

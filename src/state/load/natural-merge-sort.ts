@@ -2,7 +2,7 @@
  * A natural merge sort for versions whose keys mostly ascend, as with imports, timestamps or counters. It finds the ascending segments and
  * merges them. It aborts early if the segments are so short that `KeySort` is faster. Steps yield work units (see `visitInSteps`).
  */
-import { itemsPerRecord, itemsPerStep, numbersPerItem } from '../../base/load-steps.ts';
+import { itemsPerStep, itemsPerWorkUnit, numbersPerItem } from '../../base/load-steps.ts';
 import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 import { KeyMerge } from './key-merge.ts';
@@ -36,14 +36,14 @@ export class NaturalMergeSort {
     for (let at = 0; at < length; ) {
       at = this.#findSegments(at);
       if (at < 0) return false;
-      yield itemsPerStep / itemsPerRecord;
+      yield itemsPerStep / itemsPerWorkUnit;
     }
     this.#endSegment(length);
     this.#segmentCount = 0;
     for (let at = 0; at < length; ) {
       at = this.#mergeStep(sorted, at);
       if (this.#isTooFragmented(at)) return false;
-      yield itemsPerStep / itemsPerRecord;
+      yield itemsPerStep / itemsPerWorkUnit;
     }
     return true;
   }
@@ -54,10 +54,10 @@ export class NaturalMergeSort {
     let at = from;
     for (let budget = itemsPerStep; budget > 0 && at < this.#addresses.length; at++, budget--) {
       const address = this.#addresses[at] as VersionAddress;
-      const before = this.#addresses[Math.max(0, at - 1)] as VersionAddress;
+      const previous = this.#addresses[Math.max(0, at - 1)] as VersionAddress;
       const block = blocks.blockAt(address);
       if (keyLengthAt(block.words, wordOffset(address)) > shortKeyBytesMax) return -1;
-      if (compareKeysAt(block, wordOffset(address), blocks.blockAt(before), wordOffset(before)) < 0) {
+      if (compareKeysAt(block, wordOffset(address), blocks.blockAt(previous), wordOffset(previous)) < 0) {
         this.#endSegment(at);
         if (this.#isTooFragmented(at)) return -1;
         budget -= segmentCost;

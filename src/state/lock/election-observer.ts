@@ -49,7 +49,7 @@ export class ElectionObserver {
   /** True if `#watcher` follows a leader's key, false if it waits for a leader. */
   #hasLeader = false;
   /** Revision at which to find the leader; 0 for the current one. */
-  #from = 0;
+  #searchRevision = 0;
   #search: Search | undefined;
   #lastSeen: KeyValue | undefined;
 
@@ -86,7 +86,7 @@ export class ElectionObserver {
   /** Finds the leader again, as of `from`. */
   #restart(from: number, updates: readonly LeaderUpdate[]): ObserveResult {
     this.close();
-    this.#from = from;
+    this.#searchRevision = from;
     return { updates, more: true };
   }
 
@@ -95,7 +95,7 @@ export class ElectionObserver {
     if (this.#search?.state === state) this.#search.read.step();
     else {
       this.close();
-      const at = this.#from === 0 ? state.revision : this.#from;
+      const at = this.#searchRevision === 0 ? state.revision : this.#searchRevision;
       this.#search = { state, at, read: state.openRange(oldestKeyRange(this.#prefix, at)) };
     }
     return this.#search;

@@ -1,6 +1,6 @@
 /**
- * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it (decision 0053).
- * Invariants: K2, K6, D1, S8.
+ * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It corresponds to etcdutl's
+ * --bump-revision with --mark-compacted (decision 0053). Invariants: K2, K6, D1, S8.
  */
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import { runToCompletion, type Steps } from '../../base/steps.ts';
@@ -11,7 +11,10 @@ import type { KvStore } from './kv-store.ts';
 import type { VersionContent } from './memory/key-version.ts';
 import type { Position } from './revision.ts';
 
-/** The distance of a bump that cannot use the clock: more revisions than a cluster is expected to write between backups. */
+/**
+ * The increment used when the new revision cannot be derived from the clock. It exceeds the revisions that a cluster is expected to write
+ * between backups.
+ */
 export const fixedBump = 1_000_000_000;
 /** Leaves 10^15 revisions below 2^53. */
 export const bumpedRevisionMax = 8e15;

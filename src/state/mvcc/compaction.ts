@@ -152,8 +152,8 @@ export class Compaction {
     const visited = history.keys.firstAfter(slot, position.revision, position.sub - 1);
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
-    const old = history.keys.firstAfter(slot, revisions.compacted - 1, Number.MAX_SAFE_INTEGER);
-    return Math.min(last.version === 0 ? visited : visited - 1, old);
+    const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1, Number.MAX_SAFE_INTEGER);
+    return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
   }
 
   #moveTo(position: Position): void {

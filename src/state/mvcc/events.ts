@@ -120,7 +120,7 @@ export class VersionEvent implements KvEvent {
   readonly key: ByteString;
   #kv: KeyValue | undefined;
   #previous: KeyValue | undefined;
-  #plain: EventView | undefined;
+  #withoutPrevKv: EventView | undefined;
   #withPrevKv: EventView | undefined;
 
   constructor(version: KeyVersion, source: VersionSource) {
@@ -140,18 +140,18 @@ export class VersionEvent implements KvEvent {
 
   prevKv(): KeyValue | undefined {
     if (this.#previous !== undefined) return this.#previous;
-    const before = prevValue(this.#source, this.#version);
-    if (before !== undefined) this.#previous = toKeyValue(before);
+    const previous = prevValue(this.#source, this.#version);
+    if (previous !== undefined) this.#previous = toKeyValue(previous);
     return this.#previous;
   }
 
   view(withPrevKv: boolean): EventView {
     const { kv } = this;
-    this.#plain ??= toEventView(this.#version, kv, undefined);
-    if (!withPrevKv) return this.#plain;
+    this.#withoutPrevKv ??= toEventView(this.#version, kv, undefined);
+    if (!withPrevKv) return this.#withoutPrevKv;
     if (this.#withPrevKv === undefined) {
       const prevKv = this.prevKv();
-      this.#withPrevKv = prevKv === undefined ? this.#plain : toEventView(this.#version, kv, prevKv);
+      this.#withPrevKv = prevKv === undefined ? this.#withoutPrevKv : toEventView(this.#version, kv, prevKv);
     }
     return this.#withPrevKv;
   }

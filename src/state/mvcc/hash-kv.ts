@@ -14,7 +14,7 @@ export interface KvHash {
   readonly type: 'hash';
   readonly hash: number;
   readonly revision: number;
-  /** -1: never compacted. */
+  /** -1 if the store was never compacted. */
   readonly compactRevision: number;
 }
 

@@ -28,12 +28,12 @@ export class History {
   readonly revisions: Revisions;
   /** The addresses of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
-  /** For each revision from `#origin` on, the index of its first change, modulo 2^32. */
-  readonly #starts = new NumberQueue();
-  #origin = 2;
-  /** The oldest revision held. */
-  #first = 2;
-  /** The `sub` of the first retained change of `#first`. It is nonzero if the state was loaded in the middle of a sweep. */
+  /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
+  readonly #revisionStarts = new NumberQueue();
+  #baseRevision = 2;
+  /** The oldest retained revision. */
+  #firstRevision = 2;
+  /** The `sub` of the first retained change of `#firstRevision`. It is nonzero if the state was loaded in the middle of a sweep. */
   #firstSub = 0;
   /** Recently created events: many watchers read the same revisions at about the same time. */
   #eventCache = new Map<number, readonly KvEvent[]>();
@@ -46,9 +46,9 @@ export class History {
 
   /** Sets the start of an empty history, before loading or after a bump. */
   restart(start: Position): void {
-    assert(this.#starts.end === this.#starts.start, 'D3: only an empty history restarts');
-    this.#origin = start.revision - this.#starts.end;
-    this.#first = start.revision;
+    assert(this.#revisionStarts.end === this.#revisionStarts.start, 'D3: only an empty history restarts');
+    this.#baseRevision = start.revision - this.#revisionStarts.end;
+    this.#firstRevision = start.revision;
     this.#firstSub = start.sub;
   }
 
@@ -57,43 +57,43 @@ export class History {
     return this.revisions.current;
   }
 
-  /** Older events are gone; this revision's events remain, as clients resume at it. -1: never compacted. */
+  /** The oldest revision that can be watched, or -1 if the store was never compacted. */
   get compactRevision(): number {
     return this.revisions.compacted;
   }
 
   /** Whether the change directly follows the last one, without a gap. */
   isNext({ modRevision, sub }: Change): boolean {
-    const newest = this.#newest();
-    if (modRevision === newest + 1) return sub === (newest < this.#first ? this.#firstSub : 0);
+    const newest = this.#lastRevision();
+    if (modRevision === newest + 1) return sub === (newest < this.#firstRevision ? this.#firstSub : 0);
     return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
   }
 
   #start(): Position {
-    return { revision: this.#first, sub: this.#firstSub };
+    return { revision: this.#firstRevision, sub: this.#firstSub };
   }
 
-  /** The newest revision held; the one before `#first` if none is. */
-  #newest(): number {
-    return this.#origin + this.#starts.end - 1;
+  /** Returns the newest retained revision, or `#firstRevision - 1` if the history is empty. */
+  #lastRevision(): number {
+    return this.#baseRevision + this.#revisionStarts.end - 1;
   }
 
   /** Whether history holds every revision up to the current one, and none above. */
   get isComplete(): boolean {
-    return this.#newest() === Math.max(this.revision, this.#first - 1);
+    return this.#lastRevision() === Math.max(this.revision, this.#firstRevision - 1);
   }
 
   /** Adds the next change, in order of (revision, sub). */
   append(change: Change, address: VersionAddress): void {
     assert(this.isNext(change), 'W1, W3: changes come in order, without a gap');
-    if (change.modRevision > this.#newest()) this.#starts.push(this.#addresses.end);
+    if (change.modRevision > this.#lastRevision()) this.#revisionStarts.push(this.#addresses.end);
     this.#addresses.push(address);
   }
 
   /** Appends the changes [from, to) of a loaded run. They must follow the last change without a gap. */
   restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
     const indexOfFirst = this.#addresses.end - from;
-    for (let at = from; at < to; at++) if (startsRevision[at] === 1) this.#starts.push(indexOfFirst + at);
+    for (let at = from; at < to; at++) if (startsRevision[at] === 1) this.#revisionStarts.push(indexOfFirst + at);
     this.#addresses.pushAll(addresses, from, to, base);
   }
 
@@ -103,24 +103,26 @@ export class History {
       this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);
   }
 
-  /** Index of the first change of a revision that is held, or of the one after the newest. */
+  /** Returns the index in `#addresses` of a retained revision's first change, or the end index for a future revision. */
   #indexOf(revision: number): number {
     const { start, end } = this.#addresses;
-    return revision > this.#newest() ? end : start + ((this.#starts.at(revision - this.#origin) - start) >>> 0);
+    return revision > this.#lastRevision()
+      ? end
+      : start + ((this.#revisionStarts.at(revision - this.#baseRevision) - start) >>> 0);
   }
 
   /** Returns the `sub` of a revision's first retained change. See `#firstSub`. */
   firstSubAt(revision: number): number {
-    return revision === this.#first ? this.#firstSub : 0;
+    return revision === this.#firstRevision ? this.#firstSub : 0;
   }
 
   /** Number of changes of a revision: 0 for a future or swept one, and for 1 and below. */
   changeCount(revision: number): number {
-    if (revision < this.#first || revision > this.#newest()) return 0;
+    if (revision < this.#firstRevision || revision > this.#lastRevision()) return 0;
     return this.#indexOf(revision + 1) - this.#indexOf(revision);
   }
 
-  /** Number of the changes after a revision that is not compacted. */
+  /** Counts the changes after `revision`, which must not be compacted. */
   countAfter(revision: number): number {
     return this.#addresses.end - this.#indexOf(revision + 1);
   }
@@ -140,10 +142,10 @@ export class History {
 
   /** Drops revisions below `revision`, which are swept. */
   dropBelow(revision: number): void {
-    if (revision <= this.#first) return;
+    if (revision <= this.#firstRevision) return;
     this.#addresses.dropBelow(this.#indexOf(revision));
-    this.#starts.dropBelow(revision - this.#origin);
-    this.#first = revision;
+    this.#revisionStarts.dropBelow(revision - this.#baseRevision);
+    this.#firstRevision = revision;
     this.#firstSub = 0;
   }
 

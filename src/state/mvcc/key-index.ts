@@ -85,24 +85,24 @@ export class KeyIndex {
     return { hash, newest: slot < 0 ? undefined : this.keys.newest(slot) };
   }
 
-  /** Adds a version to a key. `before` is its current newest version, if any. `hash` may be passed from `seek`. */
-  append(before: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): VersionAddress {
+  /** Adds a version to a key. `previous` is its current newest version, if any. `hash` may be passed from `seek`. */
+  append(previous: KeyVersion | undefined, content: VersionContent, compacted: number, hash?: number): VersionAddress {
     this.work += valueCost(content.value.length);
     assert(
-      isValidSuccessor(before, content, compacted),
-      'K2: versions of a key come in order, each one more, and only a live key is deleted',
+      isValidSuccessor(previous, content, compacted),
+      'K2: the versions of a key are consecutive, and only a live key is deleted',
     );
     const isLive = content.version > 0;
-    const wasLive = before !== undefined && before.version > 0;
-    const slot = before === undefined ? this.keys.newSlot() : before.slot;
+    const wasLive = previous !== undefined && previous.version > 0;
+    const slot = previous === undefined ? this.keys.newSlot() : previous.slot;
     const address = this.keys.add(slot, content);
-    if (before !== undefined && wasLive === isLive) return address;
+    if (previous !== undefined && wasLive === isLive) return address;
     const key = byteString(content.key);
-    if (before === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
+    if (previous === undefined) this.#lookup.add(slot, hash ?? this.#lookup.hash(content.key));
     else (wasLive ? this.#live : this.#dead).delete(key, slot);
     (isLive ? this.#live : this.#dead).add(key, slot);
     if (isLive) this.queues.onCreated(key, slot, content.createRevision);
-    else if (wasLive) this.queues.onDeleted(key, before.createRevision);
+    else if (wasLive) this.queues.onDeleted(key, previous.createRevision);
     return address;
   }
 
@@ -207,17 +207,17 @@ export class KeyIndex {
 }
 
 /**
- * Whether `next` may follow `before` in a key's history. It must be later, and either have the next version number or be a tombstone after
- * a value. A key's oldest retained version must be its first put, unless it is at or below the compacted revision.
+ * Whether `next` may follow `previous` in a key's history. It must be later, and either have the next version number or be a tombstone
+ * after a value. A key's oldest retained version must be its first put, unless it is at or below the compacted revision.
  */
 export function isValidSuccessor(
-  before: KeyVersion | undefined,
+  previous: KeyVersion | undefined,
   next: Pick<VersionContent, 'modRevision' | 'sub' | 'version'>,
   compacted: number,
 ): boolean {
-  if (before === undefined) return next.modRevision <= compacted || next.version === 1;
-  const { modRevision, version } = before;
-  const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && before.sub < next.sub);
+  if (previous === undefined) return next.modRevision <= compacted || next.version === 1;
+  const { modRevision, version } = previous;
+  const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && previous.sub < next.sub);
   const expected = version > 0 && next.version > 0 ? version + 1 : 1;
   return isLater && (next.version === 0 ? version > 0 : next.version === expected);
 }

@@ -118,9 +118,9 @@ export class KvStore {
 
   /** Applies a validated put: its lease must exist, and so must its key if required. */
   put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
-    const before = newest !== undefined && newest.version > 0 ? newest : undefined;
-    assert(before !== undefined || !this.needsKey(put), 'K6: a put that keeps value or lease was checked');
-    const lease = put.ignoreLease && before !== undefined ? before.lease : put.lease;
+    const previous = newest !== undefined && newest.version > 0 ? newest : undefined;
+    assert(previous !== undefined || !this.needsKey(put), 'K6: ignore_value and ignore_lease need an existing key');
+    const lease = put.ignoreLease && previous !== undefined ? previous.lease : put.lease;
     const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
     assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: a key is attached only to a live lease');
     const modRevision = this.revisions.pending;
@@ -128,36 +128,36 @@ export class KvStore {
       key: put.key,
       modRevision,
       sub: this.revisions.nextSub(),
-      createRevision: before === undefined ? modRevision : before.createRevision,
-      version: before === undefined ? 1 : before.version + 1,
-      value: put.ignoreValue && before !== undefined ? before.valueBytes : put.value,
+      createRevision: previous === undefined ? modRevision : previous.createRevision,
+      version: previous === undefined ? 1 : previous.version + 1,
+      value: put.ignoreValue && previous !== undefined ? previous.valueBytes : put.value,
       lease,
     };
     const version = this.#add(newest, content, hash);
     this.#lessor.attach(version.slot, slot);
     this.#queueWrite(version);
-    if (!put.prevKv || before === undefined) return { type: 'put', prevKv: undefined };
-    if (isSmallResult([before])) return { type: 'put', prevKv: toKeyValue(before) };
-    return withLazyKvs({ type: 'put' }, 'prevKv', { versions: [before], withValues: true });
+    if (!put.prevKv || previous === undefined) return { type: 'put', prevKv: undefined };
+    if (isSmallResult([previous])) return { type: 'put', prevKv: toKeyValue(previous) };
+    return withLazyKvs({ type: 'put' }, 'prevKv', { versions: [previous], withValues: true });
   }
 
   /** Deletes the keys of the request's range, in byte order. */
   *deleteRange(request: DeleteRange): Steps<DeleteRangeResult> {
-    let before: KeyVersion[] | GrowingList<KeyVersion> = [];
+    let previous: KeyVersion[] | GrowingList<KeyVersion> = [];
     let deleted = 0;
     let rest: Interval | undefined = toInterval(byteString(request.key), byteString(request.rangeEnd));
     while (rest !== undefined) {
       const page: Page = this.index.livePage(rest, Math.ceil(this.changesPerStep / changesPerDeletion));
       for (const version of page.versions) {
-        if (request.prevKv) before = appendToList(before, version, newVersionList);
+        if (request.prevKv) previous = appendToList(previous, version, newVersionList);
         this.delete(version);
       }
       deleted += page.versions.length;
       rest = page.rest;
       if (rest !== undefined) yield true;
     }
-    const found: VersionRefs = { versions: before, withValues: true };
-    if (isSmallResult(before)) return { type: 'deleteRange', deleted, prevKvs: toKeyValues(found) };
+    const found: VersionRefs = { versions: previous, withValues: true };
+    if (isSmallResult(previous)) return { type: 'deleteRange', deleted, prevKvs: toKeyValues(found) };
     return withLazyKvs({ type: 'deleteRange', deleted }, 'prevKvs', found);
   }
 
@@ -221,9 +221,9 @@ export class KvStore {
     this.records.putVersion(version);
   }
 
-  /** Adds a version to a key. `before` is its current newest version, if any. */
-  #add(before: KeyVersion | undefined, content: VersionContent, hash?: number): KeyVersion {
-    const address = this.index.append(before, content, this.revisions.compacted, hash);
+  /** Adds a version to a key. `previous` is its current newest version, if any. */
+  #add(previous: KeyVersion | undefined, content: VersionContent, hash?: number): KeyVersion {
+    const address = this.index.append(previous, content, this.revisions.compacted, hash);
     this.history.append(content, address);
     const version = this.index.keys.blocks.at(address);
     this.#contentBytes += content.key.length + content.value.length;

@@ -83,7 +83,7 @@ export class Queue {
   }
 
   /** Returns the chunk and index of the first entry at or after (createRevision, key), or the end position. */
-  #lowerBound(createRevision: number, key: ByteString = ''): readonly [part: number, at: number] {
+  #lowerBound(createRevision: number, key: ByteString = ''): readonly [chunk: number, at: number] {
     const isEarlier = (entry: QueueEntry): boolean =>
       entry.createRevision < createRevision ||
       (entry.createRevision === createRevision && this.#keys.compare(entry.slot, key, 0) < 0);

@@ -48,7 +48,7 @@ export function* readRangeInSteps(kv: KvStore, range: Range): Steps<RangeResult 
   if (reason !== undefined) return rejectWith(reason);
   const result = yield* readKeys(kv, range, kv.revisions.current);
   if (result.found === undefined || kv.responseBytes <= readBytesMax) return result;
-  return (yield* measureVersions(kv, result.found)) <= readBytesMax ? result : rejectWith('answerTooLarge');
+  return (yield* measureVersions(kv, result.found)) <= readBytesMax ? result : rejectWith('responseTooLarge');
 }
 
 /** Executes a validated range. `defaultRevision` applies if the request has none; 0 includes the changes of the current command. */
@@ -83,7 +83,7 @@ export function* checkResponseSize(
   let bytes = 0;
   for (const op of ops) {
     bytes += yield* op.type === 'range' ? measureRange(kv, op, defaultRevision) : measureDelete(kv, op);
-    if (bytes > bytesMax) return 'answerTooLarge';
+    if (bytes > bytesMax) return 'responseTooLarge';
   }
   return undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * The store's revision (K2): grows by one with every command that changes a key, and otherwise only by a bump. Changes of one command
- * share a main revision and are numbered within it by `sub` from 0.
+ * Tracks the store's revision (K2). It increases by one with every command that changes a key, and otherwise only by a `bump` command. The
+ * changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
  */
 import { assert } from '../../base/assert.ts';
 
@@ -65,7 +65,7 @@ export class Revisions {
   }
 
   compact(revision: number): void {
-    assert(revision > this.#compacted && revision <= this.#current, 'K6: compaction goes forward, up to the present');
+    assert(revision > this.#compacted && revision <= this.#current, 'K6: compacted < revision <= current');
     this.#compacted = revision;
   }
 

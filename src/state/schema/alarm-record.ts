@@ -8,8 +8,8 @@ export interface RaisedAlarm {
 }
 
 const ALARM_BYTES = 9;
-const numbers: Readonly<Record<AlarmKind, number>> = { noSpace: 1, corrupt: 2 };
-const kinds: ReadonlyMap<number, AlarmKind> = new Map([
+const codeByKind: Readonly<Record<AlarmKind, number>> = { noSpace: 1, corrupt: 2 };
+const kindByCode: ReadonlyMap<number, AlarmKind> = new Map([
   [1, 'noSpace'],
   [2, 'corrupt'],
 ]);
@@ -18,7 +18,7 @@ export function encodeAlarms(raised: readonly RaisedAlarm[]): Uint8Array {
   const bytes = Buffer.alloc(raised.length * ALARM_BYTES);
   raised.forEach(({ member, kind }, i) => {
     bytes.writeBigUInt64BE(member, i * ALARM_BYTES);
-    bytes[i * ALARM_BYTES + 8] = numbers[kind];
+    bytes[i * ALARM_BYTES + 8] = codeByKind[kind];
   });
   return bytes;
 }
@@ -28,7 +28,7 @@ export function decodeAlarms(bytes: Buffer): readonly RaisedAlarm[] | undefined 
   if (bytes.length % ALARM_BYTES !== 0) return undefined;
   const raised: RaisedAlarm[] = [];
   for (let at = 0; at < bytes.length; at += ALARM_BYTES) {
-    const kind = kinds.get(bytes[at + 8] as number);
+    const kind = kindByCode.get(bytes[at + 8] as number);
     if (kind === undefined) return undefined;
     raised.push({ member: bytes.readBigUInt64BE(at), kind });
   }

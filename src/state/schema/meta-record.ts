@@ -25,7 +25,7 @@ export interface BackendMeta {
   readonly appliedIndex: number;
   readonly appliedTerm: number;
   readonly revision: number;
-  /** -1: never compacted. */
+  /** -1 if the store was never compacted. */
   readonly compactRevision: number;
   /** Position of the unfinished sweep after the last compaction; undefined if nothing is left to sweep. */
   readonly sweep: Position | undefined;

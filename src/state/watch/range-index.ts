@@ -10,7 +10,7 @@ import type { KeyRange } from './watcher.ts';
 /** One distinct range and all its owners. */
 interface RangeNode<T> {
   low: ByteString;
-  /** Undefined: no upper bound. */
+  /** Undefined if there is no upper bound. */
   high: ByteString | undefined;
   owners: Set<T>;
   left: RangeNode<T> | undefined;
@@ -52,7 +52,7 @@ export class RangeIndex<T> {
   /** Calls `visit` once for every owner whose range contains `key`. `visit` must not add or remove owners. */
   forEach(key: ByteString, visit: (owner: T) => void): void {
     for (const owner of this.#exact.get(key) ?? []) visit(owner);
-    stab(this.#root, key, visit);
+    visitMatches(this.#root, key, visit);
   }
 }
 
@@ -62,10 +62,10 @@ function isExact(range: KeyRange): boolean {
   return high !== undefined && high.length === low.length + 1 && high.endsWith('\0') && high.startsWith(low);
 }
 
-function stab<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (owner: T) => void): void {
+function visitMatches<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (owner: T) => void): void {
   for (let at = node; at !== undefined; ) {
     if (at.highest !== undefined && at.highest <= key) return;
-    stab(at.left, key, visit);
+    visitMatches(at.left, key, visit);
     // All ranges to the right begin later still.
     if (key < at.low) return;
     if (at.high === undefined || key < at.high) for (const owner of at.owners) visit(owner);

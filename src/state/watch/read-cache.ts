@@ -18,32 +18,32 @@ export class ReadCache {
   #last = 0;
   #bytesMax = 0;
   #compactRevision = 0;
-  #read: EventBatch | undefined;
+  #batch: EventBatch | undefined;
 
   /** Returns the cached batch if the last read had the same parameters. */
   get(watcher: Watcher, last: number, bytesMax: number, compactRevision: number): EventBatch | undefined {
     const other = this.#watcher;
-    const same =
+    const isHit =
       other !== undefined &&
       watcher.nextRevision === this.#from &&
       last === this.#last &&
       bytesMax === this.#bytesMax &&
       compactRevision === this.#compactRevision &&
       watcher.hasSameQuery(other);
-    return same ? this.#read : undefined;
+    return isHit ? this.#batch : undefined;
   }
 
-  set(watcher: Watcher, last: number, bytesMax: number, compactRevision: number, read: EventBatch): void {
+  set(watcher: Watcher, last: number, bytesMax: number, compactRevision: number, batch: EventBatch): void {
     this.#watcher = watcher;
     this.#from = watcher.nextRevision;
     this.#last = last;
     this.#bytesMax = bytesMax;
     this.#compactRevision = compactRevision;
-    this.#read = read;
+    this.#batch = batch;
   }
 
   clear(): void {
     this.#watcher = undefined;
-    this.#read = undefined;
+    this.#batch = undefined;
   }
 }

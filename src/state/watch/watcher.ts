@@ -9,7 +9,7 @@ import type { KvEvent, RevisionChanges } from '../mvcc/events.ts';
 export interface EventHistory {
   /** The newest revision; may grow between two calls of the hub. */
   readonly revision: number;
-  /** Older revisions cannot be watched; this revision's events remain, as clients resume at it (etcd). */
+  /** The oldest revision that can be watched, as in etcd. */
   readonly compactRevision: number;
   /** The events of one revision in sub order; empty if it has none. */
   eventsAt(revision: number): readonly KvEvent[];
@@ -21,7 +21,7 @@ export interface EventHistory {
   changesAt(revision: number): RevisionChanges;
 }
 
-/** A client's request. An empty `rangeEnd` selects that key alone; the single byte 0, all from `key` on; others, [key, rangeEnd). */
+/** A watch request for [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
 export interface WatchSpec {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;

@@ -19,7 +19,7 @@ export class DiskBackend implements Backend {
    * Whether new versions go to version files. Set it if IDENTITY records their data format. A backend that has such files always uses them.
    */
   mayUseFiles = false;
-  owner: BackendOwner = { guard: () => Promise.resolve(), damaged: () => undefined };
+  owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
   readonly #fileBytes: number | undefined;
   readonly #retired: RetiredFiles;
   /** Opened on the first change. */
@@ -86,7 +86,7 @@ export class DiskBackend implements Backend {
   }
 
   /** Reads all current records in key order, in chunks of limited size. */
-  async *pieces(): AsyncIterable<RecordOrPack[]> {
+  async *chunks(): AsyncIterable<RecordOrPack[]> {
     const snapshot = this.snapshot();
     try {
       yield* snapshot.chunks();
@@ -95,9 +95,9 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** Like `pieces`, but expands packs into single records. */
+  /** Like `chunks`, but expands packs into single records. */
   async *scan(): AsyncIterable<BackendRecord[]> {
-    for await (const chunk of this.pieces()) yield unpackRecords(chunk);
+    for await (const chunk of this.chunks()) yield unpackRecords(chunk);
   }
 
   /** Like `LevelStore.snapshot`, but includes the version files. `read` overrides how those are read. */

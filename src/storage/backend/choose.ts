@@ -72,7 +72,7 @@ export interface ActiveBackend {
   readonly backend: DiskBackend;
   readonly machine: StateMachine;
   /** A message for the operator, unless the current backend was usable. */
-  readonly line: string | undefined;
+  readonly message: string | undefined;
 }
 
 /** Applies the choice, so that the chosen backend is open in `directory`. `identity` must include the new boot. */
@@ -89,18 +89,18 @@ export async function activateBackend(
     `${directory}: the backend is lost (${reason}); it is rebuilt ${from}`;
   switch (choice.type) {
     case 'good':
-      return { backend: choice.backend, machine: choice.machine, line: undefined };
+      return { backend: choice.backend, machine: choice.machine, message: undefined };
     case 'waiting':
       return {
         backend: choice.backend,
         machine: new StateMachine(randomInt(2 ** 32)),
-        line: lostMessage(choice.reason),
+        message: lostMessage(choice.reason),
       };
     case 'quarantined': {
       if (await pathExists(directory)) await quarantine.add(identity.boot);
       await quarantine.restore(choice.directory);
-      const line = `${directory}: restored from ${choice.directory}, which is intact and matches the WAL`;
-      return { backend: await DiskBackend.open(directory), machine: choice.machine, line };
+      const message = `${directory}: restored from ${choice.directory}, which is intact and matches the WAL`;
+      return { backend: await DiskBackend.open(directory), machine: choice.machine, message };
     }
     case 'lost': {
       const quarantinePath = (await pathExists(directory)) ? await quarantine.add(identity.boot) : undefined;
@@ -109,7 +109,11 @@ export async function activateBackend(
           ? ''
           : `; the old files are kept in ${quarantinePath} until the new backend has caught up`;
       const backend = await createBackend(directory, identity);
-      return { backend, machine: new StateMachine(randomInt(2 ** 32)), line: `${lostMessage(choice.reason)}${where}` };
+      return {
+        backend,
+        machine: new StateMachine(randomInt(2 ** 32)),
+        message: `${lostMessage(choice.reason)}${where}`,
+      };
     }
   }
 }

@@ -17,7 +17,7 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
   check: findTableDamage,
   read: async (part) => {
     const loader = new VersionPartLoader();
-    const add = (piece: RecordOrPack): boolean => loader.add(piece);
+    const add = (item: RecordOrPack): boolean => loader.add(item);
     if (!(await ('tables' in part ? mergeTables(part, add) : visitVersions(part, add, true)))) return undefined;
     // Yield regularly, so that the main thread can give the workers their next jobs.
     return runInSlices(loader.finishInSteps());

@@ -16,37 +16,37 @@ export type WorkerCountPolicy = (backendBytes: number) => number;
 export const workersOnlyBytesMin = 2 * 1024 ** 3;
 
 /** The worker's bundle. */
-const threadProgram = packageUrl('dist/programs/load-worker.cjs');
+const workerProgram = packageUrl('dist/programs/load-worker.cjs');
 
 export class LoadThreads {
   /** The number of jobs that workers have completed. For tests. */
   workerJobCount = 0;
-  readonly #threadsFor: WorkerCountPolicy;
+  readonly #workerCount: WorkerCountPolicy;
   readonly #program: URL;
-  readonly #threads = new Set<Worker>();
+  readonly #workers = new Set<Worker>();
   #usesWorkersOnly = false;
 
-  constructor(threadsFor: WorkerCountPolicy = () => 0, program = threadProgram) {
-    this.#threadsFor = threadsFor;
+  constructor(workerCount: WorkerCountPolicy = () => 0, program = workerProgram) {
+    this.#workerCount = workerCount;
     this.#program = program;
   }
 
   /** The number of threads, including the main thread. */
   get count(): number {
-    return this.#threads.size + 1;
+    return this.#workers.size + 1;
   }
 
   start(backendBytes: number): void {
     try {
-      for (let left = this.#threadsFor(backendBytes); left > 0; left--) {
-        const thread = new Worker(this.#program, { execArgv: [] });
-        const forget = (): void => void this.#threads.delete(thread);
-        this.#threads.add(thread.on('error', forget).on('exit', forget));
+      for (let left = this.#workerCount(backendBytes); left > 0; left--) {
+        const worker = new Worker(this.#program, { execArgv: [] });
+        const forget = (): void => void this.#workers.delete(worker);
+        this.#workers.add(worker.on('error', forget).on('exit', forget));
       }
     } catch {
       // The system cannot create more threads.
     }
-    this.#usesWorkersOnly = backendBytes >= workersOnlyBytesMin && this.#threads.size > 1;
+    this.#usesWorkersOnly = backendBytes >= workersOnlyBytesMin && this.#workers.size > 1;
   }
 
   /**
@@ -60,28 +60,28 @@ export class LoadThreads {
     first = async (): Promise<boolean> => true,
   ): Promise<Jobs[K]['output'][]> {
     const outputs: Jobs[K]['output'][] = [];
-    const waiting = [...inputs.entries()];
+    const queue = [...inputs.entries()];
     let shouldContinue = true;
-    const next = (): (typeof waiting)[number] | undefined => (shouldContinue ? waiting.shift() : undefined);
-    const done = (at: number, output: Jobs[K]['output']): void => {
-      outputs[at] = output;
+    const next = (): (typeof queue)[number] | undefined => (shouldContinue ? queue.shift() : undefined);
+    const recordOutput = (index: number, output: Jobs[K]['output']): void => {
+      outputs[index] = output;
       if (!isValid(output)) shouldContinue = false;
     };
-    const runOnWorker = async (thread: Worker): Promise<void> => {
+    const runOnWorker = async (worker: Worker): Promise<void> => {
       for (let job = next(); job !== undefined; job = next()) {
-        const response = this.#threads.has(thread)
-          ? await sendJob<Jobs[K]['output']>(thread, [name, job[1]])
+        const response = this.#workers.has(worker)
+          ? await sendJob<Jobs[K]['output']>(worker, [name, job[1]])
           : undefined;
-        if (response === undefined) return void waiting.push(job);
-        done(job[0], response[0]);
+        if (response === undefined) return void queue.push(job);
+        recordOutput(job[0], response[0]);
         this.workerJobCount += 1;
       }
     };
     const runOnMainThread = async (): Promise<void> => {
-      for (let job = next(); job !== undefined; job = next()) done(job[0], await jobs[name](job[1]));
+      for (let job = next(); job !== undefined; job = next()) recordOutput(job[0], await jobs[name](job[1]));
     };
     try {
-      const workers = Promise.all([...this.#threads].map(runOnWorker));
+      const workers = Promise.all([...this.#workers].map(runOnWorker));
       if (!(await first())) shouldContinue = false;
       if (!this.#usesWorkersOnly) await runOnMainThread();
       await workers;
@@ -95,19 +95,19 @@ export class LoadThreads {
 
   /** Terminates the workers. Their results remain valid. */
   async close(): Promise<void> {
-    await Promise.all([...this.#threads].map((thread) => thread.terminate()));
+    await Promise.all([...this.#workers].map((worker) => worker.terminate()));
   }
 }
 
 /** Resolves with the job's output, or with undefined if the worker fails. */
-function sendJob<T>(thread: Worker, job: unknown): Promise<[T] | undefined> {
+function sendJob<T>(worker: Worker, job: unknown): Promise<[T] | undefined> {
   return new Promise((resolve) => {
-    const end = (response?: [T]): void => {
-      thread.off('message', onMessage).off('messageerror', onFailure).off('exit', onFailure);
+    const finish = (response?: [T]): void => {
+      worker.off('message', onMessage).off('messageerror', onFailure).off('exit', onFailure);
       resolve(response);
     };
-    const onMessage = (output: T): void => end([output]);
-    const onFailure = (): void => end();
-    thread.on('message', onMessage).on('messageerror', onFailure).on('exit', onFailure).postMessage(job);
+    const onMessage = (output: T): void => finish([output]);
+    const onFailure = (): void => finish();
+    worker.on('message', onMessage).on('messageerror', onFailure).on('exit', onFailure).postMessage(job);
   });
 }

@@ -19,7 +19,7 @@ import { visitVersions } from './version-files/read.ts';
 /** More parts balance the threads better, but every part rereads the tables that span the whole key range. */
 const partsPerThread = 8;
 /** If the tables are a smaller fraction of the backend than this, checking them is not worth waiting for a worker to start. */
-const sharedTablesShareMin = 1 / 32;
+const parallelCheckRatioMin = 1 / 32;
 /** Limits the size of a part, because the main thread adopts its blocks in one step. */
 const partFilesMax = 128;
 
@@ -31,23 +31,23 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
   const tableBytes = await totalFileBytes(directory, names);
   const bytes = tableBytes + (await totalFileBytes(directory, versionFiles));
   threads.start(bytes);
-  if (tableBytes < sharedTablesShareMin * bytes) return findTableDamage({ directory, names });
+  if (tableBytes < parallelCheckRatioMin * bytes) return findTableDamage({ directory, names });
   const parts = partition(names, threads).map((part) => ({ directory, names: part }));
   return (await threads.runAll('check', parts, (damage) => damage === undefined)).find(
     (damage) => damage !== undefined,
   );
 }
 
-/** Visits all records in key order on this thread. Returns false if `take` stopped the scan. See `visitVersions` for `isDigested`. */
+/** Visits all records in key order on this thread. Returns false if `visit` stopped the scan. See `visitVersions` for `verifiesDigest`. */
 export async function visitRecords(
   all: TableRange,
-  take: (piece: RecordOrPack) => boolean,
-  isDigested = false,
+  visit: (item: RecordOrPack) => boolean,
+  verifiesDigest = false,
 ): Promise<boolean> {
   return (
-    (await mergeTables({ ...all, to: catalogRange.from }, take)) &&
-    (await visitVersions({ directory: all.directory, files: await readCatalog(all) }, take, isDigested)) &&
-    mergeTables({ ...all, from: catalogRange.to }, take)
+    (await mergeTables({ ...all, to: catalogRange.from }, visit)) &&
+    (await visitVersions({ directory: all.directory, files: await readCatalog(all) }, visit, verifiesDigest)) &&
+    mergeTables({ ...all, from: catalogRange.to }, visit)
   );
 }
 
@@ -88,8 +88,8 @@ async function readInParts(all: TableRange, loader: StateLoader, threads: LoadTh
   const first = (): Promise<boolean> => read({ ...all, to: splitKeys[0] });
   const parts = await threads.runAll('read', inputs, (part) => part !== undefined, first);
   const slice = new TimeSlice();
-  for (const at of inputs.keys()) {
-    const part = parts[at];
+  for (const index of inputs.keys()) {
+    const part = parts[index];
     if (part === undefined) return false;
     loader.addPart(part);
     if (slice.isOver(part.versions.blocks.length)) await slice.next();
@@ -101,8 +101,8 @@ async function readCatalog(all: TableRange): Promise<CatalogEntry[]> {
   const catalog = new CatalogReader();
   const files: CatalogEntry[] = [];
   await mergeTables({ ...all, ...catalogRange }, (record) => {
-    const listed = catalog.add(record);
-    if (listed !== undefined) files.push(listed);
+    const entry = catalog.add(record);
+    if (entry !== undefined) files.push(entry);
     return true;
   });
   return files;
@@ -112,8 +112,8 @@ async function readCatalog(all: TableRange): Promise<CatalogEntry[]> {
 function partition<T>(items: readonly T[], threads: LoadThreads): T[][] {
   const parts = [];
   const shares = threads.count === 1 ? 1 : 2 * threads.count;
-  for (const left = [...items]; left.length > 0; )
-    parts.push(left.splice(0, Math.min(partFilesMax, Math.ceil(left.length / shares))));
+  for (const remaining = [...items]; remaining.length > 0; )
+    parts.push(remaining.splice(0, Math.min(partFilesMax, Math.ceil(remaining.length / shares))));
   return parts;
 }
 

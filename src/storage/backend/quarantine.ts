@@ -11,7 +11,7 @@ import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
 /** The quarantined backends of one generation. */
 export class BackendQuarantine {
   guard: Guard | undefined;
-  readonly #backend: string;
+  readonly #backendPath: string;
   /** An upper bound on the applied index of every quarantined backend. */
   readonly #indexMax: Index;
   readonly #notice: (line: string) => void;
@@ -19,28 +19,28 @@ export class BackendQuarantine {
   #removing: Promise<void> = Promise.resolve();
 
   private constructor(
-    backend: string,
+    backendPath: string,
     indexMax: Index,
     directories: readonly string[],
     notice: (line: string) => void,
   ) {
-    this.#backend = backend;
+    this.#backendPath = backendPath;
     this.#indexMax = indexMax;
     this.#directories = directories;
     this.#notice = notice;
   }
 
-  /**
-   * Finds the quarantined siblings of the directory `backend`. `lastIndex` is the end of the WAL at startup, which no backend can exceed.
-   */
-  static async open(backend: string, lastIndex: Index, notice: (line: string) => void): Promise<BackendQuarantine> {
-    const names = (await readdir(dirname(backend))).filter((name) => name.startsWith(`${basename(backend)}.damaged`));
+  /** Finds the quarantined siblings of `backendPath`. `lastIndex` is the end of the WAL at startup, which no backend can exceed. */
+  static async open(backendPath: string, lastIndex: Index, notice: (line: string) => void): Promise<BackendQuarantine> {
+    const names = (await readdir(dirname(backendPath))).filter((name) =>
+      name.startsWith(`${basename(backendPath)}.damaged`),
+    );
     // Sort the newest first.
     names.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
     return new BackendQuarantine(
-      backend,
+      backendPath,
       lastIndex,
-      names.map((name) => join(dirname(backend), name)),
+      names.map((name) => join(dirname(backendPath), name)),
       notice,
     );
   }
@@ -51,22 +51,22 @@ export class BackendQuarantine {
 
   /** Moves the current backend to an unused name that includes `boot`, and returns the new path. */
   async add(boot: number): Promise<string> {
-    let directory = `${this.#backend}.damaged-${boot}`;
+    let directory = `${this.#backendPath}.damaged-${boot}`;
     for (let suffix = 2; await pathExists(directory); suffix++)
-      directory = `${this.#backend}.damaged-${boot}-${suffix}`;
-    await this.#rename(this.#backend, directory);
+      directory = `${this.#backendPath}.damaged-${boot}-${suffix}`;
+    await this.#rename(this.#backendPath, directory);
     this.#directories = [directory, ...this.#directories];
     return directory;
   }
 
   /** Makes a quarantined backend the current one. The current directory must not exist. */
   async restore(directory: string): Promise<void> {
-    await this.#rename(directory, this.#backend);
+    await this.#rename(directory, this.#backendPath);
     this.#directories = this.#directories.filter((other) => other !== directory);
   }
 
   /** Reports that the backend is durable up to `index`. Removes the quarantined backends if that covers them. */
-  writtenUpTo(index: Index): void {
+  onBackendWritten(index: Index): void {
     if (index < this.#indexMax) return;
     const obsolete = this.#directories;
     this.#directories = [];
@@ -89,6 +89,6 @@ export class BackendQuarantine {
   async #rename(from: string, to: string): Promise<void> {
     await this.guard?.();
     await renamePath(from, to);
-    await syncDirectory(dirname(this.#backend));
+    await syncDirectory(dirname(this.#backendPath));
   }
 }

@@ -21,7 +21,7 @@ type Item = readonly [key: Buffer, value: Buffer];
 /** Empty buckets that etcd's tools require. */
 export const emptyBuckets: readonly string[] = ['alarm', 'cluster', 'members', 'members_removed'];
 
-/** Counts a change for the bucket `key`. */
+/** Adds the size of a key version to the size of the `key` bucket. A revision key takes 17 bytes, or 18 for a tombstone. */
 export function countChange(size: TreeSize, version: VersionRecord): void {
   const { keyLength, valueLength, createRevision, modRevision, version: number, lease } = version;
   const lengths = { key: keyLength, value: valueLength };
@@ -78,14 +78,14 @@ export class LeaseRange {
   /** Adds those leases of the page that are in the range. */
   add(page: LeasePage): void {
     const end = LEASE_PAGE_HEADER_BYTES + countLeases(page) * LEASE_BYTES;
-    for (let at = LEASE_PAGE_HEADER_BYTES; at < end; at += LEASE_BYTES) {
-      const id = page.bytes.readBigUInt64BE(at);
+    for (let offset = LEASE_PAGE_HEADER_BYTES; offset < end; offset += LEASE_BYTES) {
+      const id = page.bytes.readBigUInt64BE(offset);
       if (id < this.#from || id >= this.#to) continue;
       const i = this.#count++;
-      this.#highs.set(i, page.bytes.readInt32BE(at));
-      this.#lows.set(i, page.bytes.readInt32BE(at + 4));
-      this.#grantedMs.set(i, readUint64(page.bytes, at + 16));
-      this.#remainingMs.set(i, readUint64(page.bytes, at + 24));
+      this.#highs.set(i, page.bytes.readInt32BE(offset));
+      this.#lows.set(i, page.bytes.readInt32BE(offset + 4));
+      this.#grantedMs.set(i, readUint64(page.bytes, offset + 16));
+      this.#remainingMs.set(i, readUint64(page.bytes, offset + 24));
     }
   }
 

@@ -6,26 +6,26 @@ import { allocStateMemory } from '../../base/bytes.ts';
 import { Float64Column, Int32Column } from '../../base/collections/columns.ts';
 import { type KeyMatcher, SlotHashTable } from '../../base/collections/slot-hash-table.ts';
 
-const pieceBytes = 1024 * 1024;
+const slabBytes = 1024 * 1024;
 
 /** Stores keys back to back in large buffers, indexed by slot. */
 class KeyArena implements KeyMatcher {
-  readonly #pieces: Buffer[] = [];
-  readonly #piece = new Int32Column();
+  readonly #slabs: Buffer[] = [];
+  readonly #slab = new Int32Column();
   readonly #start = new Int32Column();
   readonly #length = new Int32Column();
-  /** Bytes used of the last piece. */
+  /** The number of bytes used in the last slab. */
   #end = 0;
   count = 0;
 
   /** Returns the key's slot. */
   add(key: Uint8Array): number {
-    if (this.#end + key.length > (this.#pieces.at(-1)?.length ?? -1)) {
-      this.#pieces.push(Buffer.from(allocStateMemory(Math.max(pieceBytes, key.length))));
+    if (this.#end + key.length > (this.#slabs.at(-1)?.length ?? -1)) {
+      this.#slabs.push(Buffer.from(allocStateMemory(Math.max(slabBytes, key.length))));
       this.#end = 0;
     }
-    this.#pieces.at(-1)?.set(key, this.#end);
-    this.#piece.set(this.count, this.#pieces.length - 1);
+    this.#slabs.at(-1)?.set(key, this.#end);
+    this.#slab.set(this.count, this.#slabs.length - 1);
     this.#start.set(this.count, this.#end);
     this.#length.set(this.count, key.length);
     this.#end += key.length;
@@ -33,8 +33,8 @@ class KeyArena implements KeyMatcher {
   }
 
   hasKey(slot: number, key: Uint8Array): boolean {
-    const [piece, start] = [this.#pieces[this.#piece.get(slot)] as Buffer, this.#start.get(slot)];
-    return piece.compare(key, 0, key.length, start, start + this.#length.get(slot)) === 0;
+    const [slab, start] = [this.#slabs[this.#slab.get(slot)] as Buffer, this.#start.get(slot)];
+    return slab.compare(key, 0, key.length, start, start + this.#length.get(slot)) === 0;
   }
 }
 

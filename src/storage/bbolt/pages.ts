@@ -37,7 +37,7 @@ export function readMeta(page: Buffer): Meta | undefined {
   const meta = page.subarray(pageHeaderBytes);
   if (meta.readUInt32LE(0) !== magic || meta.readUInt32LE(4) !== version) return undefined;
   if (fnv(meta.subarray(0, checksummedBytes)) !== meta.readBigUInt64LE(checksummedBytes)) return undefined;
-  const [root, end] = [16, 40].map((at) => Number(meta.readBigUInt64LE(at))) as [number, number];
+  const [root, end] = [16, 40].map((offset) => Number(meta.readBigUInt64LE(offset))) as [number, number];
   return { pageBytes: meta.readUInt32LE(8), root, end, txid: meta.readBigUInt64LE(48) };
 }
 

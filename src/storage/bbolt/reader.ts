@@ -8,8 +8,8 @@ import { bucketBytes, bucketFlag, elementBytes, type Meta, pageFlags, pageHeader
 /** The bytes of a file. */
 export interface FileBytes {
   readonly length: number;
-  /** `length` bytes from `at` on, all within the file. The next call may overwrite them. */
-  read(at: number, length: number): Buffer;
+  /** Reads a range that lies within the file. The next call may overwrite the result. */
+  read(offset: number, length: number): Buffer;
 }
 
 /** The file is invalid. The message does not include its name. */
@@ -91,11 +91,11 @@ export class EtcdFile {
   /** Returns a copy of a page, including its overflow pages. */
   #readPage(id: number): Buffer {
     const { pageBytes } = this.#meta;
-    const at = id * pageBytes;
-    if (at + pageBytes > this.#file.length) throw new EtcdFileError(`it ends before its page ${id}`);
-    const pages = 1 + this.#file.read(at, pageHeaderBytes).readUInt32LE(12);
-    if (at + pages * pageBytes > this.#file.length) throw new EtcdFileError(`it ends within its page ${id}`);
-    const page = Buffer.from(this.#file.read(at, pages * pageBytes));
+    const offset = id * pageBytes;
+    if (offset + pageBytes > this.#file.length) throw new EtcdFileError(`it ends before its page ${id}`);
+    const pages = 1 + this.#file.read(offset, pageHeaderBytes).readUInt32LE(12);
+    if (offset + pages * pageBytes > this.#file.length) throw new EtcdFileError(`it ends within its page ${id}`);
+    const page = Buffer.from(this.#file.read(offset, pages * pageBytes));
     if (Number(page.readBigUInt64LE(0)) !== id) throw new EtcdFileError(`wrong ID in page ${id}`);
     return page;
   }
@@ -112,11 +112,11 @@ function findMeta(file: FileBytes): Meta | undefined {
   );
 }
 
-function decodeElement(page: Buffer, at: number): Element {
-  const keyAt = at + page.readUInt32LE(at + 4);
-  const valueAt = keyAt + page.readUInt32LE(at + 8);
-  const end = valueAt + page.readUInt32LE(at + 12);
+function decodeElement(page: Buffer, offset: number): Element {
+  const keyOffset = offset + page.readUInt32LE(offset + 4);
+  const valueOffset = keyOffset + page.readUInt32LE(offset + 8);
+  const end = valueOffset + page.readUInt32LE(offset + 12);
   if (end > page.length) throw new EtcdFileError('a key or value reaches beyond its page');
-  const isBucket = (page.readUInt32LE(at) & bucketFlag) !== 0;
-  return { isBucket, key: page.subarray(keyAt, valueAt), value: page.subarray(valueAt, end) };
+  const isBucket = (page.readUInt32LE(offset) & bucketFlag) !== 0;
+  return { isBucket, key: page.subarray(keyOffset, valueOffset), value: page.subarray(valueOffset, end) };
 }

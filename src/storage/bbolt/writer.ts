@@ -75,15 +75,15 @@ export class TreeSize {
     return this.#levels.at(-1)?.splitter.pages ?? 0;
   }
 
-  #add(at: number, keyBytes: number, valueBytes: number): void {
-    this.#levels[at] ??= { splitter: new PageSplitter(), keyBytes, pages: 0, fullNodes: 0 };
-    const level = this.#levels[at];
+  #add(height: number, keyBytes: number, valueBytes: number): void {
+    this.#levels[height] ??= { splitter: new PageSplitter(), keyBytes, pages: 0, fullNodes: 0 };
+    const level = this.#levels[height];
     const { pages } = level.splitter;
     if (!level.splitter.add(keyBytes + valueBytes)) return;
     level.pages += pages;
     level.fullNodes += 1;
-    if (level.fullNodes === 1) this.#add(at + 1, level.keyBytes, 0);
-    this.#add(at + 1, keyBytes, 0);
+    if (level.fullNodes === 1) this.#add(height + 1, level.keyBytes, 0);
+    this.#add(height + 1, keyBytes, 0);
   }
 }
 
@@ -117,9 +117,9 @@ class LevelPart {
   add(key: Uint8Array, page: number): void {
     const end = this.#keysEnd + key.length;
     if (end > this.#keys.length) {
-      const wider = Buffer.alloc(end * 2);
-      this.#keys.copy(wider, 0, 0, this.#keysEnd);
-      this.#keys = wider;
+      const grown = Buffer.alloc(end * 2);
+      this.#keys.copy(grown, 0, 0, this.#keysEnd);
+      this.#keys = grown;
     }
     this.#keys.set(key, this.#keysEnd);
     this.#keysEnd = end;
@@ -209,19 +209,19 @@ export class FileLayout {
     return start;
   }
 
-  /** The pages before and after all trees. */
-  frame(): { readonly header: Buffer; readonly tail: Buffer; readonly bytes: number } {
+  /** Encodes the pages before and after the trees, and returns them with the file's size. */
+  frame(): { readonly header: Buffer; readonly trailer: Buffer; readonly bytes: number } {
     const buckets = [...this.#roots].sort(([a], [b]) => (a < b ? -1 : 1));
     const items = buckets.map(([name, root]) => ({
       key: Buffer.from(name, 'latin1'),
       value: bucketValue(root),
       isBucket: true,
     }));
-    const tail = encodePage(this.#next, pageFlags.leaf, items, Buffer.alloc(pageBytes));
+    const trailer = encodePage(this.#next, pageFlags.leaf, items, Buffer.alloc(pageBytes));
     const end = this.#next + 1;
     const metas = [0, 1].map((id) => encodeMetaPage(id, { root: this.#next, end }));
     const header = Buffer.concat([...metas, emptyPage(freelistPage, pageFlags.freelist)]);
-    return { header, tail, bytes: end * pageBytes };
+    return { header, trailer, bytes: end * pageBytes };
   }
 }
 
@@ -238,23 +238,23 @@ function encodePage(id: number, flags: number, items: readonly PageItem[], page:
   page.writeUInt16LE(flags, 8);
   page.writeUInt16LE(items.length, 10);
   page.writeUInt32LE(page.length / pageBytes - 1, 12);
-  let at = pageHeaderBytes + items.length * elementBytes;
+  let offset = pageHeaderBytes + items.length * elementBytes;
   items.forEach(({ key, value, isBucket = false, child }, i) => {
     const element = pageHeaderBytes + i * elementBytes;
     if (child === undefined) {
       page.writeUInt32LE(isBucket ? bucketFlag : 0, element);
-      page.writeUInt32LE(at - element, element + 4);
+      page.writeUInt32LE(offset - element, element + 4);
       page.writeUInt32LE(key.length, element + 8);
       page.writeUInt32LE(value?.length ?? 0, element + 12);
     } else {
-      page.writeUInt32LE(at - element, element);
+      page.writeUInt32LE(offset - element, element);
       page.writeUInt32LE(key.length, element + 4);
       page.writeBigUInt64LE(BigInt(child), element + 8);
     }
-    page.set(key, at);
-    if (value !== undefined) page.set(value, at + key.length);
-    at += key.length + (value?.length ?? 0);
+    page.set(key, offset);
+    if (value !== undefined) page.set(value, offset + key.length);
+    offset += key.length + (value?.length ?? 0);
   });
-  assert(at <= page.length, 'etcd file: items fit the pages that were counted for them');
+  assert(offset <= page.length, 'etcd file: items fit the pages that were counted for them');
   return page;
 }

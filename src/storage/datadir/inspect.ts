@@ -37,8 +37,8 @@ async function inspectMember(directory: string): Promise<ExistingMember> {
   if (disowned !== undefined) {
     const [reason = '', marker] = disowned.toString('utf8').split('\n');
     if (marker === removedMarker) throw new DataDirError('foreign', files.disowned, `${reason}; ${removedRemedy}`);
-    const known = `this directory is stale: peers have seen a newer boot of this member${reason === '' ? '' : ` (${reason})`}`;
-    throw new DataDirError('damaged', files.disowned, `${known}; ${rejoinRemedy}`);
+    const problem = `this directory is stale: peers have seen a newer boot of this member${reason === '' ? '' : ` (${reason})`}`;
+    throw new DataDirError('damaged', files.disowned, `${problem}; ${rejoinRemedy}`);
   }
   return { identity: await readMemberIdentity(directory), membership: await readMembers(files.members) };
 }

@@ -21,8 +21,8 @@ import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
 
 const PEERS_FORMAT = 1;
 
-/** A start of a member; `token` is 0n if the other side does not send one. */
-export interface SeenBoot {
+/** One start of a peer. `token` is 0n if the peer does not send one. */
+export interface PeerBoot {
   readonly boot: number;
   readonly token: bigint;
 }
@@ -33,7 +33,7 @@ export type BootVerdict = 'new' | 'same' | 'older';
 export class KnownBoots {
   readonly #path: string;
   readonly #hook: StepHook | undefined;
-  readonly #boots: Map<MemberId, SeenBoot>;
+  readonly #boots: Map<MemberId, PeerBoot>;
   /** The number of boots recorded in memory, and how many of them are in the file. */
   #recorded = 0;
   #written = 0;
@@ -47,7 +47,7 @@ export class KnownBoots {
     });
   };
 
-  private constructor(path: string, boots: Map<MemberId, SeenBoot>, hook: StepHook | undefined) {
+  private constructor(path: string, boots: Map<MemberId, PeerBoot>, hook: StepHook | undefined) {
     this.#path = path;
     this.#boots = boots;
     this.#hook = hook;
@@ -68,8 +68,8 @@ export class KnownBoots {
     await replaceFile(path, formatKnownBoots(new Map()), { hook });
   }
 
-  /** The highest boot seen of `member`; 0 if none. */
-  seen(member: MemberId): number {
+  /** Returns the highest boot seen from `member`, or 0 if there is none. */
+  highestBoot(member: MemberId): number {
     return this.#boots.get(member)?.boot ?? 0;
   }
 
@@ -85,7 +85,7 @@ export class KnownBoots {
    * Records a boot of `member`, unless it is stale. Resolves when this and all earlier boots are durable. Rejects if the file cannot be
    * written; call again to retry. Calls may overlap.
    */
-  note(member: MemberId, boot: number, token = 0n): Promise<void> {
+  record(member: MemberId, boot: number, token = 0n): Promise<void> {
     if (this.check(member, boot, token) === 'new') {
       this.#boots.set(member, { boot, token });
       this.#recorded++;
@@ -124,7 +124,7 @@ export class KnownBoots {
 }
 
 /** Encodes the file, sorted by member ID. */
-export function formatKnownBoots(boots: ReadonlyMap<MemberId, SeenBoot>): string {
+export function formatKnownBoots(boots: ReadonlyMap<MemberId, PeerBoot>): string {
   const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
   const lines = ascending.map(
     ([member, { boot, token }]): TextLine => ['peer', `${formatId(member)} ${boot} ${formatId(token)}`],
@@ -133,14 +133,14 @@ export function formatKnownBoots(boots: ReadonlyMap<MemberId, SeenBoot>): string
 }
 
 /** Parses the file. Throws a `DataDirError` if it is damaged. */
-export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, SeenBoot> {
+export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, PeerBoot> {
   const parsed = parseChecksummed('peers', PEERS_FORMAT, bytes);
   if (parsed.type === 'format') {
     const text = `written in format ${parsed.format}, this program knows ${PEERS_FORMAT}; start the leasehold that wrote it`;
     throw new DataDirError('format', path, text);
   }
   if (parsed.type === 'damaged') throw corruptionError(path, parsed.reason);
-  const boots = new Map<MemberId, SeenBoot>();
+  const boots = new Map<MemberId, PeerBoot>();
   for (const [name, value] of parsed.lines) {
     const [memberText, bootText, tokenText, ...rest] = value.split(' ');
     const member = parseId(memberText);

@@ -33,7 +33,7 @@ export interface CreateMemberOptions {
   readonly fill?: (backend: DiskBackend) => Promise<void>;
   /** The data format that the filled backend needs. */
   readonly dataFormat?: number;
-  readonly logs?: WalProvider;
+  readonly walProvider?: WalProvider;
   readonly hook?: StepHook;
 }
 
@@ -62,7 +62,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
     const generation = generationPaths(paths.memberNew, firstGeneration);
     await makeDirectory(generation.directory);
     hook('make log');
-    const wal = await (options.logs ?? fsWalProvider()).create(
+    const wal = await (options.walProvider ?? fsWalProvider()).create(
       generation.log,
       owner,
       options.base ?? emptyBase,
@@ -104,18 +104,22 @@ type BootId = Pick<Identity, 'boot' | 'bootToken'>;
  * by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is about to
  * exit.
  *
- * `start` is this process's boot, or undefined before it has booted. Returns false without writing unless IDENTITY records that boot: where
- * locks are unreliable, another process may have taken over. `removed` means that the member was removed from the cluster, and is not
- * stale.
+ * `bootId` is undefined before this process has booted. Returns false without writing unless IDENTITY records that boot: where locks are
+ * unreliable, another process may have taken over. `wasRemoved` means that the member was removed from the cluster, and is not stale.
  */
-export function disownMember(paths: DataPaths, reason: string, start: BootId | undefined, removed = false): boolean {
+export function disownMember(
+  paths: DataPaths,
+  reason: string,
+  bootId: BootId | undefined,
+  wasRemoved = false,
+): boolean {
   const files = memberPaths(paths.member);
-  if (start === undefined) return false;
+  if (bootId === undefined) return false;
   const found = parseIdentity(files.identity, readFileSync(files.identity));
-  if (found.boot !== start.boot || found.bootToken !== start.bootToken) return false;
+  if (found.boot !== bootId.boot || found.bootToken !== bootId.bootToken) return false;
   const fd = openSync(files.disowned, 'w', 0o600);
   try {
-    writeSync(fd, removed ? `${reason}\n${removedMarker}\n` : `${reason}\n`);
+    writeSync(fd, wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`);
     fsyncSync(fd);
   } finally {
     closeSync(fd);

@@ -5,7 +5,12 @@
  */
 
 import { NO_MEMBER } from '../format/entry.ts';
-import { isConfiguration, type MemberDescriptor, type Membership, membershipVersion } from '../format/membership.ts';
+import {
+  isValidConfiguration,
+  type MemberDescriptor,
+  type Membership,
+  membershipVersion,
+} from '../format/membership.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import {
@@ -51,7 +56,7 @@ export function parseMembers(bytes: Buffer): Membership | undefined {
   members.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
   const selectIds = (isVoter: boolean) => members.filter((item) => voters.has(item) === isVoter).map(({ id }) => id);
   const configuration = { voters: selectIds(true), learners: selectIds(false) };
-  if (!isConfiguration(configuration)) return undefined;
+  if (!isValidConfiguration(configuration)) return undefined;
   const change = { number, autoPromote: [], origin: { member: NO_MEMBER, boot: 0, seq: 0 } };
   return { configuration, members, ...(number > 1 ? { change } : {}) };
 }

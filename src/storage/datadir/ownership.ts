@@ -13,25 +13,25 @@ import { isNotFoundError } from '../fs/durable.ts';
 import { DataDirError } from './error.ts';
 import { type Identity, parseIdentity } from './identity.ts';
 
-/** A suspension that lets another process start lasts longer than this. */
+/** A takeover requires this process to be suspended for longer than this. */
 const checkIntervalMs = 1_000;
 
 export class Ownership {
   /** Path of IDENTITY. */
   readonly #path: string;
-  readonly #start: Pick<Identity, 'boot' | 'bootToken'>;
+  readonly #bootId: Pick<Identity, 'boot' | 'bootToken'>;
   readonly #root: string;
   #lastWriteMs = performance.now();
   #isLost = false;
   #lastCheckMs = this.#lastWriteMs;
   /** A pending or failed check; writes wait for it. */
   #check: Promise<void> | undefined;
-  #waiting: Promise<void> = Promise.resolve();
+  #delayedWrite: Promise<void> = Promise.resolve();
 
   /** `root` is the data directory as the operator specified it. */
-  constructor(path: string, start: Pick<Identity, 'boot' | 'bootToken'>, root: string) {
+  constructor(path: string, bootId: Pick<Identity, 'boot' | 'bootToken'>, root: string) {
     this.#path = path;
-    this.#start = start;
+    this.#bootId = bootId;
     this.#root = root;
   }
 
@@ -43,12 +43,12 @@ export class Ownership {
     this.#lastWriteMs = nowMs;
     if (this.#isLost) setImmediate(onLost, this.#takeoverError());
     else if (this.#check === undefined) write();
-    else this.#waiting = this.#check.then(write, onLost);
+    else this.#delayedWrite = this.#check.then(write, onLost);
   }
 
   /** Resolves when delayed writes have started. */
   settled(): Promise<void> {
-    return this.#waiting;
+    return this.#delayedWrite;
   }
 
   /** Rejects if another process has taken over the directory. An unreadable or damaged IDENTITY does not count as a takeover. */
@@ -74,7 +74,7 @@ export class Ownership {
   #isTakenOver(read: () => Buffer): boolean {
     try {
       const found = parseIdentity(this.#path, read());
-      return found.boot !== this.#start.boot || found.bootToken !== this.#start.bootToken;
+      return found.boot !== this.#bootId.boot || found.bootToken !== this.#bootId.bootToken;
     } catch (error) {
       // This process could parse the file before, so an unknown format means that a newer release has rewritten it.
       return error instanceof DataDirError && error.kind === 'format';

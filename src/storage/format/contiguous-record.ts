@@ -36,11 +36,11 @@ export class ContiguousRecord implements BackendRecord {
 }
 
 /** Returns the total size of the keys and values. */
-export function recordsByteLength(piece: RecordOrPack): number {
-  const isContiguous = piece instanceof ContiguousRecord || piece instanceof RecordPack;
-  return isContiguous ? piece.end - piece.start : piece.key.length + piece.value.length;
+export function recordsByteLength(item: RecordOrPack): number {
+  const isContiguous = item instanceof ContiguousRecord || item instanceof RecordPack;
+  return isContiguous ? item.end - item.start : item.key.length + item.value.length;
 }
 
-export function countRecords(piece: RecordOrPack): number {
-  return piece instanceof RecordPack ? piece.count : 1;
+export function countRecords(item: RecordOrPack): number {
+  return item instanceof RecordPack ? item.count : 1;
 }

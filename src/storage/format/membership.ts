@@ -8,17 +8,17 @@
  * learners to promote automatically (encoded like voters) · origin: member u64, boot u48, seq u48.
  */
 import { assert } from '../../base/assert.ts';
-import { changedMembersDataFormat, dataFormatOfEntry, oldestDataFormat } from '../../base/data-format.ts';
+import { dataFormatOfEntry, membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from './entry.ts';
 
-const firstFormat = 1;
+const initialFormat = 1;
 const changedFormat = 2;
-/** Limits of a list, of a name or URL in it, and of one member's URLs. */
+/** Limits on the number of members, the length of a name or URL, and the number of URLs per member. */
 export const listedMembersMax = 1_000;
 export const memberTextBytesMax = 4_096;
 export const memberUrlsMax = 255;
 
-/** The voting members. A value, so that joint consensus can add `outgoing` without a new format. */
+/** The voters and learners of a cluster. */
 export interface Configuration {
   /** Voting members, ascending. Never empty. */
   readonly voters: readonly MemberId[];
@@ -60,17 +60,17 @@ export interface Membership {
   readonly change?: LatestChange;
 }
 
-/** The bytes of a membership; equal memberships have equal bytes. */
+/** Encodes a membership. Equal memberships have equal encodings. */
 export function encodeMembership(membership: Membership): Uint8Array {
   const { configuration, members, change } = membership;
-  const parts: Buffer[] = [Buffer.of(change === undefined ? firstFormat : changedFormat)];
-  parts.push(idList(configuration.voters), idList(configuration.learners), u16(members.length));
+  const parts: Buffer[] = [Buffer.of(change === undefined ? initialFormat : changedFormat)];
+  parts.push(encodeIds(configuration.voters), encodeIds(configuration.learners), u16(members.length));
   for (const { id, name, peerUrls } of members) {
     parts.push(u64(id), encodeMemberText(name), Buffer.of(peerUrls.length), ...peerUrls.map(encodeMemberText));
   }
   if (change !== undefined) {
     const { number, autoPromote, origin } = change;
-    parts.push(u48(number), idList(autoPromote), u64(origin.member), u48(origin.boot), u48(origin.seq));
+    parts.push(u48(number), encodeIds(autoPromote), u64(origin.member), u48(origin.boot), u48(origin.seq));
   }
   const bytes = Buffer.concat(parts);
   assert(decodeMembership(bytes) !== undefined, 'R10: a membership that could not be read again');
@@ -81,7 +81,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
 export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const reader = new Reader(payload);
   const format = reader.uint(1);
-  if (format !== firstFormat && format !== changedFormat) return undefined;
+  if (format !== initialFormat && format !== changedFormat) return undefined;
   const voters = reader.list(2, () => reader.id());
   const learners = reader.list(2, () => reader.id());
   const members = reader.list(2, () => ({
@@ -89,13 +89,13 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
     name: reader.text(),
     peerUrls: reader.list(1, () => reader.text()),
   }));
-  const change = format === firstFormat ? undefined : readChange(reader);
+  const change = format === initialFormat ? undefined : readChange(reader);
   if (!reader.done) return undefined;
   const configuration = { voters, learners };
-  if (!isConfiguration(configuration) || !isAscending(members.map(({ id }) => id))) return undefined;
-  const listed = new Set(members.map(({ id }) => id));
-  const counted = [...voters, ...learners];
-  if (counted.length !== members.length || !counted.every((id) => listed.has(id))) return undefined;
+  if (!isValidConfiguration(configuration) || !isAscending(members.map(({ id }) => id))) return undefined;
+  const describedIds = new Set(members.map(({ id }) => id));
+  const configuredIds = [...voters, ...learners];
+  if (configuredIds.length !== members.length || !configuredIds.every((id) => describedIds.has(id))) return undefined;
   if (change === undefined) return { configuration, members };
   const { number, autoPromote } = change;
   if (number < 2 || !isAscending(autoPromote) || !autoPromote.every((id) => learners.includes(id))) return undefined;
@@ -109,7 +109,7 @@ export function membershipVersion(membership: Membership | undefined): number {
 
 /** The data format that a directory needs before it holds this membership (D5). */
 export function dataFormatOfMembership({ change }: Membership): number {
-  return change === undefined ? oldestDataFormat : changedMembersDataFormat;
+  return change === undefined ? oldestDataFormat : membershipDataFormat;
 }
 
 /** The data format that a log needs before it holds `entries` (D5). */
@@ -117,8 +117,8 @@ export function dataFormatOfEntries(entries: readonly Entry[]): number {
   let dataFormat = oldestDataFormat;
   for (const { kind, payload } of entries) {
     if (kind === 'commands') dataFormat = Math.max(dataFormat, dataFormatOfEntry(payload[0]));
-    else if (kind === 'configuration' && payload[0] !== firstFormat)
-      dataFormat = Math.max(dataFormat, changedMembersDataFormat);
+    else if (kind === 'configuration' && payload[0] !== initialFormat)
+      dataFormat = Math.max(dataFormat, membershipDataFormat);
   }
   return dataFormat;
 }
@@ -130,7 +130,7 @@ function readChange(reader: Reader): LatestChange {
 }
 
 /** Whether the configuration is valid: it has voters, ids ascend, and no member is both voter and learner. */
-export function isConfiguration(configuration: Configuration): boolean {
+export function isValidConfiguration(configuration: Configuration): boolean {
   const { voters, learners } = configuration;
   if (voters.length === 0 || !isAscending(voters) || !isAscending(learners)) return false;
   return !learners.some((id) => voters.includes(id));
@@ -152,7 +152,7 @@ function u48(value: number): Buffer {
   return bytes;
 }
 
-function idList(ids: readonly MemberId[]): Buffer {
+function encodeIds(ids: readonly MemberId[]): Buffer {
   return Buffer.concat([u16(ids.length), ...ids.map(u64)]);
 }
 

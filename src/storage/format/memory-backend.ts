@@ -114,11 +114,11 @@ export class MemoryBackend implements Backend {
     if (key === undefined) return undefined;
     const keyBytes = toBytes(key);
     const value = new Uint8Array(this.#valueAt(key));
-    const at = prng.below(keyBytes.length + value.length);
+    const position = prng.below(keyBytes.length + value.length);
     const mask = 1 << prng.below(8);
-    const inKey = at < keyBytes.length;
+    const inKey = position < keyBytes.length;
     const target = inKey ? keyBytes : value;
-    const offset = inKey ? at : at - keyBytes.length;
+    const offset = inKey ? position : position - keyBytes.length;
     target[offset] = (target[offset] ?? 0) ^ mask;
     this.#records.delete(key);
     this.#records.set(byteString(keyBytes), value);

@@ -37,7 +37,7 @@ export class MemoryFiles {
 
   /** Removes a file. A crash before `syncDirectory` may bring it back. */
   remove(name: string): void {
-    assert(this.#find(name) !== undefined, 'only a file that is there is removed');
+    assert(this.#find(name) !== undefined, 'the file to remove exists');
     this.#unsyncedNames.push({ name, file: undefined });
   }
 
@@ -57,7 +57,7 @@ export class MemoryFiles {
   /** Makes all writes to the file durable. */
   sync(name: string): void {
     const file = this.#find(name);
-    assert(file !== undefined, 'only a file that is there is synced');
+    assert(file !== undefined, 'the file to sync exists');
     for (const write of file.unsynced) write.bytes.copy(file.synced, write.offset);
     file.unsynced = [];
   }
@@ -81,7 +81,7 @@ export class MemoryFiles {
   /** The file's durable bytes; tests change them to damage the file. */
   bytes(name: string): Buffer {
     const file = this.#names.get(name);
-    assert(file !== undefined, 'only a file that is there is read');
+    assert(file !== undefined, 'the file to read exists');
     return file.synced;
   }
 
@@ -115,14 +115,14 @@ export class MemoryFiles {
 function tear(file: MemoryFile, write: UnsyncedWrite, prng: Prng): void {
   const lossChance = prng.pick(LOSS_CHANCES);
   const end = write.offset + write.bytes.length;
-  for (let at = pageStart(write.offset); at < end; at += PAGE_BYTES) {
+  for (let offset = pageStart(write.offset); offset < end; offset += PAGE_BYTES) {
     const loss = prng.chance(lossChance) ? prng.pick(LOSSES) : undefined;
     if (loss === 'old') continue;
-    const page = file.synced.subarray(at, at + PAGE_BYTES);
+    const page = file.synced.subarray(offset, offset + PAGE_BYTES);
     if (loss === 'zeros') page.fill(0);
     else if (loss === 'noise') page.fill(prng.uint32().toString(36));
     else {
-      for (let sector = at; sector < at + PAGE_BYTES; sector += SECTOR_BYTES) {
+      for (let sector = offset; sector < offset + PAGE_BYTES; sector += SECTOR_BYTES) {
         if (loss === 'sectors' && prng.chance(0.5)) continue;
         const from = Math.max(sector, write.offset);
         const to = Math.min(sector + SECTOR_BYTES, end);

@@ -9,10 +9,10 @@ import type { MemoryFiles } from './memory-files.ts';
 import type { LoadedLog, Wal, WriteCallback } from './wal.ts';
 import { recoverWal } from './wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from './wal-repair.ts';
-import { type Damage, segmentName, type WalIdentity, type WalStep } from './wal-segment.ts';
+import { segmentName, type WalDamage, type WalIdentity, type WalStep } from './wal-segment.ts';
 import { freshTail, WalTail } from './wal-tail.ts';
 
-/** Small: simulations open thousands of logs, and should roll over often. */
+/** Segments are small, because simulations open thousands of logs and should roll over often. */
 export const memorySegmentBytes = 64 * 1024;
 
 /** The parameters of a new log in memory. */
@@ -53,19 +53,19 @@ export class MemoryWal implements Wal {
   readonly files: MemoryFiles;
   readonly #tail: WalTail;
   readonly #options: MemoryWalOpenOptions;
-  #outstanding: PendingWrite | undefined;
+  #pending: PendingWrite | undefined;
   #spare: number | undefined;
   /** Segments to delete, oldest first; each write deletes one, so that crashes can fall in between. */
   readonly #obsoleteSegments: number[] = [];
-  #failed: Error | undefined;
-  #dead = false;
+  #failure: Error | undefined;
+  #isClosed = false;
 
   private constructor(files: MemoryFiles, tail: WalTail, options: MemoryWalOpenOptions, spare: number | undefined) {
     this.files = files;
     this.#tail = tail;
     this.#options = options;
     this.#spare = spare;
-    this.#makeSpare();
+    this.#createSpare();
     this.#deleteDropped();
   }
 
@@ -82,11 +82,11 @@ export class MemoryWal implements Wal {
   }
 
   /** Opens and repairs the log found on `files`, or returns its damage. */
-  static open(files: MemoryFiles, options: MemoryWalOpenOptions): OpenedMemoryWal | Damage {
+  static open(files: MemoryFiles, options: MemoryWalOpenOptions): OpenedMemoryWal | WalDamage {
     if (files.names().includes(repairJournalName)) {
       const pendingRepairs = decodeRepairJournal(files.bytes(repairJournalName));
-      const lost = findMissingSegment(pendingRepairs, files.names());
-      if (lost !== undefined) return lost;
+      const damage = findMissingSegment(pendingRepairs, files.names());
+      if (damage !== undefined) return damage;
       applyRepairs(files, pendingRepairs);
     }
     const recovered = recoverWal(files.all(), { segmentBytes: memorySegmentBytes, ...options });
@@ -98,7 +98,7 @@ export class MemoryWal implements Wal {
 
   /** Whether a write is in flight. */
   get outstanding(): boolean {
-    return this.#outstanding !== undefined;
+    return this.#pending !== undefined;
   }
 
   /** Number of the current segment. */
@@ -116,16 +116,16 @@ export class MemoryWal implements Wal {
    * `completeSync` or `failSync` ends the write; after a crash it never ends. A log that failed once reports it at the next `completeSync`.
    */
   write(group: WriteGroup, done: WriteCallback): void {
-    assert(!this.#dead, 'nothing is written after a crash');
-    assert(this.#outstanding === undefined, 'one write is outstanding at most');
-    this.#outstanding = { steps: this.#failed === undefined ? this.#tail.plan(group) : [], done };
+    assert(!this.#isClosed, 'nothing is written after a crash');
+    assert(this.#pending === undefined, 'one write is outstanding at most');
+    this.#pending = { steps: this.#failure === undefined ? this.#tail.plan(group) : [], done };
   }
 
   /** Completes the outstanding write: all of it is on disk. Calls its `done`. */
   completeSync(): void {
-    const { steps, done } = this.#takeOutstanding();
-    if (this.#failed !== undefined) {
-      done(this.#failed);
+    const { steps, done } = this.#takePending();
+    if (this.#failure !== undefined) {
+      done(this.#failure);
       return;
     }
     for (const step of steps) {
@@ -133,31 +133,31 @@ export class MemoryWal implements Wal {
       syncStep(this.files, step);
       if (step.type === 'create') this.#spare = undefined;
     }
-    this.#makeSpare();
+    this.#createSpare();
     this.#deleteDropped();
     done();
   }
 
   /** Fails the pending write and all later ones (S4), and calls its `done`. Any part of the write may be on disk, as after a crash. */
   failSync(error: Error, prng: Prng): void {
-    const { steps, done } = this.#takeOutstanding();
+    const { steps, done } = this.#takePending();
     this.#interruptSteps(steps, prng);
-    this.#failed = error;
+    this.#failure = error;
     done(error);
   }
 
   /** Simulates a power failure, which may leave any part of the pending write. Afterwards the log must be reopened. */
   crash(prng: Prng): void {
-    const steps = this.#outstanding?.steps ?? [];
-    this.#outstanding = undefined;
-    this.#dead = true;
+    const steps = this.#pending?.steps ?? [];
+    this.#pending = undefined;
+    this.#isClosed = true;
     this.#interruptSteps(steps, prng);
   }
 
   /** Opens the same files again, as a restarted process would. No write may be pending. */
-  reopen(expected: Omit<MemoryWalOpenOptions, 'identity' | 'segmentBytes'> = {}): OpenedMemoryWal | Damage {
-    assert(this.#outstanding === undefined, 'a log with a write outstanding crashes before it is reopened');
-    this.#dead = true;
+  reopen(expected: Omit<MemoryWalOpenOptions, 'identity' | 'segmentBytes'> = {}): OpenedMemoryWal | WalDamage {
+    assert(this.#pending === undefined, 'a log with a write outstanding crashes before it is reopened');
+    this.#isClosed = true;
     return MemoryWal.open(this.files, { ...this.#options, ...expected });
   }
 
@@ -165,24 +165,24 @@ export class MemoryWal implements Wal {
     this.#tail.dropUpTo(index);
   }
 
-  #takeOutstanding(): PendingWrite {
-    const outstanding = this.#outstanding;
-    assert(!this.#dead && outstanding !== undefined, 'only an outstanding write ends');
-    this.#outstanding = undefined;
+  #takePending(): PendingWrite {
+    const outstanding = this.#pending;
+    assert(!this.#isClosed && outstanding !== undefined, 'only an outstanding write ends');
+    this.#pending = undefined;
     return outstanding;
   }
 
   /** Steps run in sequence: all before the current one are synced, the current one is not, later ones never started. */
   #interruptSteps(steps: readonly WalStep[], prng: Prng): void {
-    const begun = prng.between(0, steps.length);
-    for (const [at, step] of steps.slice(0, begun).entries()) {
+    const startedCount = prng.between(0, steps.length);
+    for (const [i, step] of steps.slice(0, startedCount).entries()) {
       startStep(this.files, step);
-      if (at < begun - 1) syncStep(this.files, step);
+      if (i < startedCount - 1) syncStep(this.files, step);
     }
     this.files.crash(prng);
   }
 
-  #makeSpare(): void {
+  #createSpare(): void {
     if (this.#spare === this.#tail.segment + 1) return;
     const step = this.#tail.spare;
     startStep(this.files, step);

@@ -36,7 +36,7 @@ export interface GroupFields {
   /** Key of the group's segment; see `segmentKey`. */
   readonly key: number;
   readonly segment: number;
-  /** Offset in the segment: exposes a group that the disk wrote to the wrong place. */
+  /** The offset in the segment. It detects misdirected writes. */
   readonly offset: number;
   /** The oldest segment needed when the group was written: if one from there on is missing, the log is damaged. */
   readonly firstSegment: number;
@@ -111,12 +111,12 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   bytes.writeUInt32LE(end - GROUP_HEADER_BYTES, 8);
 
   let chain = crc32Range(bytes, 8, CHAINED_HEADER_BYTES, fields.chainBefore);
-  let at = GROUP_HEADER_BYTES;
+  let start = GROUP_HEADER_BYTES;
   for (const entry of entries) {
-    const next = at + RECORD_HEADER_BYTES + entry.payload.length;
-    chain = crc32Range(bytes, at + 4, next, chain);
-    bytes.writeUInt32LE(chain, at);
-    at = next;
+    const next = start + RECORD_HEADER_BYTES + entry.payload.length;
+    chain = crc32Range(bytes, start + 4, next, chain);
+    bytes.writeUInt32LE(chain, start);
+    start = next;
   }
   writeHeaderChecksums(bytes, 0, chain, fields.key);
   if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
@@ -130,136 +130,136 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
 }
 
 /**
- * Writes fillers into the zeroed part of `bytes` that starts at `at`. `fields` describes the first filler, except for its offset. `offset`
- * is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a group with a vote copy, so that fewer are
- * needed.
+ * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except for its offset.
+ * `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a group with a vote copy, so that
+ * fewer are needed.
  */
-export function encodeFillers(bytes: Buffer, at: number, fields: GroupFields, offset: number): EncodedWrite {
+export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
   let { number, chainBefore: chain } = fields;
-  for (let next = at; at < bytes.length; at = next) {
-    next = Math.min(at + 2 * SECTOR_BYTES, bytes.length);
-    if (number === fields.number) encodeHeader(bytes, at, fields);
-    else bytes.copyWithin(at, at - 2 * SECTOR_BYTES, at - 2 * SECTOR_BYTES + GROUP_HEADER_BYTES);
-    const voteCopy = next - at > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
-    bytes.writeUInt32LE(voteCopy + (at / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, at + 12);
-    writeUint53(bytes, number, at + 16);
-    bytes.writeUInt32LE(chain, at + 36);
-    bytes.writeUInt32LE(offset + at, at + 84);
-    chain = crc32Range(bytes, at + 8, at + CHAINED_HEADER_BYTES, chain);
-    writeHeaderChecksums(bytes, at, chain, fields.key);
+  for (let next = start; start < bytes.length; start = next) {
+    next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
+    if (number === fields.number) encodeHeader(bytes, start, fields);
+    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + GROUP_HEADER_BYTES);
+    const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
+    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + 12);
+    writeUint53(bytes, number, start + 16);
+    bytes.writeUInt32LE(chain, start + 36);
+    bytes.writeUInt32LE(offset + start, start + 84);
+    chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, chain);
+    writeHeaderChecksums(bytes, start, chain, fields.key);
     number += 1;
   }
   return { bytes, chainAfter: chain, nextNumber: number };
 }
 
 /** Writes the header of a group without records, except for its checksums. */
-function encodeHeader(bytes: Buffer, at: number, fields: GroupFields): void {
+function encodeHeader(bytes: Buffer, start: number, fields: GroupFields): void {
   const { seal, voteCopy, filled, hardState, base } = fields;
-  bytes.writeUInt32LE(GROUP_MAGIC, at);
-  bytes.writeUInt32LE(0, at + 8);
+  bytes.writeUInt32LE(GROUP_MAGIC, start);
+  bytes.writeUInt32LE(0, start + 8);
   const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
-  bytes.writeUInt32LE(flags, at + 12);
-  writeUint53(bytes, fields.number, at + 16);
-  bytes.writeUInt32LE(fields.segment, at + 24);
-  bytes.writeUInt32LE(fields.firstSegment, at + 28);
-  bytes.writeUInt32LE(0, at + 32);
-  bytes.writeUInt32LE(fields.chainBefore, at + 36);
-  writeUint53(bytes, hardState.term, at + 40);
-  write64LE(bytes, hardState.vote, at + 48);
-  writeUint53(bytes, hardState.commit, at + 56);
-  writeUint53(bytes, base.index, at + 64);
-  writeUint53(bytes, base.term, at + 72);
-  bytes.writeUInt32LE(fields.offset, at + 84);
+  bytes.writeUInt32LE(flags, start + 12);
+  writeUint53(bytes, fields.number, start + 16);
+  bytes.writeUInt32LE(fields.segment, start + 24);
+  bytes.writeUInt32LE(fields.firstSegment, start + 28);
+  bytes.writeUInt32LE(0, start + 32);
+  bytes.writeUInt32LE(fields.chainBefore, start + 36);
+  writeUint53(bytes, hardState.term, start + 40);
+  write64LE(bytes, hardState.vote, start + 48);
+  writeUint53(bytes, hardState.commit, start + 56);
+  writeUint53(bytes, base.index, start + 64);
+  writeUint53(bytes, base.term, start + 72);
+  bytes.writeUInt32LE(fields.offset, start + 84);
 }
 
 /** Writes the two checksums of a header, after the rest of the group. */
-function writeHeaderChecksums(bytes: Buffer, at: number, chainAfter: number, key: number): void {
-  bytes.writeUInt32LE(chainAfter, at + 80);
-  bytes.writeUInt32LE(crc32Range(bytes, at + 8, at + GROUP_HEADER_BYTES, key), at + 4);
+function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, key: number): void {
+  bytes.writeUInt32LE(chainAfter, start + 80);
+  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key), start + 4);
 }
 
-/** The group header at `at`, if its magic and CRC are right for this segment and the group fits into the file. */
-export function decodeGroupHeader(file: Uint8Array, at: number, key: number): GroupHeader | undefined {
+/** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits in the file. */
+export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
   const bytes = asBuffer(file);
-  if (at + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(at) !== GROUP_MAGIC) return undefined;
-  if (bytes.readUInt32LE(at + 4) !== crc32Range(bytes, at + 8, at + GROUP_HEADER_BYTES, key)) return undefined;
-  const recordBytes = bytes.readUInt32LE(at + 8);
-  const flags = bytes.readUInt32LE(at + 12);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== GROUP_MAGIC) return undefined;
+  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key)) return undefined;
+  const recordBytes = bytes.readUInt32LE(start + 8);
+  const flags = bytes.readUInt32LE(start + 12);
   const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
   const sizeBytes = roundUpToSector(GROUP_HEADER_BYTES + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
-  if (at + sizeBytes > bytes.length) return undefined;
-  const offset = bytes.readUInt32LE(at + 84);
+  if (start + sizeBytes > bytes.length) return undefined;
+  const offset = bytes.readUInt32LE(start + 84);
   return {
     key,
-    segment: bytes.readUInt32LE(at + 24),
+    segment: bytes.readUInt32LE(start + 24),
     offset,
     writeOffset: offset - (flags >>> FILLER_DISTANCE_SHIFT) * SECTOR_BYTES,
-    firstSegment: bytes.readUInt32LE(at + 28),
-    number: readUint53(bytes, at + 16),
-    chainBefore: bytes.readUInt32LE(at + 36),
-    base: { index: readUint53(bytes, at + 64), term: readUint53(bytes, at + 72) },
+    firstSegment: bytes.readUInt32LE(start + 28),
+    number: readUint53(bytes, start + 16),
+    chainBefore: bytes.readUInt32LE(start + 36),
+    base: { index: readUint53(bytes, start + 64), term: readUint53(bytes, start + 72) },
     hardState: {
-      term: readUint53(bytes, at + 40),
-      vote: bytes.readBigUInt64LE(at + 48),
-      commit: readUint53(bytes, at + 56),
+      term: readUint53(bytes, start + 40),
+      vote: bytes.readBigUInt64LE(start + 48),
+      commit: readUint53(bytes, start + 56),
     },
     seal: (flags & FLAG_SEAL) !== 0,
     voteCopy,
     filled: (flags & FLAG_FILLED) !== 0,
-    chainAfter: bytes.readUInt32LE(at + 80),
-    entryCount: bytes.readUInt32LE(at + 32),
+    chainAfter: bytes.readUInt32LE(start + 80),
+    entryCount: bytes.readUInt32LE(start + 32),
     recordBytes,
     sizeBytes,
   };
 }
 
-/** The entries of the group at `at`; undefined if any byte of its records is damaged. Payloads are views of `file`. */
-export function decodeEntries(file: Uint8Array, at: number, header: GroupHeader): Entry[] | undefined {
+/** Decodes the entries of the group at `start`. Returns undefined if any record is damaged. Payloads are views of `file`. */
+export function decodeEntries(file: Uint8Array, start: number, header: GroupHeader): Entry[] | undefined {
   const bytes = asBuffer(file);
-  let chain = crc32Range(bytes, at + 8, at + CHAINED_HEADER_BYTES, header.chainBefore);
-  const records = bytes.subarray(at + GROUP_HEADER_BYTES, at + GROUP_HEADER_BYTES + header.recordBytes);
+  let chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, header.chainBefore);
+  const records = bytes.subarray(start + GROUP_HEADER_BYTES, start + GROUP_HEADER_BYTES + header.recordBytes);
   const entries: Entry[] = [];
-  let begin = 0;
-  while (begin < records.length) {
-    if (begin + RECORD_HEADER_BYTES > records.length) return undefined;
-    const end = begin + RECORD_HEADER_BYTES + records.readUInt32LE(begin + 4);
+  let recordStart = 0;
+  while (recordStart < records.length) {
+    if (recordStart + RECORD_HEADER_BYTES > records.length) return undefined;
+    const end = recordStart + RECORD_HEADER_BYTES + records.readUInt32LE(recordStart + 4);
     if (end > records.length) return undefined;
-    chain = crc32Range(records, begin + 4, end, chain);
-    if (records.readUInt32LE(begin) !== chain) return undefined;
-    const kind = decodeKind(records.readUInt32LE(begin + 24));
+    chain = crc32Range(records, recordStart + 4, end, chain);
+    if (records.readUInt32LE(recordStart) !== chain) return undefined;
+    const kind = decodeKind(records.readUInt32LE(recordStart + 24));
     if (kind === undefined) return undefined;
     entries.push({
-      index: readUint53(records, begin + 8),
-      term: readUint53(records, begin + 16),
+      index: readUint53(records, recordStart + 8),
+      term: readUint53(records, recordStart + 16),
       kind,
-      payload: records.subarray(begin + RECORD_HEADER_BYTES, end),
+      payload: records.subarray(recordStart + RECORD_HEADER_BYTES, end),
     });
-    begin = end;
+    recordStart = end;
   }
   return chain === header.chainAfter && entries.length === header.entryCount ? entries : undefined;
 }
 
-/** The vote copy in the sector at `at`, if its magic and CRC are right for this segment. */
-export function decodeVoteCopy(file: Uint8Array, at: number, key: number): VoteCopy | undefined {
+/** Decodes the vote copy in the sector at `start`, if its magic and CRC are valid for this segment. */
+export function decodeVoteCopy(file: Uint8Array, start: number, key: number): VoteCopy | undefined {
   const bytes = asBuffer(file);
-  if (at + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(at) !== VOTE_MAGIC) return undefined;
-  if (bytes.readUInt32LE(at + 4) !== crc32Range(bytes, at + 8, at + VOTE_COPY_BYTES, key)) return undefined;
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== VOTE_MAGIC) return undefined;
+  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, key)) return undefined;
   return {
-    number: readUint53(bytes, at + 8),
-    chainBefore: bytes.readUInt32LE(at + 16),
-    term: readUint53(bytes, at + 24),
-    vote: bytes.readBigUInt64LE(at + 32),
+    number: readUint53(bytes, start + 8),
+    chainBefore: bytes.readUInt32LE(start + 16),
+    term: readUint53(bytes, start + 24),
+    vote: bytes.readBigUInt64LE(start + 32),
   };
 }
 
-/** Writes the vote copy of a group into the otherwise empty sector at `at`. */
-export function encodeVoteCopy(bytes: Buffer, at: number, fields: GroupFields): void {
-  bytes.writeUInt32LE(VOTE_MAGIC, at);
-  writeUint53(bytes, fields.number, at + 8);
-  bytes.writeUInt32LE(fields.chainBefore, at + 16);
-  writeUint53(bytes, fields.hardState.term, at + 24);
-  bytes.writeBigUInt64LE(fields.hardState.vote, at + 32);
-  bytes.writeUInt32LE(crc32Range(bytes, at + 8, at + VOTE_COPY_BYTES, fields.key), at + 4);
+/** Writes the vote copy of a group into the otherwise empty sector at `start`. */
+export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields): void {
+  bytes.writeUInt32LE(VOTE_MAGIC, start);
+  writeUint53(bytes, fields.number, start + 8);
+  bytes.writeUInt32LE(fields.chainBefore, start + 16);
+  writeUint53(bytes, fields.hardState.term, start + 24);
+  bytes.writeBigUInt64LE(fields.hardState.vote, start + 32);
+  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, fields.key), start + 4);
 }
 
 function encodeKind(kind: EntryKind): number {

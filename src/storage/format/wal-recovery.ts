@@ -16,7 +16,6 @@ import { decodeEntries, decodeGroupHeader, type GroupHeader } from './wal-group.
 import { type LastWrite, lacksFillersOnly, planRepairs, type RepairStep } from './wal-repair.ts';
 import { isInUse, restoreHeader, scanTrailingData, type TrailingData } from './wal-scan.ts';
 import {
-  type Damage,
   damageAt,
   decodeSegmentHeader,
   findDataEnd,
@@ -26,6 +25,7 @@ import {
   SECTOR_BYTES,
   segmentKey,
   segmentName,
+  type WalDamage,
   type WalIdentity,
 } from './wal-segment.ts';
 import { type SegmentInfo, type TailState, WalTail } from './wal-tail.ts';
@@ -61,7 +61,7 @@ export interface RecoveredLog {
 export function recoverWal(
   files: Iterable<{ readonly name: string; readonly bytes: Uint8Array }>,
   expected: WalExpectation,
-): RecoveredLog | Damage {
+): RecoveredLog | WalDamage {
   const recovery = new WalRecovery(expected);
   for (const file of [...files].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const damage = runToCompletion(recovery.feed(file.name, file.bytes));
@@ -87,7 +87,7 @@ export class WalRecovery {
   #nextGroup = 0;
   #chain = 0;
   #firstSegment = 0;
-  /** Last segment whose entries fit the log only if an interrupted drop left the segment behind. */
+  /** The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim left behind. */
   #lastLeftoverSegment = 0;
   #lastWrite: LastWrite | undefined;
   #header: Buffer = Buffer.alloc(0);
@@ -100,8 +100,8 @@ export class WalRecovery {
     this.#retain = retain;
   }
 
-  /** Reads the next segment file by name, in steps. Entries may keep its `bytes`: never change them. After damage, feed no more. */
-  *feed(name: string, bytes: Uint8Array): Generator<undefined, Damage | undefined> {
+  /** Consumes the next segment file in name order, in steps. Entries may refer to `bytes`, so it must not change. Stop after any damage. */
+  *feed(name: string, bytes: Uint8Array): Generator<undefined, WalDamage | undefined> {
     const number = parseSegmentName(name);
     assert(number !== undefined && number > this.#lastSegment, 'segments are fed in order');
     if (this.#lastSegment > 0 && number !== this.#lastSegment + 1) {
@@ -130,7 +130,7 @@ export class WalRecovery {
   }
 
   /** Call after the last file. */
-  finish(): RecoveredLog | Damage {
+  finish(): RecoveredLog | WalDamage {
     const { identity, lastAtLeast, baseAtMost, segmentBytes } = this.#expected;
     const [current, lastWrite] = [this.#segments.at(-1), this.#lastWrite];
     if (current === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
@@ -147,7 +147,7 @@ export class WalRecovery {
     if (start === undefined || this.#lastLeftoverSegment >= start.number) {
       return damageAt(segmentName(this.#lastLeftoverSegment), 0, 'entries overwrite what came before the log');
     }
-    // The last process ended while it deleted older segments.
+    // The previous process exited while it was deleting older segments.
     if (start !== oldest) {
       this.#entries.splice(0, start.base.index - this.#base.index);
       this.#base = start.base;
@@ -196,7 +196,7 @@ export class WalRecovery {
     return restoreHeader(file, header, this.#nextGroup, this.#chain);
   }
 
-  *#replay(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, Damage | undefined> {
+  *#replay(name: string, info: SegmentInfo, file: Buffer): Generator<undefined, WalDamage | undefined> {
     for (let position = SECTOR_BYTES; ; ) {
       yield;
       const header = decodeGroupHeader(file, position, this.#key);
@@ -244,7 +244,7 @@ export class WalRecovery {
       if (first.index > this.#last.index + 1) {
         return `group ${header.number} begins at index ${first.index}, the log ends at ${this.#last.index}`;
       }
-      // Below the base: valid only in a segment left over from an interrupted drop. `finish` checks that.
+      // Entries below the base are valid only in a segment that an interrupted trim left behind. `finish` checks that.
       if (first.index <= this.#base.index) {
         this.#base = { index: first.index - 1, term: Number.NaN };
         this.#lastLeftoverSegment = info.number;
@@ -272,7 +272,7 @@ export class WalRecovery {
    * Handles the lack of a valid group at `position`: the log ends here unless a later write follows. `badGroup` is the group's header, if
    * that is valid.
    */
-  #finishAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): Damage | undefined {
+  #finishAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
     if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
       return damageAt(name, position, 'the first group of the log is damaged');
     }
@@ -289,7 +289,7 @@ export class WalRecovery {
   }
 
   /** A segment after the log's end must be unused: a segment is opened only after the seal of the previous one is synced. */
-  #checkSpare(name: string, number: number, file: Buffer, key: number): Damage | undefined {
+  #checkSpare(name: string, number: number, file: Buffer, key: number): WalDamage | undefined {
     const blank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
     if (!blank && isInUse(file, key)) {
       const current = this.#segments.at(-1)?.number ?? 0;
@@ -309,8 +309,8 @@ export function* copyIfSparse(entries: Entry[], from: number, file: Uint8Array):
   const segmentEntries = entries.slice(from);
   if (2 * segmentEntries.reduce((sum, { payload }) => sum + payload.length, 0) >= file.length) return;
   const pauses = new PauseCounter(smallCopiesPerStep);
-  for (const [at, entry] of segmentEntries.entries()) {
+  for (const [i, entry] of segmentEntries.entries()) {
     if (pauses.due(valueCost(entry.payload.length))) yield;
-    if (entry.payload.buffer === file.buffer) entries[from + at] = { ...entry, payload: Buffer.from(entry.payload) };
+    if (entry.payload.buffer === file.buffer) entries[from + i] = { ...entry, payload: Buffer.from(entry.payload) };
   }
 }

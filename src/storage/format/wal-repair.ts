@@ -11,7 +11,6 @@ import type { HardState } from './entry.ts';
 import { encodeVoteCopy, type GroupHeader } from './wal-group.ts';
 import type { Vote } from './wal-scan.ts';
 import {
-  type Damage,
   damageAt,
   PAGE_BYTES,
   pageStart,
@@ -19,6 +18,7 @@ import {
   roundUpToPage,
   SECTOR_BYTES,
   segmentName,
+  type WalDamage,
   type WalStep,
   writeUint53,
 } from './wal-segment.ts';
@@ -90,17 +90,22 @@ export function decodeRepairJournal(file: Buffer): RepairStep[] {
   if (file.length < JOURNAL_HEADER_BYTES || !file.subarray(0, 8).equals(JOURNAL_MAGIC)) return [removeJournal];
   if (file.readUInt32LE(8) !== crc32(file.subarray(12))) return [removeJournal];
   const repairs: RepairStep[] = [];
-  for (let at = JOURNAL_HEADER_BYTES; at < file.length; ) {
-    const begin = at + WRITE_HEADER_BYTES;
-    at = begin + readUint53(file, begin - 8);
-    const bytes = file.subarray(begin, at);
-    repairs.push({ type: 'write', segment: readUint53(file, begin - 24), offset: readUint53(file, begin - 16), bytes });
+  for (let position = JOURNAL_HEADER_BYTES; position < file.length; ) {
+    const dataStart = position + WRITE_HEADER_BYTES;
+    position = dataStart + readUint53(file, dataStart - 8);
+    const bytes = file.subarray(dataStart, position);
+    repairs.push({
+      type: 'write',
+      segment: readUint53(file, dataStart - 24),
+      offset: readUint53(file, dataStart - 16),
+      bytes,
+    });
   }
   return [...repairs, removeJournal];
 }
 
 /** Reports damage if the repairs refer to a missing segment. The journal stays until that file is restored. */
-export function findMissingSegment(repairs: readonly RepairStep[], names: readonly string[]): Damage | undefined {
+export function findMissingSegment(repairs: readonly RepairStep[], names: readonly string[]): WalDamage | undefined {
   for (const { type, segment } of repairs) {
     const file = segmentName(segment);
     if (type === 'write' && !names.includes(file)) return damageAt(file, 0, 'the segment is missing');

@@ -54,18 +54,18 @@ export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
   }
   const tornPage = pageStart(end.position);
   const lastPage = end.lastWriteOffset === undefined ? undefined : pageStart(end.lastWriteOffset);
-  for (let at = end.position + SECTOR_BYTES; at < dirtyEnd; at += SECTOR_BYTES) {
-    const later = decodeGroupHeader(file, at, end.key);
+  for (let offset = end.position + SECTOR_BYTES; offset < dirtyEnd; offset += SECTOR_BYTES) {
+    const later = decodeGroupHeader(file, offset, end.key);
     if (later !== undefined) {
-      const page = later.offset === at && later.writeOffset < at ? pageStart(later.writeOffset) : undefined;
+      const page = later.offset === offset && later.writeOffset < offset ? pageStart(later.writeOffset) : undefined;
       if (page === undefined || (page !== tornPage && page !== lastPage)) {
         return { dirtyEnd, vote, laterGroup: later.number };
       }
       if (page === tornPage) vote = { term: later.hardState.term, vote: later.hardState.vote };
-      at += later.sizeBytes - SECTOR_BYTES;
+      offset += later.sizeBytes - SECTOR_BYTES;
       continue;
     }
-    const copy = decodeVoteCopy(file, at, end.key);
+    const copy = decodeVoteCopy(file, offset, end.key);
     // A lower number belongs to a torn group whose vote is saved already: a crash came before the repair that zeroes its bytes.
     if (copy === undefined || copy.number < end.nextGroup) continue;
     if (copy.number !== end.nextGroup || copy.chainBefore !== end.chain) {
@@ -76,12 +76,13 @@ export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
   return { dirtyEnd, vote, laterGroup: undefined };
 }
 
-/** Whether the segment holds any part of a group: any byte at the place of its first group, or a header or vote further on. */
+/** Whether the segment holds any part of a group: a nonzero byte in the sector of its first group, or a later header or vote copy. */
 export function isInUse(file: Buffer, key: number): boolean {
   if (findDataEnd(file.subarray(0, 2 * SECTOR_BYTES), SECTOR_BYTES) > SECTOR_BYTES) return true;
   const dirtyEnd = findDataEnd(file, SECTOR_BYTES);
-  for (let at = 2 * SECTOR_BYTES; at < dirtyEnd; at += SECTOR_BYTES) {
-    if (decodeGroupHeader(file, at, key) !== undefined || decodeVoteCopy(file, at, key) !== undefined) return true;
+  for (let offset = 2 * SECTOR_BYTES; offset < dirtyEnd; offset += SECTOR_BYTES) {
+    if (decodeGroupHeader(file, offset, key) !== undefined || decodeVoteCopy(file, offset, key) !== undefined)
+      return true;
   }
   return false;
 }

@@ -41,7 +41,7 @@ export interface SegmentHeader extends WalIdentity {
 }
 
 /** The location and description of damage to a log. It is returned, not thrown, so that the caller decides how to react. */
-export interface Damage {
+export interface WalDamage {
   readonly type: 'damage';
   /** Name of the segment file, without directory. */
   readonly file: string;
@@ -50,7 +50,7 @@ export interface Damage {
   readonly description: string;
 }
 
-export function damageAt(file: string, offset: number, description: string): Damage {
+export function damageAt(file: string, offset: number, description: string): WalDamage {
   return { type: 'damage', file, offset, description };
 }
 

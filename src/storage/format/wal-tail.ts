@@ -158,7 +158,7 @@ export class WalTail {
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
     const current = state.segments.at(-1);
-    assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page up to the end of the log');
+    assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page ends at the end of the log');
     const steps: WalStep[] = [];
     const offset = pageStart(state.position);
     if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) {
@@ -178,7 +178,7 @@ export class WalTail {
     let lowestIndex: Index = Number.POSITIVE_INFINITY;
     for (let i = state.segments.length - 1; i >= 0; i--) {
       const info = state.segments[i];
-      assert(info !== undefined, 'a segment below the count');
+      assert(info !== undefined, 'the segment index is in range');
       lowestIndex = Math.min(lowestIndex, info.lowestIndex);
       // A later segment overwrote entries below this one's base, so the recorded term of the base is wrong.
       if (info.base.index > index || lowestIndex <= info.base.index) continue;
@@ -223,16 +223,16 @@ export class WalTail {
     const state = this.#state;
     const number = this.segment + 1;
     const needed = roundUpToPage(SECTOR_BYTES + sizeBytes) + PAGE_BYTES;
-    const creation = this.#planCreate(number, Math.max(needed, state.segmentBytes));
-    steps.push(creation);
+    const createStep = this.#planCreate(number, Math.max(needed, state.segmentBytes));
+    steps.push(createStep);
     if (!state.sealed) steps.push(this.#append({ hardState: undefined, entries: [] }, state.hardState, false, true));
     state.segments.push({
       number,
-      sizeBytes: creation.sizeBytes,
+      sizeBytes: createStep.sizeBytes,
       base: state.last,
       lowestIndex: Number.POSITIVE_INFINITY,
     });
-    state.key = segmentKey(creation.header);
+    state.key = segmentKey(createStep.header);
     state.position = SECTOR_BYTES;
     state.sealed = false;
   }

@@ -5,8 +5,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { classifyBackendError } from '../backend/errors.ts';
 
-const triesMax = 300;
-const pauseMs = 100;
+const attemptsMax = 300;
+const retryDelayMs = 100;
 
 /** Whether a Node or LevelDB error means that the limit on open files was reached. */
 export function isOutOfDescriptors(error: unknown): boolean {
@@ -16,12 +16,12 @@ export function isOutOfDescriptors(error: unknown): boolean {
 
 /** Retries `work` for up to 30 s while there are no free descriptors. A failed attempt must have no side effects. */
 export async function withDescriptorRetry<T>(work: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries++) {
+  for (let attempt = 1; ; attempt++) {
     try {
       return await work();
     } catch (error) {
-      if (tries === triesMax || !isOutOfDescriptors(error)) throw error;
-      await pause(pauseMs);
+      if (attempt === attemptsMax || !isOutOfDescriptors(error)) throw error;
+      await pause(retryDelayMs);
     }
   }
 }

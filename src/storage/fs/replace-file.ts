@@ -25,7 +25,7 @@ const attemptsMax = 3;
 /** After a crash the file holds the old text or the new one, never a part. Resolves when the new text would survive power loss. */
 export async function replaceFile(path: string, text: string, options: ReplaceOptions = {}): Promise<void> {
   const { guard, hook = noHook } = options;
-  for (let left = guard === undefined ? 0 : attemptsMax - 1; ; left--) {
+  for (let retriesLeft = guard === undefined ? 0 : attemptsMax - 1; ; retriesLeft--) {
     await guard?.();
     const tempPath = await writeTempFile(path, text, hook);
     await removeOtherTempFiles(path, tempPath);
@@ -35,7 +35,7 @@ export async function replaceFile(path: string, text: string, options: ReplaceOp
       await renamePath(tempPath, path);
       break;
     } catch (error) {
-      if (left === 0 || !isNotFoundError(error)) throw error;
+      if (retriesLeft === 0 || !isNotFoundError(error)) throw error;
     }
   }
   hook('sync directory of renamed file');

@@ -20,7 +20,7 @@ export function isSpaceLow(space: DiskSpace): boolean {
 /** Type of FUSE and virtiofs in `statfs`. */
 const fuseType = 0x65735546;
 /** On FUSE, a larger block size is the size of a request, not the unit of free space. */
-const plainBlockBytesMax = 64 * 1024;
+const fuseBlockBytesMax = 64 * 1024;
 const defaultBlockBytes = 4096;
 
 /** The result of `statfs`. `frsize` is its unit; some versions of Node lack it. */
@@ -37,7 +37,7 @@ export interface FileSystemSpace {
  */
 export function computeFreeBytes({ type, bavail, bsize, frsize }: FileSystemSpace): number {
   if (frsize !== undefined && frsize > 0) return bavail * frsize;
-  return bavail * (type === fuseType && bsize > plainBlockBytesMax ? defaultBlockBytes : bsize);
+  return bavail * (type === fuseType && bsize > fuseBlockBytesMax ? defaultBlockBytes : bsize);
 }
 
 /** Measures the disk of `path`, which must exist. */

@@ -10,7 +10,7 @@ import { findMetadataDamage } from './level-metadata.ts';
 import { describeReadError } from './read-error.ts';
 import type { ScrubReader } from './reader.ts';
 
-/** Delays after which a finding in LevelDB's metadata must still hold. */
+/** Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false positive. */
 const confirmAfterMs = [20, 100];
 
 /** Reports any damage to the backend's owner, and rejects with `BackendUnreadableError`. */
@@ -29,7 +29,7 @@ export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, 
 
 async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | undefined> {
   const find = (): Promise<string | undefined> =>
-    backend.betweenWrites(() => findMetadataDamage(backend.level.expected()));
+    backend.betweenWrites(() => findMetadataDamage(backend.level.expectedFiles()));
   for (const delayMs of confirmAfterMs) {
     if ((await find()) === undefined) return undefined;
     await sleep(delayMs);
@@ -43,7 +43,7 @@ async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise
     // Packs come from version files, which the reader has counted already.
     for await (const chunk of source.chunks)
       await reader.throttle(
-        chunk.reduce((sum, piece) => sum + (piece instanceof RecordPack ? 0 : recordsByteLength(piece)), 0),
+        chunk.reduce((sum, item) => sum + (item instanceof RecordPack ? 0 : recordsByteLength(item)), 0),
       );
   } finally {
     await source.close();

@@ -8,7 +8,7 @@ import { describeReadError } from './read-error.ts';
 import { ScrubReader } from './reader.ts';
 
 /** What the open database expects on disk. Checksums cannot reveal a file that was truncated between two records. */
-export interface ExpectedStore {
+export interface ExpectedFiles {
   readonly directory: string;
   readonly tables: ReadonlySet<string>;
   /** The bytes with which the newest log ends, if they are known. */
@@ -20,7 +20,7 @@ export async function findMetadataDamage({
   directory,
   tables,
   lastWritten,
-}: ExpectedStore): Promise<string | undefined> {
+}: ExpectedFiles): Promise<string | undefined> {
   const reader = new ScrubReader();
   let name = 'LOCK';
   const read = (next: string): Promise<Buffer> => {
@@ -35,24 +35,24 @@ export async function findMetadataDamage({
     const manifest = await parseManifest(await runInSlices(verifiedRecords(await read(current.trim()))), tables);
     check(manifest.tables.size === tables.size, 'it lacks tables that are in use');
     let last: Buffer | undefined;
-    for (const log of await logsFrom(directory, manifest.logNumber))
+    for (const log of await listLogsFrom(directory, manifest.logNumber))
       last = (await runInSlices(verifiedRecords(await read(log)))).at(-1);
     if (lastWritten !== undefined)
       check(last?.subarray(last.length - lastWritten.length).equals(lastWritten) === true, 'it lacks the last write');
     return undefined;
   } catch (error) {
-    return `${name}: ${error instanceof Mismatch ? error.message : describeReadError(error)}`;
+    return `${name}: ${error instanceof MismatchError ? error.message : describeReadError(error)}`;
   }
 }
 
-class Mismatch extends Error {}
+class MismatchError extends Error {}
 
 function check(condition: boolean, message: string): void {
-  if (!condition) throw new Mismatch(message);
+  if (!condition) throw new MismatchError(message);
 }
 
 /** The names of log `first`, which must exist, and of all later ones. */
-async function logsFrom(directory: string, first: number): Promise<string[]> {
+async function listLogsFrom(directory: string, first: number): Promise<string[]> {
   const numbers = (await readdir(directory)).map((name) => Number(/^(\d+)\.log$/.exec(name)?.[1]));
   const later = numbers.filter((number) => number > first).sort((a, b) => a - b);
   return [first, ...later].map((number) => `${String(number).padStart(6, '0')}.log`);
@@ -66,7 +66,7 @@ function* verifiedRecords(file: Buffer): Generator<undefined, Buffer[]> {
       yield;
     }
   } catch (error) {
-    throw new Mismatch((error as Error).message);
+    throw new MismatchError((error as Error).message);
   }
   return records;
 }

@@ -3,13 +3,13 @@ import { open } from 'node:fs/promises';
 import { directReadFlag } from '../../platform/files.ts';
 
 /** A multiple of every sector size, as direct reads require. */
-const pieceBytes = 256 * 1024;
+const chunkBytes = 256 * 1024;
 
 export class ScrubReader {
   /** Waits as long as the rate limit requires for this many bytes. Rejects to cancel the pass. */
   readonly throttle: (bytes: number) => Promise<void>;
   /** Resizable memory is page-aligned. */
-  readonly #aligned = Buffer.from(new ArrayBuffer(pieceBytes, { maxByteLength: pieceBytes }), 0, pieceBytes);
+  readonly #aligned = Buffer.from(new ArrayBuffer(chunkBytes, { maxByteLength: chunkBytes }), 0, chunkBytes);
   #flag = directReadFlag;
 
   constructor(throttle: (bytes: number) => Promise<void> = () => Promise.resolve()) {
@@ -34,7 +34,7 @@ export class ScrubReader {
       const bytes = Buffer.allocUnsafeSlow(Math.min((await file.stat()).size, bytesMax));
       let length = 0;
       while (length < bytes.length) {
-        const { bytesRead } = await file.read(this.#aligned, 0, pieceBytes, length);
+        const { bytesRead } = await file.read(this.#aligned, 0, chunkBytes, length);
         if (bytesRead === 0) break;
         length += this.#aligned.copy(bytes, length, 0, bytesRead);
         await this.throttle(bytesRead);

@@ -34,12 +34,12 @@ async function verify(
 
 function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
   const key = segmentKey(bytes);
-  for (let at = SECTOR_BYTES; at < end; ) {
-    const header = decodeGroupHeader(bytes, at, key);
-    if (header?.offset !== at || decodeEntries(bytes, at, header) === undefined)
-      return `the write at byte ${at} is corrupt`;
+  for (let offset = SECTOR_BYTES; offset < end; ) {
+    const header = decodeGroupHeader(bytes, offset, key);
+    if (header?.offset !== offset || decodeEntries(bytes, offset, header) === undefined)
+      return `the write at byte ${offset} is corrupt`;
     if (header.seal) break;
-    at += header.sizeBytes;
+    offset += header.sizeBytes;
     yield;
   }
   return undefined;

@@ -28,8 +28,8 @@ import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
 import { recordsByteLength } from '../format/contiguous-record.ts';
 import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
 
-/** Size of a piece, as in etcd. */
-export const snapshotPieceBytes = 32 * 1024;
+/** The size of a chunk in the Snapshot RPC, as in etcd. */
+export const snapshotFileChunkBytes = 32 * 1024;
 /** The approximate number of leases that are sorted at a time. */
 const leasesPerRange = 2 ** 20;
 /** One lease ID is sampled per this many lease pages, to choose the ranges. */
@@ -37,14 +37,14 @@ const pagesPerSample = 32;
 /** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
 const workPerStep = 128 * 1024;
 const recordWork = 1_024;
-const piecesPerStep = 2;
+const chunksPerStep = 2;
 
 /** A file to be read once. Always close it. */
 export interface SnapshotFile {
   /** Size without the hash at the end. */
   readonly totalBytes: number;
-  /** Pieces of `snapshotPieceBytes`, the last one shorter. The reader may keep them. */
-  pieces(): AsyncIterable<Buffer>;
+  /** Yields chunks of `snapshotFileChunkBytes`; the last may be shorter. The caller may retain them. */
+  chunks(): AsyncIterable<Buffer>;
   close(): Promise<void>;
 }
 
@@ -82,7 +82,7 @@ export async function openSnapshotFile(backend: BackendSource, perRange = leases
     const frame = layout.frame();
     return {
       totalBytes: frame.bytes,
-      pieces: () => splitIntoPieces(encodePages(frame, { ...trees, auth }, plan, snapshot)),
+      chunks: () => splitIntoChunks(encodePages(frame, { ...trees, auth }, plan, snapshot)),
       close: () => snapshot.close(),
     };
   } catch (error) {
@@ -133,7 +133,7 @@ interface Trees {
 }
 
 async function* encodePages(
-  { header, tail }: { readonly header: Buffer; readonly tail: Buffer },
+  { header, trailer }: { readonly header: Buffer; readonly trailer: Buffer },
   trees: Trees,
   { meta, leaseStarts }: Plan,
   snapshot: BackendSnapshot<RecordOrPack>,
@@ -142,12 +142,12 @@ async function* encodePages(
   for (const [i, from] of leaseStarts.entries())
     yield* encodeLeasePages(trees.leases, new LeaseRange(from, leaseStarts[i + 1] ?? 2n ** 64n), snapshot);
   yield* trees.leases.finish();
-  const opener = new RecordChecker();
+  const checker = new RecordChecker();
   const pauses = new PauseCounter(workPerStep);
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
-      const version = readVersion(openVerified(opener, record));
+      const version = readVersion(reverify(checker, record));
       const page = version === undefined ? undefined : trees.keys.add(...changeItem(version));
       if (page !== undefined) yield page;
     }
@@ -162,7 +162,7 @@ async function* encodePages(
     }
     yield* tree.finish();
   }
-  yield tail;
+  yield trailer;
 }
 
 async function* encodeLeasePages(
@@ -170,13 +170,13 @@ async function* encodeLeasePages(
   range: LeaseRange,
   snapshot: BackendSnapshot<RecordOrPack>,
 ): AsyncGenerator<Buffer> {
-  const opener = new RecordChecker();
+  const checker = new RecordChecker();
   const pauses = new PauseCounter(workPerStep);
   let isDone = false;
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
-      const decoded = decodeRecord(openVerified(opener, record));
+      const decoded = decodeRecord(reverify(checker, record));
       if (typeof decoded === 'object' && decoded.type === 'lease') range.add(decoded);
       // Leases come before keys.
       isDone = typeof decoded === 'object' && decoded.type === 'version';
@@ -196,9 +196,9 @@ function recordCost(record: BackendRecord): number {
   return recordWork + recordsByteLength(record);
 }
 
-/** Opens a record that the first pass has verified. The result is valid until the next call. */
-function openVerified(opener: RecordChecker, record: BackendRecord): VerifiedRecord {
-  const bytes = opener.verify(record);
+/** Verifies a record that was valid in the first pass. The result is valid until the next call. */
+function reverify(checker: RecordChecker, record: BackendRecord): VerifiedRecord {
+  const bytes = checker.verify(record);
   if (bytes === undefined) throw new Error('the backend changed while it was read');
   return bytes;
 }
@@ -211,22 +211,22 @@ async function runSteps<T>(steps: Steps<T>): Promise<T> {
   }
 }
 
-/** Cuts pages into pieces of one size, the last one shorter. */
-async function* splitIntoPieces(pages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let piece = Buffer.allocUnsafeSlow(snapshotPieceBytes);
-  let [end, pieces] = [0, 0];
+/** Regroups pages into chunks of equal size. The last may be shorter. */
+async function* splitIntoChunks(pages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  let chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
+  let [end, chunkCount] = [0, 0];
   for await (const page of pages) {
     for (let from = 0; from < page.length; ) {
-      const count = page.copy(piece, end, from);
+      const count = page.copy(chunk, end, from);
       from += count;
       end += count;
-      if (end < snapshotPieceBytes) continue;
-      yield piece;
+      if (end < snapshotFileChunkBytes) continue;
+      yield chunk;
       // Branch pages come from memory, so nothing else would yield to the event loop.
-      if (++pieces % piecesPerStep === 0) await new Promise(setImmediate);
-      piece = Buffer.allocUnsafeSlow(snapshotPieceBytes);
+      if (++chunkCount % chunksPerStep === 0) await new Promise(setImmediate);
+      chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
       end = 0;
     }
   }
-  if (end > 0) yield piece.subarray(0, end);
+  if (end > 0) yield chunk.subarray(0, end);
 }

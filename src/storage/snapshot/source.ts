@@ -16,7 +16,7 @@ import { findUnreadableTable } from './tables.ts';
 
 /** The backend on disk, or the state in memory. */
 export interface BackendSource extends Pick<DiskBackend, 'directory' | 'isOpen' | 'snapshot'> {
-  readonly owner: Pick<DiskBackend['owner'], 'damaged'>;
+  readonly owner: Pick<DiskBackend['owner'], 'onDamage'>;
 }
 
 /** A whole backend, to be read once. Always close it. */
@@ -102,8 +102,8 @@ async function* verifyChunks(
   let chunk: RecordOrPack[] | undefined = first;
   try {
     while (chunk !== undefined) {
-      for (const piece of chunk) {
-        throwIfDamage(backend, verifier.check(piece));
+      for (const item of chunk) {
+        throwIfDamage(backend, verifier.check(item));
         if (slice.isOver()) await slice.next();
       }
       yield chunk;
@@ -132,6 +132,6 @@ export function reportIfDamage(backend: BackendSource, error: unknown): unknown 
     kind === 'damaged' && !(error instanceof BackendUnreadableError)
       ? new BackendUnreadableError(backend, text, error)
       : error;
-  if (result instanceof BackendUnreadableError) backend.owner.damaged(result.description);
+  if (result instanceof BackendUnreadableError) backend.owner.onDamage(result.description);
   return result;
 }

@@ -70,7 +70,7 @@ interface IncomingSnapshot {
 }
 
 export class SnapshotStage {
-  readonly #next: () => NextGeneration;
+  readonly #nextGeneration: () => NextGeneration;
   readonly #hook: StepHook;
   readonly #guard: Guard;
   #incoming: IncomingSnapshot | undefined;
@@ -83,9 +83,9 @@ export class SnapshotStage {
   #waiters: (() => void)[] = [];
 
   /** `guard` is needed because this process's next generation may be the current one of a process that has taken over. */
-  constructor(next: () => NextGeneration, hook: StepHook, guard: Guard) {
+  constructor(nextGeneration: () => NextGeneration, hook: StepHook, guard: Guard) {
     this.#guard = guard;
-    this.#next = next;
+    this.#nextGeneration = nextGeneration;
     this.#hook = hook;
   }
 
@@ -96,8 +96,8 @@ export class SnapshotStage {
         throw new SnapshotRejectedError('another snapshot waits to be installed');
       }
       if (this.#isReserved) throw new SnapshotRejectedError('this member is repairing its data directory');
-      await this.#drop();
-      const generation = this.#next();
+      await this.#dropIncoming();
+      const generation = this.#nextGeneration();
       await this.#guard();
       await removeTree(generation.paths.directory);
       this.#hook('stage directory');
@@ -121,19 +121,19 @@ export class SnapshotStage {
   }
 
   /** Adds the next records. Resolves when more can be accepted: one batch is collected while the previous one is written. */
-  chunk(pieces: readonly RecordOrPack[]): Promise<void> {
+  chunk(items: readonly RecordOrPack[]): Promise<void> {
     return this.#enqueue(async () => {
       const incoming = this.#incoming;
       if (incoming === undefined) throw new SnapshotRejectedError('no snapshot is being received');
-      const first = incoming.recordCount > 0 ? undefined : unpackRecords(pieces)[0];
+      const first = incoming.recordCount > 0 ? undefined : unpackRecords(items)[0];
       if (first !== undefined) await this.#dropOnError(async () => checkFormat(first));
-      for (const piece of pieces) {
-        incoming.damage ??= incoming.verifier.check(piece);
-        incoming.recordCount += countRecords(piece);
+      for (const item of items) {
+        incoming.damage ??= incoming.verifier.check(item);
+        incoming.recordCount += countRecords(item);
         if (incoming.damage !== undefined) return;
-        const bytes = recordsByteLength(piece);
+        const bytes = recordsByteLength(item);
         incoming.sizeBytes += bytes;
-        incoming.buffered.push(piece);
+        incoming.buffered.push(item);
         incoming.bufferedBytes += bytes;
         if (incoming.bufferedBytes >= snapshotStageBytesMax) await this.#dropOnError(() => this.#flush(incoming));
       }
@@ -153,20 +153,20 @@ export class SnapshotStage {
         const { header, generation, backend, recordCount, sizeBytes } = incoming;
         this.#incoming = undefined;
         this.#staged = { header, generation, backend, ...verified };
-        return { header, recordCount, sizeBytes, chunks: backend.pieces() };
+        return { header, recordCount, sizeBytes, chunks: backend.chunks() };
       });
     });
   }
 
   /** Ends an interrupted stream and removes its data. A staged snapshot stays. */
   abort(): Promise<void> {
-    return this.#enqueue(() => this.#drop());
+    return this.#enqueue(() => this.#dropIncoming());
   }
 
   /** Removes a staged snapshot that the node did not want or that did not load, and one that is arriving. */
   discard(): Promise<void> {
     return this.#enqueue(async () => {
-      await this.#drop();
+      await this.#dropIncoming();
       const staged = this.#staged;
       this.#staged = undefined;
       if (staged !== undefined) await this.#remove(staged.generation, staged.backend);
@@ -174,7 +174,7 @@ export class SnapshotStage {
     });
   }
 
-  /** Rejects streams until the returned function is called, so that a repair can use the directory. Undefined if it is in use. */
+  /** Rejects streams until the returned function is called, so that a repair can use the directory. Returns undefined if it is in use. */
   reserve(): Promise<(() => void) | undefined> {
     return this.#enqueue(async () => {
       if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;
@@ -202,8 +202,8 @@ export class SnapshotStage {
     return staged;
   }
 
-  /** Reports the end of the install: the next snapshot is for the generation after it. */
-  installed(): void {
+  /** Ends the install, so that the next snapshot can be received for the following generation. */
+  finishInstall(): void {
     assert(this.#isInstalling, 'R11: an install is in progress');
     this.#isInstalling = false;
     this.#settle();
@@ -239,7 +239,7 @@ export class SnapshotStage {
     incoming.written.catch(() => undefined);
   }
 
-  async #drop(): Promise<void> {
+  async #dropIncoming(): Promise<void> {
     const incoming = this.#incoming;
     this.#incoming = undefined;
     if (incoming !== undefined) await this.#remove(incoming.generation, incoming.backend);
@@ -258,7 +258,7 @@ export class SnapshotStage {
     try {
       return await work();
     } catch (error) {
-      await this.#drop();
+      await this.#dropIncoming();
       throw error;
     }
   }

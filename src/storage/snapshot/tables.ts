@@ -21,36 +21,36 @@ const verifiedTables = new WeakMap<DiskBackend, Map<string, number>>();
 
 /** Describes the first unreadable or damaged table, if there is one. With `read`, no cached result is used. */
 export async function findUnreadableTable(backend: DiskBackend, read?: ReadFile): Promise<string | undefined> {
-  const before = read === undefined ? verifiedTables.get(backend) : undefined;
+  const cached = read === undefined ? verifiedTables.get(backend) : undefined;
   const verified = new Map<string, number>();
   verifiedTables.set(backend, verified);
   const tables = await listTables(backend);
   if (typeof tables === 'string') return tables;
   for (const [name, { sizeBytes }] of tables) {
-    const readAtMs = before?.get(name) ?? Number.NEGATIVE_INFINITY;
+    const readAtMs = cached?.get(name) ?? Number.NEGATIVE_INFINITY;
     const isDue = performance.now() - readAtMs > cacheTtlMs;
     const description = isDue
-      ? await tableDamage(join(backend.directory, name), sizeBytes, read).catch(describeReadError)
+      ? await checkTableFile(join(backend.directory, name), sizeBytes, read).catch(describeReadError)
       : undefined;
-    if (description !== undefined && !(await isMergedAway(backend, name))) return `${name}: ${description}`;
+    if (description !== undefined && !(await wasCompactedAway(backend, name))) return `${name}: ${description}`;
     verified.set(name, isDue ? performance.now() : readAtMs);
   }
   return undefined;
 }
 
-/** The tables, or the damage to their list. */
+/** Returns the tables, or a description of the damage to the manifest. */
 function listTables({ directory }: DiskBackend): Promise<Map<string, Table> | string> {
   return tablesInUse(directory).catch(
     (error: Error) => `its list of tables: ${isSyscallError(error) ? describeReadError(error) : error.message}`,
   );
 }
 
-async function isMergedAway(backend: DiskBackend, name: string): Promise<boolean> {
+async function wasCompactedAway(backend: DiskBackend, name: string): Promise<boolean> {
   const tables = await listTables(backend);
   return typeof tables !== 'string' && !tables.has(name);
 }
 
-async function tableDamage(path: string, sizeBytes: number, read: ReadFile = readFile): Promise<string | undefined> {
+async function checkTableFile(path: string, sizeBytes: number, read: ReadFile = readFile): Promise<string | undefined> {
   const bytes = await read(path);
   if (bytes.length !== sizeBytes) return `it has ${bytes.length} bytes instead of ${sizeBytes}`;
   return hasTableMagic(bytes) ? runInSlices(checkTableInSteps(bytes)) : 'its footer is corrupt';

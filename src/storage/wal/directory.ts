@@ -11,14 +11,14 @@ const btrfs = 0x9123683e;
 const chattrTimeoutMs = 5_000;
 
 /** System calls, replaceable in tests. */
-export interface DirectoryCalls {
+export interface DirectorySyscalls {
   /** The file system type of `directory`, from `statfs`. */
   fileSystemType(directory: string): Promise<number>;
   /** Turns copy-on-write off for files created in `directory` later. Always resolves. */
   disableCopyOnWrite(directory: string): Promise<void>;
 }
 
-const realCalls: DirectoryCalls = {
+const realSyscalls: DirectorySyscalls = {
   fileSystemType: async (directory) => (await statfs(directory)).type,
   disableCopyOnWrite: (directory) =>
     new Promise((resolve) => {
@@ -27,7 +27,7 @@ const realCalls: DirectoryCalls = {
 };
 
 /** Creates the directory if it is missing. Existing files are not changed. */
-export async function makeLogDirectory(directory: string, calls: DirectoryCalls = realCalls): Promise<void> {
+export async function makeLogDirectory(directory: string, syscalls: DirectorySyscalls = realSyscalls): Promise<void> {
   await makeDirectory(directory);
-  if ((await calls.fileSystemType(directory)) === btrfs) await calls.disableCopyOnWrite(directory);
+  if ((await syscalls.fileSystemType(directory)) === btrfs) await syscalls.disableCopyOnWrite(directory);
 }

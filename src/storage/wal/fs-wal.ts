@@ -24,21 +24,21 @@ import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
 import { makeLogDirectory } from './directory.ts';
 import { openSegments } from './open.ts';
 import type { WalOwner, WalProvider } from './provider.ts';
-import { isNoSpace, realWalCalls, SegmentFiles, type WalCalls } from './segment-files.ts';
+import { isNoSpace, realWalSyscalls, SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;
 /** Delay and number of retries for a descriptor when a write needs the next segment. */
 const DESCRIPTOR_RETRY_MS = 100;
-const DESCRIPTOR_TRIES_MAX = 100;
+const DESCRIPTOR_ATTEMPTS_MAX = 100;
 
 export interface FsWalOptions {
   /** Size of new segments; default 16 MiB. Existing ones keep theirs. */
   readonly segmentBytes?: number;
   /** Called whenever there is no space for a spare segment. The node should then reject requests that grow the state. */
   readonly onSpaceLow?: () => void;
-  /** System calls; tests make some fail. */
-  readonly calls?: WalCalls;
+  /** The system calls. Tests replace them to inject faults. */
+  readonly calls?: WalSyscalls;
 }
 
 /** Contents of a new log: for a first boot, or a snapshot's new generation. */
@@ -55,8 +55,8 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly lastAtLeast?: Index;
   /** The log must not begin after this index: the backend's applied index. Leave out if the backend is lost. */
   readonly baseAtMost?: Index;
-  /** Whether to cut off a previous process that may still be writing to the log. */
-  readonly fences?: boolean;
+  /** Whether to fence off a previous process that may still be writing to the log. */
+  readonly shouldFence?: boolean;
 }
 
 /** An opened log. */
@@ -83,7 +83,7 @@ export class FsWal implements Wal {
   /** The end of the last synced write. `#tail` is ahead of it during a write. */
   #synced: { readonly segment: number; readonly position: number };
   #isWriting = false;
-  #failed: Error | undefined;
+  #failure: Error | undefined;
   /** Serialized work on files other than the current segment; never rejects. */
   #background: Promise<void> = Promise.resolve();
   #isSpareScheduled = false;
@@ -104,28 +104,28 @@ export class FsWal implements Wal {
   }
 
   /** Creates a log that contains `initial`, and its `directory`, whose parent exists. Resolves when all is on disk. */
-  static async create(directory: string, creation: FsWalCreateOptions): Promise<FsWal> {
+  static async create(directory: string, options: FsWalCreateOptions): Promise<FsWal> {
     await makeLogDirectory(directory);
-    const files = new SegmentFiles(directory, creation.calls ?? realWalCalls);
+    const files = new SegmentFiles(directory, options.calls ?? realWalSyscalls);
     if ((await files.list()).length > 0) throw new Error(`${directory} already holds a log`);
     const salt = randomBytes(8).readBigUInt64LE();
-    const segmentBytes = creation.segmentBytes ?? walSegmentBytes;
-    const tail = new WalTail(freshTail(creation.identity, salt, creation.base, segmentBytes));
-    const [create, write, ...others] = tail.plan(creation.initial);
+    const segmentBytes = options.segmentBytes ?? walSegmentBytes;
+    const tail = new WalTail(freshTail(options.identity, salt, options.base, segmentBytes));
+    const [create, write, ...others] = tail.plan(options.initial);
     assert(
       create?.type === 'create' && write?.type === 'write' && others.length === 0,
       'a log begins with one file, one group',
     );
     assert(write.offset === SECTOR_BYTES, 'the first group follows the header');
     const fd = await files.create(create, write.bytes);
-    return new FsWal(files, tail, fd, undefined, creation);
+    return new FsWal(files, tail, fd, undefined, options);
   }
 
   /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` if it is damaged. */
   static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
-    const files = new SegmentFiles(directory, options.calls ?? realWalCalls);
+    const files = new SegmentFiles(directory, options.calls ?? realWalSyscalls);
     const expected = { segmentBytes: walSegmentBytes, ...options };
-    const recovered = await openSegments(files, expected, options.fences);
+    const recovered = await openSegments(files, expected, options.shouldFence);
     const fd = await files.open(recovered.tail.segment);
     const spareFd = recovered.spare === undefined ? undefined : await files.open(recovered.spare.segment);
     const spare =
@@ -140,7 +140,7 @@ export class FsWal implements Wal {
     return bytes;
   }
 
-  /** Bytes that need no new block on a file system that writes in place: the rest of the current segment, and the spare. */
+  /** The preallocated bytes that remain: the rest of the current segment, and the spare. */
   get reserveBytes(): number {
     return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - PAGE_BYTES - SECTOR_BYTES);
   }
@@ -151,14 +151,14 @@ export class FsWal implements Wal {
   }
 
   /** The first failed write or sync: the process must exit (S4). */
-  get failed(): Error | undefined {
-    return this.#failed;
+  get failure(): Error | undefined {
+    return this.#failure;
   }
 
   write(group: WriteGroup, done: WriteCallback): void {
     assert(!this.#closed, 'nothing is written to a closed log');
     assert(!this.#isWriting, 'one write is outstanding at most');
-    const error = this.#failed;
+    const error = this.#failure;
     const steps = error === undefined ? this.#tail.plan(group) : [];
     this.#isWriting = true;
     if (error === undefined) this.#runSteps(steps, 0, done);
@@ -182,7 +182,7 @@ export class FsWal implements Wal {
         { path, header: this.#tail.encodeHeader(number, sizeBytes), sizeBytes, end },
         reader,
       );
-      if (description !== undefined && isInUse()) this.#owner?.damaged(`${path}: ${description}`);
+      if (description !== undefined && isInUse()) this.#owner?.onDamage(`${path}: ${description}`);
     };
     const spare = this.#spare;
     if (spare !== undefined) await verify(spare.segment, spare.sizeBytes, 'spare', () => this.#spare === spare);
@@ -211,9 +211,9 @@ export class FsWal implements Wal {
     await this.#files.closeDirectory();
   }
 
-  /** Executes the steps from index `at`, syncing each before the next. */
-  #runSteps(steps: readonly WalStep[], at: number, done: WriteCallback): void {
-    const step = steps[at];
+  /** Executes the steps from `index` onward, syncing each before the next. */
+  #runSteps(steps: readonly WalStep[], index: number, done: WriteCallback): void {
+    const step = steps[index];
     if (step === undefined) {
       this.#synced = { segment: this.#tail.segment, position: this.#tail.position };
       this.#deleteDropped();
@@ -222,7 +222,7 @@ export class FsWal implements Wal {
     }
     const next = (error?: Error | null): void => {
       if (error) this.#fail(done, error);
-      else this.#runSteps(steps, at + 1, done);
+      else this.#runSteps(steps, index + 1, done);
     };
     switch (step.type) {
       case 'create':
@@ -248,37 +248,37 @@ export class FsWal implements Wal {
   }
 
   /** Ensures that `#spare` is the planned segment. Usually it already exists or is being created. */
-  #ensureSpare(creation: WalStep & { readonly type: 'create' }): Promise<void> {
-    const taken = this.#background.then(async () => {
-      if (this.#spare?.segment === creation.segment && this.#spare.sizeBytes === creation.sizeBytes) return;
+  #ensureSpare(createStep: WalStep & { readonly type: 'create' }): Promise<void> {
+    const ready = this.#background.then(async () => {
+      if (this.#spare?.segment === createStep.segment && this.#spare.sizeBytes === createStep.sizeBytes) return;
       const old = this.#spare;
       this.#spare = undefined;
       if (old !== undefined) await this.#files.close(old.fd);
-      for (let triesLeft = DESCRIPTOR_TRIES_MAX; this.#spare === undefined; triesLeft--) {
-        await this.#createSpare(creation).catch((error: Error) => {
-          if (!(isOutOfDescriptors(error) && triesLeft > 1) && !this.#ownerRetries(error)) throw error;
+      for (let attemptsLeft = DESCRIPTOR_ATTEMPTS_MAX; this.#spare === undefined; attemptsLeft--) {
+        await this.#createSpare(createStep).catch((error: Error) => {
+          if (!(isOutOfDescriptors(error) && attemptsLeft > 1) && !this.#shouldRetry(error)) throw error;
           return sleep(DESCRIPTOR_RETRY_MS);
         });
       }
     });
-    this.#background = taken.catch(() => undefined);
-    return taken;
+    this.#background = ready.catch(() => undefined);
+    return ready;
   }
 
   /** Creates the next segment in the background. Its number is fixed here, as the plan may have moved on by the time it runs. */
   #scheduleSpare(): void {
     if (this.#spare !== undefined || this.#isSpareScheduled || this.#closed) return;
     this.#isSpareScheduled = true;
-    const creation = this.#tail.spare;
+    const createStep = this.#tail.spare;
     this.#runInBackground(async () => {
       this.#isSpareScheduled = false;
-      if (this.#spare === undefined && !this.#closed) await this.#createSpare(creation);
+      if (this.#spare === undefined && !this.#closed) await this.#createSpare(createStep);
     });
   }
 
-  async #createSpare(creation: WalStep & { readonly type: 'create' }): Promise<void> {
-    const fd = await this.#files.create(creation);
-    this.#spare = { segment: creation.segment, sizeBytes: creation.sizeBytes, fd };
+  async #createSpare(createStep: WalStep & { readonly type: 'create' }): Promise<void> {
+    const fd = await this.#files.create(createStep);
+    this.#spare = { segment: createStep.segment, sizeBytes: createStep.sizeBytes, fd };
     this.#spaceLow = false;
   }
 
@@ -292,8 +292,8 @@ export class FsWal implements Wal {
       if (isNoSpace(error)) {
         this.#spaceLow = true;
         this.#onSpaceLow();
-      } else if (!isOutOfDescriptors(error) && !this.#ownerRetries(error)) {
-        this.#failed ??= error;
+      } else if (!isOutOfDescriptors(error) && !this.#shouldRetry(error)) {
+        this.#failure ??= error;
         return;
       }
       if (this.#closed) return;
@@ -302,13 +302,13 @@ export class FsWal implements Wal {
     });
   }
 
-  #ownerRetries(error: Error): boolean {
+  #shouldRetry(error: Error): boolean {
     return !this.#closed && this.#owner?.shouldRetry(error) === true;
   }
 
   #fail(done: WriteCallback, error: Error): void {
-    this.#failed ??= error;
-    this.#finish(done, this.#failed);
+    this.#failure ??= error;
+    this.#finish(done, this.#failure);
   }
 
   #finish(done: WriteCallback, error: Error | undefined): void {
@@ -323,12 +323,12 @@ export class FsWal implements Wal {
 export function fsWalProvider(options: FsWalOptions = {}): WalProvider {
   return {
     create: (directory, identity, base, initial) => FsWal.create(directory, { ...options, identity, base, initial }),
-    async open(directory, identity, lastIndexMin, fences = false) {
+    async open(directory, identity, lastIndexMin, shouldFence = false) {
       const { wal, loaded, droppedTornGroup } = await FsWal.open(directory, {
         ...options,
         identity,
         lastAtLeast: lastIndexMin,
-        fences,
+        shouldFence,
       });
       const torn = `${directory}: the last write was torn and is dropped; nothing in it was acknowledged`;
       return { wal, loaded, notices: droppedTornGroup ? [torn] : [] };

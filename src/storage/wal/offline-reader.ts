@@ -14,14 +14,14 @@ import { type DataPaths, dataPaths, generationPaths } from '../datadir/paths.ts'
 import type { Entry, Index } from '../format/entry.ts';
 import { type RecoveredLog, WalRecovery } from '../format/wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from '../format/wal-repair.ts';
-import { type Damage, parseSegmentName, segmentName } from '../format/wal-segment.ts';
+import { parseSegmentName, segmentName, type WalDamage } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { checkWalFormat } from './format-check.ts';
 import { WalDamageError } from './open.ts';
 
-/** After `read` entries on disk, the log was truncated at `index`. */
+/** The log was truncated at `index` after the first `entriesRead` entries on disk. */
 interface Truncation {
-  readonly read: number;
+  readonly entriesRead: number;
   readonly index: Index;
 }
 
@@ -96,20 +96,20 @@ export class OfflineWal {
 
   /** Reads the whole log once to find its beginning and end. */
   async findBounds(): Promise<void> {
-    let read = 0;
+    let entriesRead = 0;
     let lowest = Number.POSITIVE_INFINITY;
     const end = await this.#scan(({ index }) => {
-      if (read > 0 && index <= this.#last) {
+      if (entriesRead > 0 && index <= this.#last) {
         while ((this.#truncations.at(-1)?.index ?? -1) >= index) this.#truncations.pop();
-        this.#truncations.push({ read, index });
+        this.#truncations.push({ entriesRead, index });
       }
       lowest = Math.min(lowest, index);
       this.#last = index;
-      read += 1;
+      entriesRead += 1;
     });
     if (end.type === 'damage') {
       this.#damage = new WalDamageError(this.#directory, end);
-      this.#first = read === 0 ? 1 : lowest;
+      this.#first = entriesRead === 0 ? 1 : lowest;
       return;
     }
     const { base } = end.loaded;
@@ -117,31 +117,31 @@ export class OfflineWal {
     this.#last = Math.max(this.#last, base.index);
   }
 
-  /** Passes the entries from index `from` to `to` to `take`, in order. */
-  async read(from: Index, to: Index, take: (entry: Entry) => void): Promise<void> {
+  /** Passes the entries with indexes in [from, to] to `onEntry`, in order. */
+  async read(from: Index, to: Index, onEntry: (entry: Entry) => void): Promise<void> {
     const lowest = Math.max(from, this.#first);
     let read = 0;
-    let passed = 0;
+    let nextTruncation = 0;
     const visit = (entry: Entry): void => {
-      while ((this.#truncations[passed]?.read ?? Number.POSITIVE_INFINITY) <= read) passed += 1;
+      while ((this.#truncations[nextTruncation]?.entriesRead ?? Number.POSITIVE_INFINITY) <= read) nextTruncation += 1;
       read += 1;
-      const isReplaced = entry.index >= (this.#truncations[passed]?.index ?? Number.POSITIVE_INFINITY);
-      if (!isReplaced && entry.index >= lowest && entry.index <= to) take(entry);
+      const isReplaced = entry.index >= (this.#truncations[nextTruncation]?.index ?? Number.POSITIVE_INFINITY);
+      if (!isReplaced && entry.index >= lowest && entry.index <= to) onEntry(entry);
     };
     await this.#scan(visit);
   }
 
-  /** Runs the whole log through a recovery, and passes each accepted entry to `take`. */
-  async #scan(take: (entry: Entry) => void): Promise<RecoveredLog | Damage> {
+  /** Runs recovery on the whole log, and passes each accepted entry to `onEntry`. */
+  async #scan(onEntry: (entry: Entry) => void): Promise<RecoveredLog | WalDamage> {
     const recovery = new WalRecovery({ identity: this.#identity, segmentBytes: walSegmentBytes }, (entry) => {
-      take(entry);
+      onEntry(entry);
       return placeholder;
     });
     const names = this.#names.filter((name) => name !== repairJournalName);
     if (names.length < this.#names.length)
       this.#pendingRepairs = decodeRepairJournal(await this.#readFile(repairJournalName));
-    const lost = findMissingSegment(this.#pendingRepairs, names);
-    if (lost !== undefined) return lost;
+    const damage = findMissingSegment(this.#pendingRepairs, names);
+    if (damage !== undefined) return damage;
     for (const name of names) {
       const bytes = await this.#readFile(name);
       for (const step of this.#pendingRepairs)

@@ -7,7 +7,7 @@ import { allocStateMemory } from '../../base/bytes.ts';
 import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
 import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
-import type { Damage } from '../format/wal-segment.ts';
+import type { WalDamage } from '../format/wal-segment.ts';
 import { FileReader } from '../fs/file-reader.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';
@@ -22,7 +22,7 @@ export class WalDamageError extends DataDirError {
   /** The damage, without path and remedy. */
   readonly description: string;
 
-  constructor(directory: string, damage: Damage) {
+  constructor(directory: string, damage: WalDamage) {
     super('damaged', join(directory, damage.file), `byte ${damage.offset}: ${damage.description}; ${rejoinRemedy}`);
     this.offset = damage.offset;
     this.description = damage.description;
@@ -36,17 +36,21 @@ export class WalDamageError extends DataDirError {
 export async function openSegments(
   files: SegmentFiles,
   expected: WalExpectation,
-  fences = false,
+  shouldFence = false,
 ): Promise<RecoveredLog> {
   try {
-    return await recoverSegments(files, expected, fences);
+    return await recoverSegments(files, expected, shouldFence);
   } catch (error) {
     await files.closeDirectory();
     throw error;
   }
 }
 
-async function recoverSegments(files: SegmentFiles, expected: WalExpectation, fences: boolean): Promise<RecoveredLog> {
+async function recoverSegments(
+  files: SegmentFiles,
+  expected: WalExpectation,
+  shouldFence: boolean,
+): Promise<RecoveredLog> {
   const recovery = new WalRecovery(expected);
   // Syncs the directory first, so that names created by a crashed process survive power loss.
   await files.syncDirectory();
@@ -54,23 +58,23 @@ async function recoverSegments(files: SegmentFiles, expected: WalExpectation, fe
   if (names.at(-1) === repairJournalName) {
     names.pop();
     const pendingRepairs = decodeRepairJournal(await files.read(repairJournalName));
-    const lost = findMissingSegment(pendingRepairs, names);
-    if (lost !== undefined) throw new WalDamageError(files.directory, lost);
+    const damage = findMissingSegment(pendingRepairs, names);
+    if (damage !== undefined) throw new WalDamageError(files.directory, damage);
     for (const step of pendingRepairs) await files.applyRepair(step);
   }
   const fenced: [name: string, bytes: Buffer][] = [];
   const paths = names.map((name) => join(files.directory, name));
   // Use memory that V8 does not count. Otherwise three or four segments would make it mark its whole heap in one pause.
   const reader = new FileReader(paths, allocStateMemory);
-  for (const [at, name] of names.entries()) {
+  for (const [i, name] of names.entries()) {
     const bytes = await reader.next();
-    if (fences && at >= names.length - openSegmentsMax) fenced.push([name, bytes]);
+    if (shouldFence && i >= names.length - openSegmentsMax) fenced.push([name, bytes]);
     const damage = await runInSlices(recovery.feed(name, bytes));
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
   }
-  const found = recovery.finish();
-  if (found.type === 'damage') throw new WalDamageError(files.directory, found);
+  const recovered = recovery.finish();
+  if (recovered.type === 'damage') throw new WalDamageError(files.directory, recovered);
   for (const [name, bytes] of fenced) await files.fence(name, bytes);
-  for (const step of found.repairs) await files.applyRepair(step);
-  return found;
+  for (const step of recovered.repairs) await files.applyRepair(step);
+  return recovered;
 }

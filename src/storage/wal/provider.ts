@@ -8,7 +8,7 @@ import type { ScrubReader } from '../scrub/reader.ts';
 export interface WalOwner {
   /** Called before a file is created or removed. If it rejects, the log fails. */
   guard(): Promise<void>;
-  damaged(description: string): void;
+  onDamage(description: string): void;
   /** Whether the log continues, and tries again when necessary, after it failed to create or remove a segment. */
   shouldRetry(error: Error): boolean;
 }
@@ -35,7 +35,7 @@ export interface WalProvider {
   create(directory: string, identity: WalIdentity, base: LogBase, initial: WriteGroup): Promise<ClosableWal>;
   /**
    * Opens a WAL. Throws a `DataDirError` that names the file if it is damaged, belongs to another member, or ends before `lastIndexMin`.
-   * Set `fences` to cut off a previous process that may still be writing to it.
+   * Set `shouldFence` to fence off a previous process that may still be writing to it.
    */
-  open(directory: string, identity: WalIdentity, lastIndexMin: Index, fences?: boolean): Promise<OpenedWal>;
+  open(directory: string, identity: WalIdentity, lastIndexMin: Index, shouldFence?: boolean): Promise<OpenedWal>;
 }

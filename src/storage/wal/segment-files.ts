@@ -20,8 +20,8 @@ import { parseSegmentName, segmentName, type WalStep } from '../format/wal-segme
 /** Completes a call; `error` is undefined or null on success. */
 type SyscallCallback = (error?: Error | null) => void;
 
-/** The system calls whose failure matters. Tests replace single ones: `{ ...realWalCalls, write: … }`. */
-export interface WalCalls {
+/** The system calls whose failure matters. Tests replace individual ones: `{ ...realWalSyscalls, write: … }`. */
+export interface WalSyscalls {
   open(path: string, flags: number, mode: number, done: (error: Error | null, fd: number) => void): void;
   /** One pwrite; may write less than asked. */
   write(
@@ -38,8 +38,7 @@ export interface WalCalls {
   close(fd: number, done: SyscallCallback): void;
 }
 
-/** libuv's calls. */
-export const realWalCalls: WalCalls = {
+export const realWalSyscalls: WalSyscalls = {
   open: fs.open,
   write: fs.write,
   fsync: fs.fsync,
@@ -62,11 +61,11 @@ export class SegmentFiles {
   readonly directory: string;
   /** Rejects if another process has taken over the directory. Fencing does not stop operations that use a path. */
   guard: () => Promise<void> = () => Promise.resolve();
-  readonly #calls: WalCalls;
+  readonly #calls: WalSyscalls;
   /** Kept open after the first sync, so that the directory can be synced even if descriptors run out. */
   #directoryFd: number | undefined;
 
-  constructor(directory: string, calls: WalCalls) {
+  constructor(directory: string, calls: WalSyscalls) {
     this.directory = directory;
     this.#calls = calls;
   }
@@ -99,20 +98,20 @@ export class SegmentFiles {
    * concurrent WAL write waits for at most one. The file is renamed into place when it is complete. A failure may leave a temporary file,
    * which `list` removes.
    */
-  async create(creation: WalStep & { readonly type: 'create' }, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
-    const tempPath = this.path(creation.segment) + TEMPORARY_SUFFIX;
+  async create(step: WalStep & { readonly type: 'create' }, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
+    const tempPath = this.path(step.segment) + TEMPORARY_SUFFIX;
     await this.guard();
     const fd = await promisify(this.#calls.open)(tempPath, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);
     try {
-      const written = Buffer.concat([creation.header, firstWrite]);
+      const written = Buffer.concat([step.header, firstWrite]);
       await this.#writeSynced(fd, written, 0);
       const zeros = Buffer.alloc(walFillBytes);
-      for (let at = written.length; at < creation.sizeBytes; at += zeros.length) {
-        await this.#writeSynced(fd, zeros.subarray(0, creation.sizeBytes - at), at);
+      for (let offset = written.length; offset < step.sizeBytes; offset += zeros.length) {
+        await this.#writeSynced(fd, zeros.subarray(0, step.sizeBytes - offset), offset);
       }
       await promisify(this.#calls.fsync)(fd);
       await this.guard();
-      await retryWhileInUse(() => promisify(this.#calls.rename)(tempPath, this.path(creation.segment)));
+      await retryWhileInUse(() => promisify(this.#calls.rename)(tempPath, this.path(step.segment)));
       await this.syncDirectory();
       return fd;
     } catch (error) {

@@ -101,15 +101,15 @@ export class Call
   #inputEnded = false;
   #waiters: (() => void)[] = [];
 
-  constructor(stream: Stream, headers: RequestHeaders, peer: CallConnection) {
+  constructor(stream: Stream, headers: RequestHeaders, connection: CallConnection) {
     this.#stream = stream;
-    this.connection = peer;
+    this.connection = connection;
     this.metadata = headers;
     this.#compresses = !isIdentityEncoding(headers.grpcEncoding);
-    this.#arrivedMs = peer.nowMs;
+    this.#arrivedMs = connection.nowMs;
     this.timeoutMs = headers.grpcTimeout === undefined ? undefined : parseTimeoutMs(headers.grpcTimeout);
     if (this.timeoutMs !== undefined && this.timeoutMs < deadlineMsMax)
-      this.#deadlineSlot = peer.deadlines.add(this, this.#arrivedMs + this.timeoutMs);
+      this.#deadlineSlot = connection.deadlines.add(this, this.#arrivedMs + this.timeoutMs);
   }
 
   get peer(): string {
@@ -126,7 +126,7 @@ export class Call
     return this.#abort.signal;
   }
 
-  /** Calls a `bidi` method; others wait for their request. */
+  /** Invokes a bidirectional method at once. Other methods run when their request has arrived. */
   begin(method: Method): void {
     if (this.#compresses) this.#stream.extraHeader = ['grpc-encoding', 'gzip'];
     const header = this.metadata.grpcTimeout;
@@ -170,7 +170,7 @@ export class Call
     this.#listeners.push(listener);
   }
 
-  // ── Outgoing, Incoming ──────────────────────────────────────────────────────────────────────────────────────────────────
+  // Outgoing, Incoming
 
   write(message: Uint8Array): boolean {
     if (this.#compresses && canCompressSync(message)) return this.writeFramed([compressSync(message)]);

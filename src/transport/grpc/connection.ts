@@ -233,7 +233,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     append(this.#readyCalls, call);
   }
 
-  // ── ConnectionHost ───────────────────────────────────────────────────────────────────────────────────────────────────────
+  // ConnectionHost
 
   onRequest(stream: Stream, headers: RequestHeaders): void {
     this.#host.onRequest(this, stream, headers);

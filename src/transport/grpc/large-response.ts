@@ -71,7 +71,7 @@ async function sendParts(response: UnaryResponse, call: ResponseTarget, stream: 
 async function waitForDrain(call: ResponseTarget, stream: Stream, bytesMax: number): Promise<void> {
   let before = stream.bufferedBytes;
   const checkProgress = (): void => {
-    if (stream.bufferedBytes === before) call.fail(rpcError('answerNotTaken'));
+    if (stream.bufferedBytes === before) call.fail(rpcError('responseStalled'));
     before = stream.bufferedBytes;
   };
   const timer = setInterval(checkProgress, responseStallMsMax);

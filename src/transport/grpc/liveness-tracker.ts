@@ -14,9 +14,10 @@ export class LivenessTracker implements ConnectionLiveness {
   #lastReceivedMs = 0;
   closedMs: number | undefined;
 
-  constructor(connection: OpenConnection, { localPort: here, remotePort: there }: Socket) {
+  constructor(connection: OpenConnection, { localPort, remotePort }: Socket) {
     this.#connection = connection;
-    this.ports = here === undefined || there === undefined ? undefined : { local: here, remote: there };
+    this.ports =
+      localPort === undefined || remotePort === undefined ? undefined : { local: localPort, remote: remotePort };
   }
 
   get lastReceivedMs(): number {

@@ -99,7 +99,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     for (const connection of this.#connections) connection.destroy();
   }
 
-  // ── GrpcHost ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // GrpcHost
 
   scheduleSend(connection: GrpcConnection): void {
     if (this.#sendable.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());

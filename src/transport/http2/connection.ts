@@ -137,10 +137,10 @@ export class Connection implements FrameSink, StreamsHost {
     if (!this.ended) this.#streams.resetLingering();
   }
 
-  // ── StreamsHost ──────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // StreamsHost
 
-  onRequest(stream: Stream, head: RequestHeaders): void {
-    this.#host.onRequest(stream, head);
+  onRequest(stream: Stream, headers: RequestHeaders): void {
+    this.#host.onRequest(stream, headers);
   }
 
   scheduleSend(): void {
@@ -156,7 +156,7 @@ export class Connection implements FrameSink, StreamsHost {
     if (this.#streams.acceptedIdMax < int31Max) this.#endWhenSent();
   }
 
-  // ── FrameSink ────────────────────────────────────────────────────────────────────────────────────────────────────────────
+  // FrameSink
 
   onFrame(type: number, frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
     if (!this.#settingsReceived) {
@@ -220,8 +220,11 @@ export class Connection implements FrameSink, StreamsHost {
       return;
     }
     this.#floodGuard.countSettings();
-    for (let at = from; at < to; at += 6)
-      this.#applySetting(((bytes[at] as number) << 8) | (bytes[at + 1] as number), readUint32(bytes, at + 2));
+    for (let offset = from; offset < to; offset += 6)
+      this.#applySetting(
+        ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number),
+        readUint32(bytes, offset + 2),
+      );
     this.#streams.setInitialWindowSize(this.#initialWindowSize);
     this.#control.settingsAck();
     this.#host.scheduleSend();

@@ -79,7 +79,7 @@ export class ControlFrames {
 
   /** Whether this acknowledges the PING that followed a GOAWAY. */
   isShutdownAck(bytes: Uint8Array, from: number): boolean {
-    return shutdownPayload.every((byte, at) => byte === bytes[from + at]);
+    return shutdownPayload.every((byte, index) => byte === bytes[from + index]);
   }
 
   windowUpdate(stream: number, bytes: number): void {

@@ -120,7 +120,7 @@ export class RequestHeadersReader {
   #isCached(bytes: Uint8Array, from: number, to: number): boolean {
     const block = this.#lastBlock;
     if (block.length !== to - from || this.#lastVersion !== this.#decoder.version) return false;
-    for (let at = 0; at < block.length; at++) if (block[at] !== bytes[from + at]) return false;
+    for (let i = 0; i < block.length; i++) if (block[i] !== bytes[from + i]) return false;
     return true;
   }
 }

@@ -125,8 +125,8 @@ export class Stream {
   }
 
   /** Queues messages that already have their prefixes, or a chunk of an HTTP body. */
-  sendRaw(messages: Uint8Array): void {
-    this.#send(messages, 0);
+  sendRaw(bytes: Uint8Array): void {
+    this.#send(bytes, 0);
   }
 
   /** Copies the first `bytes` of `view`, which hold length-prefixed messages, to the output. Returns false if they would have to wait. */

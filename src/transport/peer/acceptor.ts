@@ -50,7 +50,7 @@ export interface AcceptorEvents {
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
 
-interface Incoming {
+interface IncomingConnection {
   readonly boot: number;
   readonly token: bigint;
   readonly channel: Channel;
@@ -71,10 +71,9 @@ export class Acceptor {
   readonly #servers: Server[] = [];
   readonly #tlsNegotiator: TlsNegotiator;
   readonly #channels = new Set<Channel>();
-  /** TLS sockets of channels. */
-  readonly #secure = new WeakMap<Channel, TLSSocket>();
+  readonly #tlsSockets = new WeakMap<Channel, TLSSocket>();
   readonly #unauthenticated = new Set<Channel>();
-  readonly #incoming = new Map<MemberId, Incoming>();
+  readonly #incoming = new Map<MemberId, IncomingConnection>();
   readonly #received = new Map<MemberId, { bytes: number; messages: number }>();
   #closed = false;
 
@@ -151,7 +150,7 @@ export class Acceptor {
   #onConnection({ socket, secure }: NegotiatedSocket): void {
     if (this.#closed) return void socket.destroy();
     const channel = new Channel(socket);
-    if (secure !== undefined) this.#secure.set(channel, secure);
+    if (secure !== undefined) this.#tlsSockets.set(channel, secure);
     const sameHost = [...this.#unauthenticated].filter(({ host }) => host === channel.host);
     if (sameHost.length >= unauthenticatedPeersPerAddressMax || this.#channels.size >= peerConnectionsMax) {
       const [oldest] = sameHost.length > 0 ? sameHost : this.#unauthenticated;
@@ -182,7 +181,7 @@ export class Acceptor {
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     const rejection =
-      checkDialer(hello, this.#dialer.checks) ?? this.#checkCertificate(channel, hello) ?? this.#checkProbe(hello);
+      checkDialer(hello, this.#dialer.local) ?? this.#checkCertificate(channel, hello) ?? this.#checkProbe(hello);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all checks.
     const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#dialer) !== undefined;
@@ -209,7 +208,7 @@ export class Acceptor {
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
-    const { clusterId, self, boot, token, earlierTokens, info } = this.#dialer.checks;
+    const { clusterId, self, boot, token, earlierTokens, info } = this.#dialer.local;
     const { protocol, purpose, member } = hello;
     const ids = { clusterId, member: self, target: member, boot, token, earlierTokens };
     const capabilities = { servesStatus: true, acceptsPacks: true, acceptsDamageReports: true, reportsHealth: true };
@@ -226,7 +225,7 @@ export class Acceptor {
 
   /** Clients may have certificates from the same CA, so the certificate must also name a host of the member's peer URLs. */
   #checkCertificate(channel: Channel, { member, url }: Hello): Rejection | undefined {
-    const secure = this.#secure.get(channel);
+    const secure = this.#tlsSockets.get(channel);
     if (secure === undefined) return undefined;
     // The dialer may be in a member list that is newer than ours.
     const hosts = this.#events.getHosts(member) ?? (isPeerUrl(url) ? [peerUrlHost(url) ?? ''] : []);
@@ -237,7 +236,7 @@ export class Acceptor {
 
   /** No member is known until the local data is loaded, so responding earlier could admit a member that has lost its data (S6). */
   #checkProbe(hello: Hello): Rejection | undefined {
-    const { boot, self } = this.#dialer.checks;
+    const { boot, self } = this.#dialer.local;
     if (hello.purpose !== 'ask' || boot > 0 || this.#isFresh()) return undefined;
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
@@ -245,11 +244,11 @@ export class Acceptor {
   /** Persists the member's boot before any message is read, then validates again, because a newer boot may have connected meanwhile. */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
     if (hello.purpose === 'ask') return undefined;
-    return (await recordBoot(this.#dialer, hello)) ?? checkDialer(hello, this.#dialer.checks);
+    return (await recordBoot(this.#dialer, hello)) ?? checkDialer(hello, this.#dialer.local);
   }
 
   #serveProbe(channel: Channel, member: MemberId): void {
-    const response: ProbeResponse = { knownBoot: this.#dialer.checks.highestBoot(member), fresh: this.#isFresh() };
+    const response: ProbeResponse = { knownBoot: this.#dialer.local.highestBoot(member), fresh: this.#isFresh() };
     channel.write('askAnswer', (writer) => writeProbeResponse(writer, response));
     channel.finish('answered', this.#dialer.timings.closeMs);
   }
@@ -263,7 +262,7 @@ export class Acceptor {
       );
     } else {
       channel.write('joinAnswer', (writer) => {
-        writer.u64(this.#dialer.checks.clusterId);
+        writer.u64(this.#dialer.local.clusterId);
         writer.bytes(members);
       });
     }
@@ -285,10 +284,10 @@ export class Acceptor {
       this.#incoming.delete(member);
       if (!this.#closed) this.#events.onLinkLost(member);
     });
-    const { checks } = this.#dialer;
+    const { local } = this.#dialer;
     channel.consume((frame) => {
       // The local data format may have been raised beyond what the member supports.
-      const formatMismatch = hello.newestFormat < checks.dataFormat ? checkFormat(hello, checks) : undefined;
+      const formatMismatch = hello.newestFormat < local.dataFormat ? checkFormat(hello, local) : undefined;
       if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
       const error = this.#deliver(frame, member);
       if (error === undefined) received.messages++;
@@ -302,7 +301,7 @@ export class Acceptor {
     const decoded = decodePeerMessage(frame.body, frame.owned);
     if (!decoded.ok) return decoded.reason;
     if (decoded.message.from !== member) return 'a message in the name of another member';
-    if (decoded.message.to !== this.#dialer.checks.self) return 'a message for another member';
+    if (decoded.message.to !== this.#dialer.local.self) return 'a message for another member';
     this.#events.onMessage(decoded.message);
     return undefined;
   }
@@ -326,8 +325,8 @@ export class Acceptor {
 }
 
 /** Proves this member's secret to a dialer (S9). Returns undefined if either side has no secret. */
-function proveIdentity(hello: Hello, { checks, secrets }: Dialer, reason?: RejectionReason): string | undefined {
-  const secret = secrets()?.known.get(checks.self);
+function proveIdentity(hello: Hello, { local, secrets }: Dialer, reason?: RejectionReason): string | undefined {
+  const secret = secrets()?.known.get(local.self);
   return secret === undefined || hello.challenge === undefined ? undefined : computeProof(secret, hello, reason);
 }
 
@@ -337,13 +336,13 @@ function proveIdentity(hello: Hello, { checks, secrets }: Dialer, reason?: Rejec
 async function authenticateDialer(
   channel: Channel,
   hello: Hello,
-  { checks, secrets }: Dialer,
+  { local, secrets }: Dialer,
   getRemoteHello: (member: MemberId) => Hello | undefined,
 ): Promise<Rejection | undefined> {
   const store = secrets();
   if (store === undefined) return undefined;
   const check = (presented?: ReturnType<typeof readSecrets>): Rejection | undefined =>
-    checkSecrets(hello, presented, getRemoteHello(hello.member), store, checks);
+    checkSecrets(hello, presented, getRemoteHello(hello.member), store, local);
   if (hello.challenge === undefined) return check();
   const frame = await channel.read();
   const presented = frame?.type === 'marks' ? readSecrets(new ByteReader(frame.body)) : undefined;
@@ -351,7 +350,7 @@ async function authenticateDialer(
   const rejection = check(presented);
   if (rejection !== undefined) return rejection;
   try {
-    await store.learn(selectNewSecrets(presented, hello.member, store, checks));
+    await store.learn(selectNewSecrets(presented, hello.member, store, local));
   } catch (error) {
     return newRejection('busy', error instanceof Error ? error.message : String(error));
   }

@@ -38,29 +38,29 @@ export type StartDecision =
 export function decideStart(
   self: MemberId,
   peers: readonly MemberId[],
-  outcomes: ReadonlyMap<MemberId, ProbeResult>,
+  results: ReadonlyMap<MemberId, ProbeResult>,
 ): StartDecision {
   const missing: string[] = [];
   const configErrors = new Set<string>();
   let fresh = 1;
   for (const peer of peers) {
-    const outcome = outcomes.get(peer);
-    if (outcome?.type === 'response') {
-      if (outcome.knownBoot > 0) {
-        const known = `member ${hex(self)} is known to member ${hex(peer)} with data (start ${outcome.knownBoot})`;
+    const result = results.get(peer);
+    if (result?.type === 'response') {
+      if (result.knownBoot > 0) {
+        const known = `member ${hex(self)} is known to member ${hex(peer)} with data (start ${result.knownBoot})`;
         const remedy = `restore its data directory, ${replaceMemberAdvice}`;
         return { type: 'refuse', flag: 'data-dir', text: `${known}, but its data directory is empty: ${remedy}` };
       }
-      if (outcome.fresh) fresh++;
-    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'unknownMember') {
-      return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, outcome.rejection) };
-    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'clusterMismatch') {
+      if (result.fresh) fresh++;
+    } else if (result?.type === 'rejected' && result.rejection.reason === 'unknownMember') {
+      return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, result.rejection) };
+    } else if (result?.type === 'rejected' && result.rejection.reason === 'clusterMismatch') {
       // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
-      configErrors.add(describeFlagMismatch(peer, outcome.rejection));
-    } else if (outcome?.type === 'rejected' && outcome.rejection.reason === 'removed') {
-      configErrors.add(`${outcome.rejection.text}; start its replacement with --initial-cluster-state=existing`);
+      configErrors.add(describeFlagMismatch(peer, result.rejection));
+    } else if (result?.type === 'rejected' && result.rejection.reason === 'removed') {
+      configErrors.add(`${result.rejection.text}; start its replacement with --initial-cluster-state=existing`);
     } else {
-      missing.push(`${hex(peer)} (${outcome === undefined ? 'not probed' : describeFailure(outcome)})`);
+      missing.push(`${hex(peer)} (${result === undefined ? 'not probed' : describeFailure(result)})`);
     }
   }
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
@@ -79,8 +79,8 @@ function describeFlagMismatch(peer: MemberId, rejection: Rejection): string {
   return `${other}; use identical values on all members, or stop it if another cluster runs there`;
 }
 
-function describeFailure(outcome: Exclude<ProbeResult, { type: 'response' }>): string {
-  return outcome.type === 'rejected' ? outcome.rejection.text : outcome.reason;
+function describeFailure(result: Exclude<ProbeResult, { type: 'response' }>): string {
+  return result.type === 'rejected' ? result.rejection.text : result.reason;
 }
 
 export async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
@@ -109,7 +109,7 @@ export async function probeUntilDecided(
       peers.map(async (peer) => [peer.member, await probePeer(dialer, peer, signal)] as const),
     );
     if (signal.aborted) break;
-    const decision = decideStart(dialer.checks.self, members, new Map(results));
+    const decision = decideStart(dialer.local.self, members, new Map(results));
     if (decision.type !== 'wait') return decision;
     if (decision.text !== lastText) onWaiting(decision.text, decision.misconfigured);
     lastText = decision.text;

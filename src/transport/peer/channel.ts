@@ -106,8 +106,8 @@ export class Channel {
       // This process was suspended. The peer's data may be waiting in the socket, so the silence proves nothing.
       if (nowMs - lastTickMs > timings.pingMs * 2) this.#lastActivityMs = nowMs;
       lastTickMs = nowMs;
-      const backlog = this.#socket.isPaused();
-      if (!backlog && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.end('keepalive timed out');
+      const isPaused = this.#socket.isPaused();
+      if (!isPaused && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.end('keepalive timed out');
       if (this.#socket.writableLength === 0) this.write('ping', (writer) => writer.f64(nowMs));
     }, timings.pingMs);
     this.#keepalive.unref();

@@ -26,7 +26,7 @@ import {
 } from './handshake/secrets.ts';
 import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, hex } from './handshake/validate.ts';
 
-/** The durable record of other members' boots (S6). */
+/** The durable record of other members' boots (S6). A boot is one start of a member, identified by a counter and a random token. */
 export interface KnownBoots {
   /** The highest boot seen; 0 if none. */
   highestBoot(member: MemberId): number;
@@ -36,9 +36,9 @@ export interface KnownBoots {
   record(member: MemberId, boot: number, token: bigint): Promise<void>;
 }
 
-/** The local state that a handshake needs. */
+/** The local state that both sides of a handshake need. */
 export interface Dialer extends DialOptions {
-  readonly checks: HandshakeContext;
+  readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
   /** Undefined before `Peers.start`, and if this member has no secret. */
   secrets(): PeerSecrets | undefined;
@@ -101,7 +101,7 @@ async function handshakeRelease01(
   purpose: Purpose,
   signal: AbortSignal,
 ): Promise<DialResult> {
-  const tooOld = checkFormat({ member: peer.member, ...release01 }, dialer.checks);
+  const tooOld = checkFormat({ member: peer.member, ...release01 }, dialer.local);
   if (tooOld !== undefined) return { type: 'rejected', by: 'us', isAuthenticated: false, url, rejection: tooOld };
   const connection = await connectToPeer(peer, [url], dialer, signal);
   if ('error' in connection) return { type: 'failed', reason: connection.error };
@@ -122,7 +122,7 @@ async function handshake(
   signal: AbortSignal,
 ): Promise<DialResult> {
   const { channel, purpose, protocol } = attempt;
-  const { clusterId, self, boot, token, earlierTokens, info } = dialer.checks;
+  const { clusterId, self, boot, token, earlierTokens, info } = dialer.local;
   const timer = setTimeout(() => channel.end('handshake timed out'), dialer.timings.handshakeMs);
   const stop = (): void => channel.end('stopped');
   signal.addEventListener('abort', stop, { once: true });
@@ -176,7 +176,7 @@ async function completeHandshake(
   if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);
   if ('reason' in remoteHello) return rejected('us', remoteHello);
-  const invalid = checkAcceptor(remoteHello, localHello, dialer.checks) ?? checkProof(localHello, remoteHello, secrets);
+  const invalid = checkAcceptor(remoteHello, localHello, dialer.local) ?? checkProof(localHello, remoteHello, secrets);
   if (invalid !== undefined) return rejected('us', invalid);
   if (remoteHello.proof !== undefined && secrets !== undefined)
     channel.write('marks', (writer) => writeSecrets(writer, secrets));

@@ -116,7 +116,7 @@ export class Link {
     if (this.#stop.signal.aborted || requiredDataFormat(message.type) > supportedFormat) return;
     if (message.type === 'health' && !this.reportsHealth) return;
     // The member does not support the local data format. The next handshake reports that.
-    if (this.#channel !== undefined && supportedFormat < this.#dialer.checks.dataFormat) {
+    if (this.#channel !== undefined && supportedFormat < this.#dialer.local.dataFormat) {
       return void this.#channel.end('the member no longer reads our data');
     }
     const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;

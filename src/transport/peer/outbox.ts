@@ -27,7 +27,7 @@ const coalesceBytesMax = 64 * 1024;
 
 class Lane {
   readonly #writer = new FrameWriter();
-  #units: Batch[] = [];
+  #batches: Batch[] = [];
   #first = 0;
   /** Fragmented messages that are queued or being sent. */
   fragmentedCount = 0;
@@ -37,24 +37,24 @@ class Lane {
     const frame = this.#writer.unsealed('message', (writer) => writePeerMessage(writer, message));
     if (frame.bytes > peerPartBytes && frame.bytes <= reassembledBytesMax) {
       const fragments = new Fragmenter(frame);
-      this.#units.push({ pieces: [], bytes: fragments.bytes, messages: 1, fragments });
+      this.#batches.push({ pieces: [], bytes: fragments.bytes, messages: 1, fragments });
       this.fragmentedCount++;
       return fragments.bytes;
     }
     if (frame.bytes > peerFrameBytesMax) return undefined;
     seal(frame);
-    const last = this.#first < this.#units.length ? this.#units[this.#units.length - 1] : undefined;
+    const last = this.#first < this.#batches.length ? this.#batches[this.#batches.length - 1] : undefined;
     const coalesced = last === undefined ? undefined : coalesce(last, frame);
     if (last !== undefined && coalesced !== undefined) {
       last.pieces = [coalesced];
       last.bytes += frame.bytes;
       last.messages++;
-    } else this.#units.push({ pieces: frame.pieces, bytes: frame.bytes, messages: 1 });
+    } else this.#batches.push({ pieces: frame.pieces, bytes: frame.bytes, messages: 1 });
     return frame.bytes;
   }
 
   take(allowFragments: boolean): Batch | undefined {
-    const batch = this.#units[this.#first];
+    const batch = this.#batches[this.#first];
     if (batch === undefined || (batch.fragments !== undefined && !allowFragments)) return undefined;
     const fragment = batch.fragments?.next();
     if (fragment !== undefined) {
@@ -63,16 +63,16 @@ class Lane {
       this.fragmentedCount--;
     }
     this.#first++;
-    if (this.#first === this.#units.length) this.clear();
+    if (this.#first === this.#batches.length) this.clear();
     else if (this.#first >= 1024) {
-      this.#units = this.#units.slice(this.#first);
+      this.#batches = this.#batches.slice(this.#first);
       this.#first = 0;
     }
     return fragment === undefined ? batch : { ...fragment, messages: 1 };
   }
 
   clear(): void {
-    this.#units = [];
+    this.#batches = [];
     this.#first = 0;
     this.fragmentedCount = 0;
   }

@@ -103,7 +103,7 @@ export class Peers implements PeersPort {
    * Members that are only in a newer member list. They are dialed at their advertised URL, or this member could never catch up from them.
    */
   readonly #unlisted = new Map<MemberId, { readonly address: PeerAddress; readonly listNumber: number }>();
-  readonly #checks: HandshakeContext;
+  readonly #local: HandshakeContext;
 
   constructor(options: PeersOptions) {
     this.#options = options;
@@ -117,7 +117,7 @@ export class Peers implements PeersPort {
         if (this.#logThrottle.shouldLog(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
       },
     };
-    const checks: HandshakeContext = {
+    const local: HandshakeContext = {
       clusterId,
       self: member,
       // Set by `start`.
@@ -138,8 +138,8 @@ export class Peers implements PeersPort {
       },
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
     };
-    this.#checks = checks;
-    this.#dialer = { checks, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
+    this.#local = local;
+    this.#dialer = { local, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
     const snapshotAcceptor = new SnapshotAcceptor(member, snapshots, timings.closeMs);
     this.#acceptor = new Acceptor(this.#dialer, options.fresh, snapshotAcceptor, {
       membersForJoiner: () => options.membersForJoiner?.() ?? Promise.resolve(undefined),
@@ -175,14 +175,14 @@ export class Peers implements PeersPort {
    * first.
    */
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#checks.boot === 0, 'S6: a member probes before its first start');
+    assert(this.#local.boot === 0, 'S6: a member probes before its first start');
     return probeUntilDecided(this.#dialer, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
-    assert(boot > 0 && this.#checks.boot === 0, 'S6: a member starts once, with a boot of its own');
-    Object.assign(this.#checks, { boot, token, earlierTokens });
+    assert(boot > 0 && this.#local.boot === 0, 'S6: a member starts once, with a boot of its own');
+    Object.assign(this.#local, { boot, token, earlierTokens });
     this.#openLinks();
   }
 
@@ -277,7 +277,7 @@ export class Peers implements PeersPort {
   }
 
   #openLinks(): void {
-    if (this.#checks.boot === 0 || this.#stop.signal.aborted) return;
+    if (this.#local.boot === 0 || this.#stop.signal.aborted) return;
     for (const [member, endpoints] of this.#endpoints) {
       if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
     }
@@ -286,7 +286,7 @@ export class Peers implements PeersPort {
   #createLink(endpoints: PeerEndpoints): Link {
     return new Link(endpoints, this.#dialer, {
       onRejected: (member, { url, by, isAuthenticated, rejection }) => {
-        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#checks.boot);
+        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#local.boot);
         const text = isFinal && !isAuthenticated ? rejection.text + unauthenticatedSuffix(member) : rejection.text;
         const who = by === 'peer' ? 'us' : 'them';
         this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });

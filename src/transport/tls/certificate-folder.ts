@@ -69,7 +69,7 @@ export class CertificateFolder {
 
   /** Whether no member or client has a certificate here. */
   get isEmpty(): boolean {
-    return this.#existing(kinds.map(({ file }) => `${file}.crt`)).length === 0;
+    return this.#findExisting(kinds.map(({ file }) => `${file}.crt`)).length === 0;
   }
 
   /** Whether the file or folder exists on disk. */
@@ -89,13 +89,13 @@ export class CertificateFolder {
 
   /** Creates the file for browsers from the client's certificate and key. */
   addBrowserFile(name: string): void {
-    const identity = this.#identity(join(this.path, name, client.file));
+    const identity = this.#readIdentity(join(this.path, name, client.file));
     this.#files.stage(join(this.path, name, browserFile), encodePkcs12(identity, `leasehold ${name}`, browserPassword));
   }
 
   /** Reissues the certificates that expire soon, with the same names. Returns their paths. */
   renew(): readonly string[] {
-    return this.#folders().flatMap((folder) =>
+    return this.#listFolders().flatMap((folder) =>
       kinds.flatMap((kind) => {
         const path = join(this.path, folder, `${kind.file}.crt`);
         if (!existsSync(path)) return [];
@@ -131,7 +131,7 @@ export class CertificateFolder {
   }
 
   #issue(folder: string, kind: CertificateKind, name: string, hosts: readonly string[]): void {
-    const ca = this.#authority(kind.authority);
+    const ca = this.#loadAuthority(kind.authority);
     const request = { purpose: kind.purpose, name, hosts, days: certificateDays };
     const pair = issueChain(ca, this.#authorityPath(kind.authority), request);
     this.#issued.push({ kind, pair });
@@ -142,12 +142,12 @@ export class CertificateFolder {
     if (kind === client) this.addBrowserFile(folder);
   }
 
-  #authority(name: AuthorityName): Identity {
+  #loadAuthority(name: AuthorityName): Identity {
     const path = this.#authorityPath(name);
     const [missing, alsoMissing] = [`${path}.crt`, `${path}.key`].filter((file) => !this.#files.has(file));
     if (alsoMissing !== undefined) this.#createAuthority(name);
     else if (missing !== undefined) throw new TlsConfigError(`${missing} is missing; restore it to issue certificates`);
-    const ca = this.#identity(path);
+    const ca = this.#readIdentity(path);
     const [certificate] = ca.chain;
     if (!certificate.ca)
       throw new TlsConfigError(
@@ -160,7 +160,7 @@ export class CertificateFolder {
 
   #createAuthority(name: AuthorityName): void {
     const path = this.#authorityPath(name);
-    const [dependent] = this.#existing(kindsIssuedBy(name).flatMap(({ file, caFile }) => [`${file}.crt`, caFile]));
+    const [dependent] = this.#findExisting(kindsIssuedBy(name).flatMap(({ file, caFile }) => [`${file}.crt`, caFile]));
     if (dependent !== undefined) {
       const remedy = 'restore the authority folder, or use another folder to start over with new CAs';
       throw new TlsConfigError(`${path}.crt and its key are missing, but ${dependent} depends on that CA; ${remedy}`);
@@ -175,12 +175,12 @@ export class CertificateFolder {
     return join(this.path, 'authority', `${name}-ca`);
   }
 
-  #identity(path: string): Identity {
+  #readIdentity(path: string): Identity {
     return readIdentity(this.#files.read(`${path}.crt`), this.#files.read(`${path}.key`));
   }
 
   #caCopies(name: AuthorityName): readonly string[] {
-    return this.#existing(kindsIssuedBy(name).map(({ caFile }) => caFile));
+    return this.#findExisting(kindsIssuedBy(name).map(({ caFile }) => caFile));
   }
 
   /** Maps the contents of CA files to the first path that has them. */
@@ -194,11 +194,13 @@ export class CertificateFolder {
   }
 
   /** Paths of the files with these names in the folders of members and clients. */
-  #existing(files: readonly string[]): readonly string[] {
-    return this.#folders().flatMap((folder) => files.map((file) => join(this.path, folder, file)).filter(existsSync));
+  #findExisting(files: readonly string[]): readonly string[] {
+    return this.#listFolders().flatMap((folder) =>
+      files.map((file) => join(this.path, folder, file)).filter(existsSync),
+    );
   }
 
-  #folders(): readonly string[] {
+  #listFolders(): readonly string[] {
     try {
       const names = existsSync(this.path) ? readdirSync(this.path) : [];
       return names.filter((name) => name !== 'authority').sort();

@@ -77,9 +77,9 @@ function deriveKey(password: string, salt: Buffer, purpose: number, length: numb
     const addend = Buffer.alloc(blockBytes, hash);
     for (let block = 0; block < input.length; block += blockBytes) {
       let carry = 1;
-      for (let at = blockBytes - 1; at >= 0; at--) {
-        carry += (input[block + at] ?? 0) + (addend[at] ?? 0);
-        input[block + at] = carry & 0xff;
+      for (let i = blockBytes - 1; i >= 0; i--) {
+        carry += (input[block + i] ?? 0) + (addend[i] ?? 0);
+        input[block + i] = carry & 0xff;
         carry >>= 8;
       }
     }

@@ -45,16 +45,16 @@ export class StagedFiles {
       for (const [path, data] of this.#staged) {
         const directory = mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
         const target = existsSync(path) ? realpathSync(path) : path;
-        created.push(directory ?? temporary(target));
-        writeFileSync(temporary(target), data, {
+        created.push(directory ?? tempPath(target));
+        writeFileSync(tempPath(target), data, {
           flag: 'wx',
           flush: true,
           mode: /\.(key|p12)$/.test(path) ? 0o600 : 0o644,
         });
-        copyPermissions(target, temporary(target));
+        copyPermissions(target, tempPath(target));
         targets.push(target);
       }
-      for (const target of targets) renameSync(temporary(target), target);
+      for (const target of targets) renameSync(tempPath(target), target);
     } catch (error) {
       for (const path of created.filter(existsSync)) rmSync(path, { recursive: true, force: true });
       throw new TlsConfigError(
@@ -65,7 +65,7 @@ export class StagedFiles {
   }
 }
 
-function temporary(path: string): string {
+function tempPath(path: string): string {
   return `${path}.${process.pid}.tmp`;
 }
 

@@ -98,7 +98,7 @@ test('a queued write counts as backlog, and is dropped if it is canceled or its 
   const abort = new AbortController();
   let backlog = 0;
   const connection = { addBacklog: (bytes) => (backlog += bytes) };
-  const ends = [
+  const outcomes = [
     call(put, { key, value: Buffer.alloc(1_000_000) }, heavy, { connection }),
     ...[{ signal: abort.signal }, { timeoutMs: 50 }, { timeoutMs: 500 }].map((more) =>
       call(put, { key }, heavy, { connection, ...more }),
@@ -108,7 +108,7 @@ test('a queued write counts as backlog, and is dropped if it is canceled or its 
   abort.abort();
   member.nowMs += 100;
   member.resume();
-  expect(await Promise.all(ends)).toEqual(['ok', 'context canceled', expect.stringMatching(/deadline/i), 'ok']);
+  expect(await Promise.all(outcomes)).toEqual(['ok', 'context canceled', expect.stringMatching(/deadline/i), 'ok']);
   expect([member.entered, backlog]).toEqual([2, 0]);
 });
 
@@ -134,12 +134,12 @@ test.each([
       member.apply({ type: 'put', key: Buffer.from(`k${n}`), value: key, lease: 1n, ...flags }),
     );
     const calls = times(30, () => new AbortController());
-    const ends = calls.map(({ signal }) => call(path, fields, heavy, { signal }));
-    await Promise.all(ends.slice(0, 26));
+    const outcomes = calls.map(({ signal }) => call(path, fields, heavy, { signal }));
+    await Promise.all(outcomes.slice(0, 26));
     expect(await call(path, fields, light)).toBe('ok');
     expect(metrics.clients.queued()).toBe(4);
     for (const each of calls.slice(0, 27)) each.abort();
-    expect(await Promise.all(ends.slice(26))).toEqual(['context canceled', 'ok', 'ok', 'ok']);
+    expect(await Promise.all(outcomes.slice(26))).toEqual(['context canceled', 'ok', 'ok', 'ok']);
   },
 );
 
@@ -154,9 +154,9 @@ test.each([
   const { member, call } = start({ request_bytes: 2_000_000 });
   const end = outcome === 'ok' ? 'ok' : 'etcdserver: no leader';
   for (let round = 0; round < 2; round++) {
-    const ends = [...times(17, () => call(path, fields, heavy)), call(path, fields, light)];
+    const outcomes = [...times(17, () => call(path, fields, heavy)), call(path, fields, light)];
     member.resume(outcome);
-    expect(await Promise.all(ends)).toEqual([...times(16, () => end), refused, end]);
+    expect(await Promise.all(outcomes)).toEqual([...times(16, () => end), refused, end]);
   }
 });
 
@@ -189,8 +189,8 @@ test.each([
   await until(() => other.responses.length === 1, 'the other connection has its response');
   member.held.clear();
   for (const response of held) response();
-  const answered = () => streams.flatMap(({ responses }) => responses.flatMap(({ ids }) => ids ?? 1)).length;
-  await expect.poll(answered, { timeout: 10_000 }).toBe(sent);
+  const countResponses = () => streams.flatMap(({ responses }) => responses.flatMap(({ ids }) => ids ?? 1)).length;
+  await expect.poll(countResponses, { timeout: 10_000 }).toBe(sent);
 });
 
 test('a connection that leaks watchers is rejected and reported, and others can still watch', async () => {
@@ -219,9 +219,9 @@ test('a connection that leaks watchers is rejected and reported, and others can 
 
 test('a connection with too many lock waiters is rejected, and another one gets its lock', async () => {
   const { member, call } = start({ lock_waiters: 10 });
-  const ends = times(10, (n) => call(lock, { name: Buffer.from(`${n}`) }, n < 9 ? heavy : light));
+  const outcomes = times(10, (n) => call(lock, { name: Buffer.from(`${n}`) }, n < 9 ? heavy : light));
   member.resume();
-  expect(await Promise.all(ends)).toEqual([...times(8, () => 'ok'), refused, 'ok']);
+  expect(await Promise.all(outcomes)).toEqual([...times(8, () => 'ok'), refused, 'ok']);
 });
 
 test.each(['before', 'after'])(
@@ -265,13 +265,13 @@ test('range streams that are not consumed do not block further ones', async () =
 
 test('the report has five clients at most, sums the connections of a user, and logs long delays', async () => {
   const { member, warnings, call, sample } = start();
-  const ends = [heavy, light].flatMap((peer) =>
+  const outcomes = [heavy, light].flatMap((peer) =>
     times(200, () => call(put, { key }, peer, { caller: { user: 'batch', since: 1 } })),
   );
-  ends.push(...times(20, (n) => call(put, { key }, `127.0.0.1:${100 + n}`)));
+  outcomes.push(...times(20, (n) => call(put, { key }, `127.0.0.1:${100 + n}`)));
   member.nowMs += 700;
   member.resume();
-  await Promise.all(ends);
+  await Promise.all(outcomes);
   expect(sample().map(({ user }) => user)).toEqual(['batch', '', '', '', '']);
   expect(warnings).toMatchObject([{ user: 'batch', connections: 2, requestsPerSecond: 80, delayMs: 700 }]);
 });

@@ -107,7 +107,7 @@ describe('a watch', () => {
 
 test.each([permissionRevoked, passwordChanged, authReenabled])('%o', (script) => script());
 
-test('a keep-alive needs WRITE of all keys of its lease; a list leaves out those with a key that the caller may not READ', async () => {
+test('a keep-alive requires write permission for all attached keys, and List omits leases with unreadable keys', async () => {
   const { member } = fixture;
   for (const [id, key] of [
     [5n, 'a'],
@@ -280,7 +280,7 @@ describe('the metrics', () => {
     await client.raw('/etcdserverpb.Auth/AuthStatus', new Uint8Array(0));
     const anonymous = ['auth_calls_without_user_total{address="127.0.0.1"} 1'];
     expect(await metricLines('auth_calls_without_user_total')).toEqual(anonymous);
-    // A client with a password calls without a token until then.
+    // While authentication is disabled, a client with a password sends no token.
     await authenticate('ann').catch(() => undefined);
     await get('a');
     expect(await metricLines('auth_calls_without_user_total')).toEqual(anonymous);

@@ -27,7 +27,7 @@ function secret(text: string) {
   return { privateKey: key, publicKey: key };
 }
 
-function keysOf(signMethod: SignMethod, ttlMs = 60_000): JwtKeys {
+function createKeys(signMethod: SignMethod, ttlMs = 60_000): JwtKeys {
   const { privateKey, publicKey } = pairs[signMethod];
   return { signMethod, signing: privateKey, verifying: publicKey, ttlMs };
 }
@@ -46,14 +46,14 @@ function externalToken(claims: object, header: object = { alg: 'RS256', typ: 'JW
 describe('a token', () => {
   test.each(methods)('signed with %s is valid only unmodified and with the same key and method', async (method) => {
     const nowMs = 1_000_500;
-    const token = await new Jwt(keysOf(method), () => nowMs).issue(settings, ann);
+    const token = await new Jwt(createKeys(method), () => nowMs).issue(settings, ann);
     const [header = '', claims = ''] = token.split('.').map((part) => Buffer.from(part, 'base64url').toString());
     expect(JSON.parse(header)).toEqual({ alg: method, typ: 'JWT' });
     expect(JSON.parse(claims)).toEqual({ username: 'änn', revision: 9, exp: 1_060, since: 7, by: expect.any(String) });
-    const reader = new Jwt({ ...keysOf(method), signing: undefined }, () => nowMs);
+    const reader = new Jwt({ ...createKeys(method), signing: undefined }, () => nowMs);
     expect(reader.read(users, token)).toEqual({ user: 'änn', since: 7 });
     for (const other of methods.filter((one) => one !== method))
-      expect(new Jwt(keysOf(other), () => nowMs).read(users, token), other).toBe(undefined);
+      expect(new Jwt(createKeys(other), () => nowMs).read(users, token), other).toBe(undefined);
     const parts = token.split('.').map((part) => Buffer.from(part, 'base64url'));
     for (const [at, part] of parts.entries())
       for (const byte of [0, part.length >> 1, part.length - 1]) {
@@ -67,7 +67,7 @@ describe('a token', () => {
   });
 
   test('cannot choose its verification algorithm', () => {
-    const reader = new Jwt(keysOf('RS256'));
+    const reader = new Jwt(createKeys('RS256'));
     const claims = text({ username: 'root', revision: 9 });
     expect(reader.read(users, `${text({ alg: 'none' })}.${claims}.`)).toBe(undefined);
     expect(reader.read(users, `${text({ alg: 'none' })}.${claims}.AA`)).toBe(undefined);
@@ -79,7 +79,7 @@ describe('a token', () => {
 
   test('needs a name and a revision, and is valid only between nbf and exp', () => {
     let nowMs = 100_000;
-    const reader = new Jwt(keysOf('RS256'), () => nowMs);
+    const reader = new Jwt(createKeys('RS256'), () => nowMs);
     const user = { username: 'ann', revision: 9 };
     const read = (claims: object): unknown => {
       const caller = reader.read(users, externalToken(claims));
@@ -107,14 +107,14 @@ describe('a token', () => {
   });
 
   test('is signed once for identical claims, and not without the private key', async () => {
-    const jwt = new Jwt(keysOf('PS256'), () => 1_000);
+    const jwt = new Jwt(createKeys('PS256'), () => 1_000);
     const same = await Promise.all([ann, ann, { ...ann, name: 'bob' }, ann].map((user) => jwt.issue(settings, user)));
     // The salt of PS256 makes two signatures of one text differ.
     expect([same[1], same[3]]).toEqual([same[0], same[0]]);
     expect(same.map((token) => jwt.read(users, token))).toMatchObject(
       ['änn', 'änn', 'bob', 'änn'].map((user) => ({ user })),
     );
-    const verifier = new Jwt({ ...keysOf('PS256'), signing: undefined });
+    const verifier = new Jwt({ ...createKeys('PS256'), signing: undefined });
     await expect(verifier.issue(settings, ann)).rejects.toMatchObject({
       code: 'Unknown',
       message: 'auth: token signing attempted with verify-only key',
@@ -125,7 +125,7 @@ describe('a token', () => {
 describe('callers with tokens', () => {
   test('stay authenticated until their password changes or, with an external token, until any auth change', async () => {
     const member = new FakeMember();
-    const logins = new Logins(member, { tokenTtlMs: 300_000, bcryptCost: 4, tokenKeys: keysOf('RS256') });
+    const logins = new Logins(member, { tokenTtlMs: 300_000, bcryptCost: 4, tokenKeys: createKeys('RS256') });
     const fixture = await Fixture.start({ member, logins });
     onTestFinished(() => fixture.stop());
     const client = fixture.client();

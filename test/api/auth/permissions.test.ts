@@ -116,7 +116,7 @@ const writerCert = newCertificate(ca, { purpose: 'client', name: 'writer', hosts
 
 const member = new FakeMember();
 const tokens = new Tokens(member.header().clusterId, ttlMs);
-let door: TlsAcceptor;
+let acceptor: TlsAcceptor;
 let fixture: Fixture;
 
 beforeAll(async () => {
@@ -124,27 +124,27 @@ beforeAll(async () => {
     writeFileSync(join(home, name), text);
     return join(home, name);
   };
-  const note = (): void => undefined;
+  const ignoreLog = (): void => undefined;
   const files = { certFile: file('cert', host.cert), keyFile: file('key', host.key), caFile: file('ca', ca.cert) };
-  door = await TlsAcceptor.open(
+  acceptor = await TlsAcceptor.open(
     {
       ...files,
       ...defaultTls,
     },
-    { info: note, warn: note },
+    { info: ignoreLog, warn: ignoreLog },
   );
   const logins = new Logins(member, { tokenTtlMs: ttlMs, bcryptCost: 4 });
   fixture = await Fixture.start({
     member,
     logins,
     certificatesNameUsers: true,
-    accept: { tls: { acceptor: door, only: false } },
+    accept: { tls: { acceptor, only: false } },
   });
   member.snapshotData = { pieces: [bytes('snapshot')] };
 });
 afterAll(async () => {
   await fixture.stop();
-  door.close();
+  acceptor.close();
   expect(fixture.bugs).toEqual([]);
 });
 

@@ -32,7 +32,7 @@ class Scenario {
 
   change(...[action, fields]: Parameters<typeof authChange>): void {
     const outcome = this.member.apply(authChange(action, fields), internalCaller);
-    if (!outcome.ok) throw new Error(`${action} is refused: ${outcome.reason}`);
+    if (!outcome.ok) throw new Error(`${action} was rejected: ${outcome.reason}`);
   }
 
   /** Metadata with a new token. */
@@ -41,11 +41,11 @@ class Scenario {
     return { token: this.#tokens.issue(users.settings, users.user('ann') as User) };
   }
 
-  async run(play: (fixture: Fixture) => Promise<void>): Promise<void> {
+  async run(body: (fixture: Fixture) => Promise<void>): Promise<void> {
     const logins = new Logins(this.member, { tokenTtlMs: ttlMs, bcryptCost: 4 });
     const fixture = await Fixture.start({ member: this.member, logins });
     try {
-      await play(fixture);
+      await body(fixture);
     } finally {
       await fixture.stop();
     }
@@ -86,7 +86,7 @@ export async function passwordChanged(): Promise<void> {
     await watch.next();
     scenario.change('changePassword', { user: 'ann' });
     const ended = await Promise.race([watch.raw.status, pause(streamEndTimeoutMs)]);
-    if (ended === undefined) fail('A1', 'a stream goes on in the name of somebody whose password was changed');
+    if (ended === undefined) fail('A1', 'a stream stayed open after the password of its user changed');
   });
 }
 
@@ -98,9 +98,9 @@ export async function authReenabled(): Promise<void> {
     const { headers } = scenario;
     const read = (): Promise<Uint8Array | Status> =>
       client.raw('/etcdserverpb.KV/Range', wire.RangeRequest.encode({ key: bytes('a') }), headers);
-    if ('code' in (await read())) throw new Error('a good token is refused');
+    if ('code' in (await read())) throw new Error('a valid token was rejected');
     scenario.change('disable');
     scenario.change('enable', { secret: bytes('another key') });
-    if (!('code' in (await read()))) fail('A1', 'a token of an earlier key is taken');
+    if (!('code' in (await read()))) fail('A1', 'a token signed with an earlier key was accepted');
   });
 }

@@ -71,15 +71,15 @@ test(`${count} random requests and compactions get the same responses as from et
 function randomCall(random: Prng, revision: number, compacted: number): [string, Uint8Array] {
   const key = () => bytes(random.pick(keys));
   const around = () => Math.max(-2, random.pick([compacted, revision]) + random.between(-2, 2));
-  const dice = random.below(20);
-  if (dice < 5) return ['KV/Put', wire.PutRequest.encode({ key: key(), value: bytes(`${revision}`), prevKv: true })];
-  if (dice < 8)
+  const roll = random.below(20);
+  if (roll < 5) return ['KV/Put', wire.PutRequest.encode({ key: key(), value: bytes(`${revision}`), prevKv: true })];
+  if (roll < 8)
     return [
       'KV/DeleteRange',
       wire.DeleteRangeRequest.encode({ key: key(), rangeEnd: bytes(random.pick(['', 'z'])), prevKv: true }),
     ];
-  if (dice < 12) return ['KV/Range', wire.RangeRequest.encode({ ...all, revision: around() })];
-  if (dice < 15) {
+  if (roll < 12) return ['KV/Range', wire.RangeRequest.encode({ ...all, revision: around() })];
+  if (roll < 15) {
     const ops: Sparse<RequestOp>[] = random.pick([
       [{ requestRange: { ...all, revision: around() } }, { requestPut: { key: key() } }],
       [{ requestDeleteRange: { key: bytes('a') } }, { requestDeleteRange: { key: bytes('b') } }],
@@ -87,7 +87,7 @@ function randomCall(random: Prng, revision: number, compacted: number): [string,
     ]);
     return ['KV/Txn', wire.TxnRequest.encode({ success: ops })];
   }
-  if (dice < 17) return ['Maintenance/HashKV', wire.HashKVRequest.encode({ revision: around() })];
+  if (roll < 17) return ['Maintenance/HashKV', wire.HashKVRequest.encode({ revision: around() })];
   return ['KV/Compact', wire.CompactionRequest.encode({ revision: around(), physical: random.chance(0.5) })];
 }
 

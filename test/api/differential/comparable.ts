@@ -49,10 +49,10 @@ export function comparableStatus({ code, text }: Status): Status {
 export function skipReason(path: string, message: object): string | undefined {
   if (path.endsWith('/Range')) return hasUnknownSort(message as RangeRequest) ? 'unknown enum' : undefined;
   if (!path.endsWith('/Txn')) return undefined;
-  const ops = [...opsOf(message as TxnRequest)];
+  const ops = [...leafOps(message as TxnRequest)];
   if (ops.some(({ requestRange }) => requestRange && hasUnknownSort(requestRange))) return 'unknown enum';
   if (hasUnknownCompare(message as TxnRequest)) return 'unknown enum';
-  return reusesDeletedKey(ops) && isValid(message as TxnRequest) ? 'keeps what it deletes' : undefined;
+  return reusesDeletedKey(ops) && isValid(message as TxnRequest) ? 'reuses a deleted key' : undefined;
 }
 
 function hasUnknownSort({ sortOrder, sortTarget }: RangeRequest): boolean {
@@ -66,9 +66,9 @@ function hasUnknownCompare({ compare, success, failure }: TxnRequest): boolean {
   );
 }
 
-function* opsOf({ success, failure }: TxnRequest): Generator<RequestOp> {
+function* leafOps({ success, failure }: TxnRequest): Generator<RequestOp> {
   for (const op of [...success, ...failure]) {
-    if (op.requestTxn) yield* opsOf(op.requestTxn);
+    if (op.requestTxn) yield* leafOps(op.requestTxn);
     else yield op;
   }
 }

@@ -5,7 +5,7 @@ import { type Int, toBigInt, toInt64, toNumber } from '../../../src/api/wire/int
 import { type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
 import { type Status, WireClient } from '../wire-client.ts';
 import { comparable, comparableStatus } from './comparable.ts';
-import { placeholderOf, type Step } from './random-calls.ts';
+import { leasePlaceholder, type Step } from './random-calls.ts';
 
 export class ComparedServer {
   readonly #channels: readonly grpc.Client[];
@@ -31,7 +31,7 @@ export class ComparedServer {
   }
 
   /** Runs a step and returns its normalized result. */
-  async do(step: Step): Promise<unknown> {
+  async run(step: Step): Promise<unknown> {
     switch (step.type) {
       case 'unary':
         return await this.#unary(step.path, this.encode(step.path, step.message));
@@ -67,7 +67,7 @@ export class ComparedServer {
     if ('code' in raw) return comparableStatus(raw);
     this.#upToDate = at;
     const response = wire.LeaseGrantResponse.decode(raw);
-    this.#ids.set(placeholderOf(slot), response.ID);
+    this.#ids.set(leasePlaceholder(slot), response.ID);
     this.#names.set(toBigInt(response.ID).toString(), `chosen ${this.#names.size}`);
     return { ...(comparable(response, this.#names) as object), positive: toBigInt(response.ID) > 0n };
   }
@@ -87,8 +87,8 @@ export class ComparedServer {
     stream.send({ createRequest: create });
     const created = await stream.next();
     const put = await client.raw('/etcdserverpb.KV/Put', wire.PutRequest.encode({ key }));
-    const gone = await client.raw('/etcdserverpb.KV/DeleteRange', wire.DeleteRangeRequest.encode({ key }));
-    for (const response of [put, gone]) {
+    const deleted = await client.raw('/etcdserverpb.KV/DeleteRange', wire.DeleteRangeRequest.encode({ key }));
+    for (const response of [put, deleted]) {
       if (!('code' in response)) continue;
       stream.raw.cancel();
       return comparableStatus(response);
@@ -101,8 +101,8 @@ export class ComparedServer {
       responses.push(await stream.next());
     stream.raw.cancel();
     const statuses = responses.map(({ header: _header, fragment: _fragment, events: _events, ...rest }) => rest);
-    const quiet = statuses.filter((one) => one.created || one.canceled);
-    return comparable({ told: quiet, events: responses.flatMap((one) => one.events) }, this.#names);
+    const lifecycle = statuses.filter((one) => one.created || one.canceled);
+    return comparable({ statuses: lifecycle, events: responses.flatMap((one) => one.events) }, this.#names);
   }
 
   #client(at: number): WireClient {
@@ -119,7 +119,7 @@ export class ComparedServer {
     if (typeof value === 'number') {
       const known = this.#ids.get(value);
       if (known !== undefined) return known;
-      return value >= placeholderOf(0) && value < placeholderOf(9) ? toInt64(424_242n) : value;
+      return value >= leasePlaceholder(0) && value < leasePlaceholder(9) ? toInt64(424_242n) : value;
     }
     if (Array.isArray(value)) return value.map((item) => this.#resolveIds(item));
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;

@@ -1,6 +1,6 @@
 /**
- * The same scripted calls of locks and elections to a real etcd and to us: codes, texts, keys, revisions, leases must be equal
- * (C70, C71). Ids that a server chose are masked. Runs where `etcd` is installed.
+ * Sends the same Lock and Election requests to etcd and leasehold. Codes, error texts, keys, revisions and leases must be equal (C70, C71).
+ * Server-assigned ids are masked. Requires `etcd`.
  * @module-tag slow
  */
 import * as grpc from '@grpc/grpc-js';
@@ -51,7 +51,7 @@ const calls: readonly (readonly [string, Fields, 'leaves'?])[] = [
   ['Lock/Unlock', { key: 'nobody' }],
   ['Lock/Unlock', { key: '' }],
   ['Lock/Unlock', {}],
-  // Waits for 0x1f: one revision in, one out.
+  // This call waits behind 0x1f. Joining and leaving the queue take one revision each.
   ['Lock/Lock', { name: 'm', lease: 0x20 }, 'leaves'],
   ['KV/Range', { key: 'm/', rangeEnd: 'm0' }],
   ['Lock/Unlock', { key: 'm/1f' }],
@@ -138,7 +138,7 @@ test('C70, C71: every scripted call gets the same response as from etcd', {
 
 test('C71: an observer receives the same responses as from etcd', { tags: ['etcd'], timeout: 60_000 }, async () => {
   const streams = [etcd.client, fixture.client()].map((client) => ({ client, observer: observe(client, 'o') }));
-  // Each change waits until it was seen: etcd leaves out what happens while it looks for the next leader.
+  // Each change must be observed before the next one, because etcd skips changes while it looks for the next leader.
   const changes: readonly (readonly [string, Fields, boolean])[] = [
     ['KV/Put', { key: 'o/a', value: 'A1' }, true],
     ['KV/Put', { key: 'o/b', value: 'B1' }, false],

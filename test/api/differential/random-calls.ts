@@ -34,15 +34,15 @@ export interface ObservedState {
   revision: number;
   compacted: number;
   /** Whether there are too many keys for Go's sort to be stable. */
-  crowded: boolean;
+  hasManyKeys: boolean;
 }
 
 const slots = [0, 1, 2];
 /** Stands for the id that the server gave the lease of a slot. */
-export const placeholderOf = (slot: number): number => 0x7eed_0000 + slot;
+export const leasePlaceholder = (slot: number): number => 0x7eed_0000 + slot;
 
 const keys = ['a', 'b', 'c', 'a\xff', 'k/1', 'k/2', 'k/3'];
-const ends = ['', '', '\0', 'b', 'c', 'l', 'z', 'a', 'k0'];
+const rangeEnds = ['', '', '\0', 'b', 'c', 'l', 'z', 'a', 'k0'];
 const everything = { key: bytes('\0'), rangeEnd: bytes('\0') };
 const chosenIds: readonly Int[] = [7, 8, 9, 99, -1, toInt64(2n ** 63n - 1n), toInt64(-(2n ** 63n))];
 /** Methods that can take arbitrary requests, because their results do not depend on timing. */
@@ -56,7 +56,7 @@ export class RandomCalls {
   readonly #random: Prng;
   /** The raised alarms, possibly with duplicates. */
   readonly #alarms: { readonly memberID: number; readonly alarm: number }[] = [];
-  readonly seen: ObservedState = { revision: 1, compacted: 0, crowded: false };
+  readonly seen: ObservedState = { revision: 1, compacted: 0, hasManyKeys: false };
 
   constructor(random: Prng) {
     this.#random = random;
@@ -64,8 +64,8 @@ export class RandomCalls {
 
   next(): { readonly kind: string; readonly step: Step } {
     const random = this.#random;
-    if (this.seen.crowded) {
-      this.seen.crowded = false;
+    if (this.seen.hasManyKeys) {
+      this.seen.hasManyKeys = false;
       return { kind: 'DeleteRange', step: unary('KV/DeleteRange', everything) };
     }
     // An alarm rejects most requests, so disarm it soon.
@@ -132,7 +132,7 @@ export class RandomCalls {
   }
 
   #lease(): Int {
-    return this.#random.chance(0.2) ? placeholderOf(this.#random.pick(slots)) : this.#chosenId();
+    return this.#random.chance(0.2) ? leasePlaceholder(this.#random.pick(slots)) : this.#chosenId();
   }
 
   /** Returns a revision, usually near the current one. */
@@ -148,7 +148,7 @@ export class RandomCalls {
     const bound = (): Int => (random.chance(0.9) ? 0 : random.chance(0.1) ? -5 : this.#revision());
     return {
       key: this.#key(),
-      rangeEnd: bytes(random.pick(ends)),
+      rangeEnd: bytes(random.pick(rangeEnds)),
       limit: random.chance(0.6) ? 0 : random.pick<Int>([1, 2, 3, 5, -1, toInt64(2n ** 63n - 1n)]),
       revision: random.chance(inTxn ? 0.9 : 0.6) ? 0 : this.#revision(),
       sortOrder: random.below(3),
@@ -180,14 +180,14 @@ export class RandomCalls {
     const random = this.#random;
     return {
       key: this.#key(),
-      rangeEnd: bytes(random.chance(0.7) ? '' : random.pick(ends)),
+      rangeEnd: bytes(random.chance(0.7) ? '' : random.pick(rangeEnds)),
       prevKv: random.chance(0.5),
     };
   }
 
   #txn(depth: number): Sparse<TxnRequest> {
     const random = this.#random;
-    if (depth === 1 && random.chance(0.01)) return this.#wide();
+    if (depth === 1 && random.chance(0.01)) return this.#largeTxn();
     const list = <Item>(make: () => Item, max: number) => Array.from({ length: random.below(max) }, make);
     // During an alarm, etcd overlooks puts in nested txns.
     const depthMax = this.#alarms.length > 0 ? 1 : 5;
@@ -199,14 +199,14 @@ export class RandomCalls {
       return kind < 199 ? { requestDeleteRange: this.#delete() } : {};
     };
     const readOnly = random.chance(0.15);
-    const most = random.chance(0.5) ? 3 : 6;
+    const opsMax = random.chance(0.5) ? 3 : 6;
     const ops = (): Sparse<RequestOp>[] =>
-      readOnly ? list(() => ({ requestRange: this.#range(true) }), most) : list(op, most);
+      readOnly ? list(() => ({ requestRange: this.#range(true) }), opsMax) : list(op, opsMax);
     return { compare: list(() => this.#compare(), 3), success: ops(), failure: ops() };
   }
 
   /** Returns a txn near the limit on operations or depth. */
-  #wide(): Sparse<TxnRequest> {
+  #largeTxn(): Sparse<TxnRequest> {
     const random = this.#random;
     let message: Sparse<TxnRequest> = { success: [{ requestRange: { key: bytes('a') } }] };
     const width = random.pick([1, 1, 2, 10]);
@@ -230,7 +230,7 @@ export class RandomCalls {
     ];
     return {
       key: this.#key(),
-      rangeEnd: bytes(random.chance(0.7) ? '' : random.pick(ends)),
+      rangeEnd: bytes(random.chance(0.7) ? '' : random.pick(rangeEnds)),
       result: random.below(4),
       target,
       ...operands[random.chance(0.9) ? target : random.below(5)],

@@ -27,7 +27,7 @@ const progressIntervalMs = 100;
 const fenceId = 100_000;
 const fenceKey = '~fence';
 /** Watchers from this id on only mark a position in the stream. */
-const firstMarkId = fenceId + 1;
+const firstMarkerId = fenceId + 1;
 
 let fixture: Fixture;
 let etcd: RealEtcd | undefined;
@@ -51,7 +51,7 @@ class Side {
   readonly #stream: ReturnType<WireClient['watch']>;
   readonly #responses: WatchResponse[] = [];
   #fences = 0;
-  #marks = 0;
+  #markerCount = 0;
 
   constructor(client: WireClient) {
     this.#client = client;
@@ -71,7 +71,7 @@ class Side {
   /** Sends a request and waits until the server has processed it, by creating a marker watcher after it. */
   async send(request: Sparse<WatchRequest>): Promise<void> {
     this.#stream.send(request);
-    const watchId = firstMarkId + this.#marks++;
+    const watchId = firstMarkerId + this.#markerCount++;
     this.#stream.send({ createRequest: { key: bytes('~mark'), watchId } });
     await this.#until(
       () => this.#responses.some((each) => toNumber(each.watchId) === watchId),
@@ -86,7 +86,7 @@ class Side {
     const fences = ++this.#fences;
     await this.#until(
       () => this.#responses.filter((each) => toNumber(each.watchId) === fenceId && !each.created).length >= fences,
-      'the fence has come',
+      'the fence event arrives',
     );
   }
 
@@ -142,7 +142,7 @@ class Side {
 }
 
 /** Connects to both servers and creates their fence watchers. */
-async function bothSides(): Promise<readonly [Side, Side]> {
+async function connectBoth(): Promise<readonly [Side, Side]> {
   if (channel === undefined) throw new Error('there is no etcd');
   const sides = [new Side(fixture.client()), new Side(new WireClient(channel))] as const;
   for (const side of sides) await side.send({ createRequest: { key: bytes(fenceKey), watchId: fenceId } });
@@ -169,7 +169,7 @@ test(`${stepsMax} random steps: every watcher receives the same as from etcd`, {
   timeout: 240_000,
 }, async () => {
   const random = new Prng(seed, 'watch-differential');
-  const [ours, theirs] = await bothSides();
+  const [ours, theirs] = await connectBoth();
   let revision = fixture.member.state.revision;
   let events = 0;
   let compacted = 0;
@@ -199,30 +199,30 @@ test(`${stepsMax} random steps: every watcher receives the same as from etcd`, {
 });
 
 const keys = ['a', 'b', 'b\0', 'c', 'k/1', 'k/2', 'k/3', '\0'];
-const ends = ['', '', '', '\0', 'b', 'c', 'l', 'a'];
+const rangeEnds = ['', '', '', '\0', 'b', 'c', 'l', 'a'];
 const leases = [7, 8, 9];
 
 function randomStep(random: Prng, revision: number): Step {
-  const dice = random.below(21);
-  if (dice < 6) return { type: 'create', create: randomCreate(random, revision) };
-  if (dice < 8) return { type: 'cancel', watchId: random.below(25) };
+  const roll = random.below(21);
+  if (roll < 6) return { type: 'create', create: randomCreate(random, revision) };
+  if (roll < 8) return { type: 'cancel', watchId: random.below(25) };
   const put = () => ({
     key: bytes(random.pick(keys)),
     value: bytes(random.pick(['', '1', '2', '3'])),
     lease: random.pick([0, 0, ...leases]),
   });
-  const del = () => ({ key: bytes(random.pick(keys)), rangeEnd: bytes(random.pick(ends)) });
+  const del = () => ({ key: bytes(random.pick(keys)), rangeEnd: bytes(random.pick(rangeEnds)) });
   const write = (name: string, request: Uint8Array): Step => ({ type: 'write', name, request });
-  if (dice === 20) {
+  if (roll === 20) {
     // Usually an old revision, sometimes the current or a future one.
     const to = random.pick([random.between(1, revision), random.between(1, revision), revision, revision + 1]);
     return write('KV/Compact', wire.CompactionRequest.encode({ revision: Math.floor(to * random.pick([0.5, 1])) }));
   }
-  if (dice < 13) return write('KV/Put', wire.PutRequest.encode(put()));
-  if (dice < 15) return write('KV/DeleteRange', wire.DeleteRangeRequest.encode(del()));
+  if (roll < 13) return write('KV/Put', wire.PutRequest.encode(put()));
+  if (roll < 15) return write('KV/DeleteRange', wire.DeleteRangeRequest.encode(del()));
   const ID = random.pick(leases);
-  if (dice === 15) return write('Lease/LeaseGrant', wire.LeaseGrantRequest.encode({ ID, TTL: 100_000 }));
-  if (dice === 16) return write('Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID }));
+  if (roll === 15) return write('Lease/LeaseGrant', wire.LeaseGrantRequest.encode({ ID, TTL: 100_000 }));
+  if (roll === 16) return write('Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID }));
   const op = () => (random.chance(0.7) ? { requestPut: put() } : { requestDeleteRange: del() });
   return write('KV/Txn', wire.TxnRequest.encode({ success: Array.from({ length: random.below(5) }, op) }));
 }
@@ -231,7 +231,7 @@ function randomCreate(random: Prng, revision: number): Sparse<WatchCreateRequest
   const start = random.pick(['next', 'next', 'past', 'past', 'future', 'first']);
   return {
     key: bytes(random.pick([...keys, ''])),
-    rangeEnd: bytes(random.pick(ends)),
+    rangeEnd: bytes(random.pick(rangeEnds)),
     startRevision:
       { next: 0, past: random.between(1, revision), future: revision + random.below(6), first: 1 }[start] ?? 0,
     filters: random.pick([[], [], [], [0], [1], [0, 1], [0, 0, 7]]),
@@ -245,7 +245,7 @@ test('C77: the revoke of 20,000 keys of 200 bytes is fragmented as in etcd', {
   tags: ['etcd'],
   timeout: 240_000,
 }, async () => {
-  const [ours, theirs] = await bothSides();
+  const [ours, theirs] = await connectBoth();
   const prefix = { key: bytes('C77/'), rangeEnd: bytes('C770') };
   const leased = wire.LeaseGrantRequest.encode({ ID: 77, TTL: 100_000 });
   const keyOf = (at: number) => bytes(`C77/${String(at).padStart(196, '0')}`);
@@ -260,7 +260,7 @@ test('C77: the revoke of 20,000 keys of 200 bytes is fragmented as in etcd', {
     await side.call('Lease/LeaseRevoke', wire.LeaseRevokeRequest.encode({ ID: 77 }));
     const receivedCount = () => side.eventResponses.reduce((sum, { events }) => sum + events.length, 0);
     // etcd measures a fragment again for every event that it adds, which takes many seconds.
-    await until(() => receivedCount() >= 40_000, 'all came', 150_000);
+    await until(() => receivedCount() >= 40_000, 'all events arrive', 150_000);
   }
   const sides = [ours, theirs].map((side) => {
     const parts = (id: number) => side.eventResponses.filter(({ watchId }) => toNumber(watchId) === id);
@@ -287,7 +287,7 @@ test('C77: the revoke of 20,000 keys of 200 bytes is fragmented as in etcd', {
 test('periodic progress goes to the idle watchers that requested it', {
   tags: ['etcd'],
 }, async () => {
-  const [ours, theirs] = await bothSides();
+  const [ours, theirs] = await connectBoth();
   const notified = [];
   for (const side of [ours, theirs]) {
     await side.send({ createRequest: { key: bytes('p'), watchId: 1 } });
@@ -299,9 +299,9 @@ test('periodic progress goes to the idle watchers that requested it', {
         ({ watchId, created, events }) =>
           toNumber(watchId) > 0 && toNumber(watchId) < fenceId && !created && events.length === 0,
       );
-    const ofBoth = () =>
+    const areBothNotified = () =>
       [2, 3].every((id) => notifications().filter(({ watchId }) => toNumber(watchId) === id).length >= 3);
-    await until(ofBoth, 'each has three notifications');
+    await until(areBothNotified, 'each has three notifications');
     notified.push(new Set(notifications().map(({ watchId }) => toNumber(watchId))));
   }
   expect(notified).toEqual([new Set([2, 3]), new Set([2, 3])]);

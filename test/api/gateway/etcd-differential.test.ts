@@ -82,7 +82,7 @@ async function compare(path: string, body: string | Buffer, options: HttpOptions
 }
 
 const a = '"key":"YQ=="';
-const chosen: readonly [string, string | Buffer, HttpOptions?][] = [
+const handPicked: readonly [string, string | Buffer, HttpOptions?][] = [
   ...['', '  ', '[]', '"x"', '5', '5x', '-', 'true', 'tru', '{', '{"key"', '{}{}', `{${a}} trailing`, `{${a},}`].map(
     (body): [string, string] => ['/v3/kv/range', body],
   ),
@@ -174,16 +174,16 @@ const chosen: readonly [string, string | Buffer, HttpOptions?][] = [
   ['/v3/kv/put', `{${a},"value":"${'A'.repeat(4_000_000)}"}`],
 ];
 
-test(`${chosen.length} hand-picked requests`, { tags: ['etcd'], timeout: 120_000 }, async () => {
-  for (const [path, body, options] of chosen) await compare(path, body, options);
+test(`${handPicked.length} hand-picked requests`, { tags: ['etcd'], timeout: 120_000 }, async () => {
+  for (const [path, body, options] of handPicked) await compare(path, body, options);
 });
 
 test(`${count} random requests, a third of them mutated`, { tags: ['etcd'], timeout: 240_000 }, async () => {
   const random = new Prng(seed, 'gateway');
-  for (let at = 0; at < count; at++) {
+  for (let i = 0; i < count; i++) {
     const mutated = random.chance(0.33);
     const [path, json] = randomCall(random, mutated);
-    await compare(path, mutated ? mutateText(json, random) : json, {}, `seed ${seed}, request ${at}:`);
+    await compare(path, mutated ? mutateText(json, random) : json, {}, `seed ${seed}, request ${i}:`);
   }
 });
 
@@ -196,9 +196,9 @@ test('watches produce the same lines for the same writes', { tags: ['etcd'] }, a
   ];
   const open = (port: number) => requests.map((body) => HttpStream.post(port, '/v3/watch', body));
   const [theirs, ours] = [open(etcd.port), open(fixture.port)];
-  const firsts = [2, 1, 1, 1];
+  const initialChunks = [2, 1, 1, 1];
   for (const streams of [theirs, ours])
-    await Promise.all(streams.map((stream, at) => stream.waitForChunks(firsts[at] ?? 0)));
+    await Promise.all(streams.map((stream, i) => stream.waitForChunks(initialChunks[i] ?? 0)));
   for (const [path, body] of [
     ['/v3/kv/put', '{"key":"dw==","value":"MQ=="}'],
     ['/v3/kv/put', '{"key":"d3g=","value":"Mg=="}'],
@@ -208,10 +208,10 @@ test('watches produce the same lines for the same writes', { tags: ['etcd'] }, a
     await compare(path, body);
   }
   const events = [2 + 4, 1 + 1, 1, 1];
-  for (const [at, total] of events.entries()) {
+  for (const [i, total] of events.entries()) {
     // etcd also sends one chunk per small message. It uses two for large ones.
-    const [expected, got] = await Promise.all([theirs[at]?.waitForChunks(total), ours[at]?.waitForChunks(total)]);
-    expect(got?.map(normalize), requests[at]).toEqual(expected?.map(normalize));
+    const [expected, actual] = await Promise.all([theirs[i]?.waitForChunks(total), ours[i]?.waitForChunks(total)]);
+    expect(actual?.map(normalize), requests[i]).toEqual(expected?.map(normalize));
   }
   for (const stream of [...theirs, ...ours]) stream.destroy();
 });

@@ -104,7 +104,7 @@ describe('calls', () => {
       status: 200,
       body: `{"result":{"blob":"YWJj","version":"3.7.0"}}\n{"result":{"blob":"${hash}","version":"3.7.0"}}\n`,
     });
-    fixture.member.snapshotData = { pieces: [], failure: rpcError('imageUnreadable') };
+    fixture.member.snapshotData = { pieces: [], failure: rpcError('backendUnreadable') };
     expect((await post('/v3/maintenance/snapshot', {}))[1]).toMatchObject({
       error: { grpc_code: 14, code: 14, http_code: 503, http_status: 'Service Unavailable' },
     });
@@ -113,8 +113,8 @@ describe('calls', () => {
   test('Grpc-Metadata-Hasleader requires a leader', async () => {
     fixture.member.leader = 0n;
     const headers = { 'grpc-metadata-hasleader': 'true' };
-    const refused = errorBody(14, 'etcdserver: no leader');
-    expect(await post('/v3/kv/range', { key: base64('a') }, { headers })).toEqual([503, refused]);
+    const noLeader = errorBody(14, 'etcdserver: no leader');
+    expect(await post('/v3/kv/range', { key: base64('a') }, { headers })).toEqual([503, noLeader]);
     const [status, body] = await post('/v3/watch', { create_request: { key: base64('a') } }, { headers });
     expect([status, body]).toMatchObject([503, { error: { grpc_code: 14, message: 'etcdserver: no leader' } }]);
   });
@@ -133,8 +133,8 @@ describe('errors', () => {
     ['overloaded', 'etcdserver: too many requests', 8, 429],
     ['noSpace', 'etcdserver: mvcc: database space exceeded', 8, 429],
   ];
-  test.each(table)('%s', async (why, text, code, status) => {
-    fixture.member.failWith = why as 'noLeader';
+  test.each(table)('%s', async (reason, text, code, status) => {
+    fixture.member.failWith = reason as 'noLeader';
     expect(await post('/v3/kv/put', { key: base64('a') })).toEqual([status, errorBody(code, text)]);
   });
 
@@ -163,13 +163,13 @@ describe('errors', () => {
 
 describe('deadlines', () => {
   test('handles invalid, expired and valid Grpc-Timeout values', async () => {
-    const within = (timeout: string) => post('/v3/lease/leases', {}, { headers: { 'grpc-timeout': timeout } });
+    const postWithTimeout = (timeout: string) => post('/v3/lease/leases', {}, { headers: { 'grpc-timeout': timeout } });
     for (const bad of ['5', '5x', 'S', '1.5S']) {
-      expect(await within(bad)).toEqual([400, errorBody(3, `invalid grpc-timeout: ${bad}`)]);
+      expect(await postWithTimeout(bad)).toEqual([400, errorBody(3, `invalid grpc-timeout: ${bad}`)]);
     }
     for (const expired of ['1n', '-1S', '0H'])
-      expect(await within(expired)).toEqual([504, errorBody(4, 'context deadline exceeded')]);
-    for (const good of ['10S', '99999999H']) expect((await within(good))[0]).toBe(200);
+      expect(await postWithTimeout(expired)).toEqual([504, errorBody(4, 'context deadline exceeded')]);
+    for (const good of ['10S', '99999999H']) expect((await postWithTimeout(good))[0]).toBe(200);
   });
 
   test('a stream reports its deadline as an error response, or as its last line', async () => {
@@ -206,7 +206,7 @@ describe('limits', () => {
   });
 
   test('a long list of lease keys is complete and sent incrementally', async () => {
-    const keys = Array.from({ length: 3_000 }, (_, at) => `of/a/lease/with/very/many/keys/${10_000 + at}`);
+    const keys = Array.from({ length: 3_000 }, (_, i) => `of/a/lease/with/very/many/keys/${10_000 + i}`);
     fixture.member.apply({ type: 'grant', id: 77n, ttlMs: 60_000 });
     for (const key of keys) fixture.member.apply(putCommand(key, 'v', { lease: 77n }));
     const result = await fetch(`http://127.0.0.1:${fixture.port}/v3/lease/timetolive`, {
@@ -220,14 +220,14 @@ describe('limits', () => {
   test('a stream message above the JSON size limit becomes an error', { tags: ['slow'], timeout: 60_000 }, async () => {
     const values = 4;
     const value = 'x'.repeat((jsonResponseCharsMax / values / 4) * 3);
-    for (let at = 0; at < values; at++) fixture.member.put(`long/${at}`, value);
+    for (let i = 0; i < values; i++) fixture.member.put(`long/${i}`, value);
     const all = { key: base64('long/'), range_end: base64('long0') };
-    const text = rpcError('answerTooLarge').message;
+    const text = rpcError('responseTooLarge').message;
     const stream = HttpStream.open(fixture.port, '/v3/watch');
     stream.send(JSON.stringify({ create_request: { ...all, prev_kv: true } }));
     await stream.waitForChunks(1);
-    const more = { rangeEnd: Buffer.from('long0'), prevKv: false };
-    fixture.member.apply({ type: 'deleteRange', key: Buffer.from('long/'), ...more });
+    const fields = { rangeEnd: Buffer.from('long0'), prevKv: false };
+    fixture.member.apply({ type: 'deleteRange', key: Buffer.from('long/'), ...fields });
     expect((await stream.waitForChunks(2))[1]).toContain(text);
     stream.destroy();
   });
@@ -267,7 +267,7 @@ describe('limits', () => {
 });
 
 test('a large range is chunked and has the same JSON as a small one', async () => {
-  for (let at = 0; at < 400; at++) fixture.member.put(`long/${String(at).padStart(3, '0')}`, 'v'.repeat(1_000));
+  for (let i = 0; i < 400; i++) fixture.member.put(`long/${String(i).padStart(3, '0')}`, 'v'.repeat(1_000));
   const [key, rangeEnd] = ['long/', 'long0'].map((text) => Buffer.from(text).toString('base64'));
   const response = await fetch(`http://127.0.0.1:${fixture.port}/v3/kv/range`, {
     method: 'POST',

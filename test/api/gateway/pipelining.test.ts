@@ -48,7 +48,7 @@ const calls = 60;
 const valueBytes = 512 * 1024;
 const requestLargeValues = (client: Client): void => {
   fixture.member.put('big', 'x'.repeat(valueBytes));
-  for (let at = 0; at < calls; at++) client.post('/v3/kv/range', { key: base64('big') });
+  for (let i = 0; i < calls; i++) client.post('/v3/kv/range', { key: base64('big') });
 };
 
 test('unread responses are delayed and arrive once the client reads', async () => {
@@ -75,7 +75,7 @@ test('exceeding the total send budget closes the connection', async () => {
 test('a client that requests pages without reading them is disconnected', { tags: ['slow'] }, async () => {
   await start({ accept: { unreadBytesPerConnectionMax: 1024 * 1024 } });
   const client = new Client(fixture.port);
-  for (let at = 0; at < 150; at++) client.socket.write('GET /metrics HTTP/1.1\r\nHost: m\r\n\r\n');
+  for (let i = 0; i < 150; i++) client.socket.write('GET /metrics HTTP/1.1\r\nHost: m\r\n\r\n');
   const other = new Client(fixture.port);
   other.socket.resume().write('GET /version HTTP/1.1\r\nHost: m\r\n\r\n');
   await until(() => other.count('HTTP/1.1 200 ') === 1, 'the other is served');
@@ -107,7 +107,7 @@ const watch = { create_request: { key: base64('k') } };
 test('pipelined RPCs end with their connection', async () => {
   await start();
   const client = new Client(fixture.port);
-  for (let at = 0; at < 3; at++) client.post('/v3/watch', watch);
+  for (let i = 0; i < 3; i++) client.post('/v3/watch', watch);
   await until(() => fixture.member.hub.count === 3, 'all watch');
   client.socket.resetAndDestroy();
   await until(() => fixture.member.hub.count === 0, 'no watcher is left');
@@ -145,18 +145,21 @@ test('a response queued behind a watch does not extend the half-close timeout', 
   await until(() => fixture.member.hub.count === 0, 'no watcher is left');
 });
 
-test.each(['resetAndDestroy', 'end'] as const)('a lock behind another call leaves no key after %s', async (leave) => {
-  await start({ http: { halfClosedMs: 600_000 } });
-  const { member } = fixture;
-  for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 60_000 });
-  await httpRequest(fixture.port, '/v3/lock/lock', JSON.stringify({ name: base64('m'), lease: 1 }));
-  const client = new Client(fixture.port);
-  client.post('/v3/watch', watch);
-  client.post('/v3/lock/lock', { name: base64('m'), lease: 2 });
-  await until(() => member.state.keyCount === 2 && member.hub.count > 1, 'it waits');
-  client.socket[leave]();
-  await until(() => member.state.keyCount === 1, 'its key is gone');
-});
+test.each(['resetAndDestroy', 'end'] as const)(
+  'a lock behind another call leaves no key after %s',
+  async (disconnect) => {
+    await start({ http: { halfClosedMs: 600_000 } });
+    const { member } = fixture;
+    for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 60_000 });
+    await httpRequest(fixture.port, '/v3/lock/lock', JSON.stringify({ name: base64('m'), lease: 1 }));
+    const client = new Client(fixture.port);
+    client.post('/v3/watch', watch);
+    client.post('/v3/lock/lock', { name: base64('m'), lease: 2 });
+    await until(() => member.state.keyCount === 2 && member.hub.count > 1, 'it waits');
+    client.socket[disconnect]();
+    await until(() => member.state.keyCount === 1, 'its key is gone');
+  },
+);
 
 test('a body that arrives after its deadline does not disable the idle timeout', async () => {
   await start({ http: { idleMs: 200 } });

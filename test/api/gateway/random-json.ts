@@ -72,9 +72,9 @@ const mutationChars = [
 export function mutateText(text: string, random: Prng): string {
   let mutated = text;
   for (let edits = random.between(1, 3); edits > 0; edits--) {
-    const at = random.below(mutated.length + 1);
+    const offset = random.below(mutated.length + 1);
     const replacement = random.chance(0.3) ? '' : random.pick(mutationChars);
-    mutated = mutated.slice(0, at) + replacement + mutated.slice(random.chance(0.5) ? at : at + 1);
+    mutated = mutated.slice(0, offset) + replacement + mutated.slice(random.chance(0.5) ? offset : offset + 1);
   }
   return mutated;
 }

@@ -29,8 +29,8 @@ const put = (key: string, value: string, lease = 0n): unknown =>
     ignoreValue: false,
     ignoreLease: false,
   } as Parameters<typeof fixture.member.apply>[0]);
-const watchBody = (more = ''): string =>
-  `{"create_request":{"key":"${base64('/service/')}","range_end":"MA=="${more}}}`;
+const watchBody = (extraFields = ''): string =>
+  `{"create_request":{"key":"${base64('/service/')}","range_end":"MA=="${extraFields}}}`;
 
 test('a watch sends one chunk per line and stays open after the request body ends', async () => {
   fixture.member.apply({ type: 'grant', id: 9_041_998_819_061_072_648n, ttlMs: 5_000 });
@@ -84,7 +84,7 @@ test('an unread watch is paused and loses no events', { tags: ['slow'] }, async 
   const watch = HttpStream.post(fixture.port, '/v3/watch', watchBody());
   await watch.waitForChunks(1);
   watch.socket.pause();
-  for (let at = 0; at < 200; at++) put(`/service/${at}`, 'x'.repeat(60_000));
+  for (let i = 0; i < 200; i++) put(`/service/${i}`, 'x'.repeat(60_000));
   await new Promise((resolve) => setTimeout(resolve, 50));
   watch.socket.resume();
   let seen = 0;
@@ -148,7 +148,7 @@ test('a keep-alive fails with 503 without a leader', async () => {
 
 test('a burst of keep-alives above the in-flight limit gets all responses', async () => {
   await start({ keepAlivesPerStream: 10 });
-  const body = Array.from({ length: 1_000 }, (_, at) => `{"ID":${at + 1}}`).join('');
+  const body = Array.from({ length: 1_000 }, (_, i) => `{"ID":${i + 1}}`).join('');
   const response = await httpRequest(fixture.port, '/v3/lease/keepalive', body);
   expect(response.body.trimEnd().split('\n')).toHaveLength(1_000);
 });
@@ -169,10 +169,10 @@ test('disconnected clients leave no watchers, keep-alives or connections behind'
   tags: ['slow'],
 }, async () => {
   fixture.member.held.set(7n, []);
-  const streams = Array.from({ length: 30 }, (_, at) => {
-    if (at % 3 === 0) return HttpStream.post(fixture.port, '/v3/watch', watchBody());
-    const stream = HttpStream.open(fixture.port, at % 3 === 1 ? '/v3/lease/keepalive' : '/v3/kv/put');
-    stream.send(at % 3 === 1 ? '{"ID":7}' : '{"key":"');
+  const streams = Array.from({ length: 30 }, (_, i) => {
+    if (i % 3 === 0) return HttpStream.post(fixture.port, '/v3/watch', watchBody());
+    const stream = HttpStream.open(fixture.port, i % 3 === 1 ? '/v3/lease/keepalive' : '/v3/kv/put');
+    stream.send(i % 3 === 1 ? '{"ID":7}' : '{"key":"');
     return stream;
   });
   await until(() => fixture.member.hub.count === 10 && fixture.member.held.get(7n)?.length === 10, 'all are there');

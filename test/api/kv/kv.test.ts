@@ -62,7 +62,7 @@ describe('valid requests', () => {
     await Promise.all(calls);
   });
 
-  test('put, read, delete: header, revisions, prev_kv', async () => {
+  test('Put, Range and DeleteRange return the expected headers, revisions and prev_kv', async () => {
     const before = fixture.member.state.revision;
     const first = await put({ key: key('kv/a'), value: bytes('1') });
     expect(toNumber(first.header?.revision ?? 0)).toBe(before + 1);
@@ -96,11 +96,11 @@ describe('valid requests', () => {
     expect((await range({ key: key('neg'), revision: -5 })).kvs).toHaveLength(1);
   });
 
-  test('range_end below key: nothing, no error', async () => {
+  test('a range_end below the key returns no keys and no error', async () => {
     expect(toNumber((await range({ key: key('b'), rangeEnd: key('a') })).count)).toBe(0);
   });
 
-  test('a txn takes its branch in one revision; inner headers hold the revision alone', async () => {
+  test('a txn runs its branch in one revision, and inner headers contain only the revision', async () => {
     const done = await txn({
       compare: [{ key: key('t/1'), target: 1, result: 0, createRevision: 0 }],
       success: [putOp('t/1'), { requestRange: { key: key('t/1') } }, deleteOp('t/none')],
@@ -123,7 +123,7 @@ describe('valid requests', () => {
     expect((await txn({ compare: [{ key: key('no'), target: 0, createRevision: 2 }] })).succeeded).toBe(true);
   });
 
-  test('compare on the lease', async () => {
+  test('a txn can compare the lease of a key', async () => {
     fixture.member.apply({ type: 'grant', id: 55n, ttlMs: 60_000 });
     await put({ key: key('owned'), lease: 55 });
     const owned = (lease: number, result: number) =>
@@ -270,7 +270,7 @@ describe('rejected requests', () => {
     await expect(put({ key: key('small') })).resolves.toBeDefined();
   });
 
-  test('malformed: Internal; unknown method: Unimplemented', async () => {
+  test('a malformed request fails with Internal, and an unknown method with Unimplemented', async () => {
     expect(await client.raw('/etcdserverpb.KV/Put', bytes('\x0a\x05k'))).toEqual({
       code: 13,
       text: 'grpc: error unmarshalling request',
@@ -287,8 +287,8 @@ describe('an unavailable member', () => {
     ['timedOut', 14, 'etcdserver: request timed out'],
     ['unknown', 14, 'etcdserver: request timed out'],
     ['stopped', 14, 'etcdserver: server stopped'],
-  ] as const)('%s', async (why, code, message) => {
-    fixture.member.failWith = why;
+  ] as const)('%s', async (reason, code, message) => {
+    fixture.member.failWith = reason;
     await expect(put({ key: key('a') })).rejects.toEqual({ code, text: message });
     await expect(range({ key: key('a') })).rejects.toEqual({ code, text: message });
   });

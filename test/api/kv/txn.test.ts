@@ -77,15 +77,15 @@ describe('a nested txn', () => {
     ['put inside, deleted outside', [inner([put('k')]), del('j', 'l')]],
     ['deleted inside, put outside', [put('k'), inner([], [del('k')])]],
     ['deleted in one txn, put in a later one', [inner([del('k')]), inner([put('k')])]],
-    ['two deep', [inner([inner([put('k')])]), inner([inner([], [inner([put('k')])])])]],
-    ['within the one inside', [inner([], [put('k'), put('k')])]],
+    ['put in two deeply nested txns', [inner([inner([put('k')])]), inner([inner([], [inner([put('k')])])])]],
+    ['put twice in a nested txn', [inner([], [put('k'), put('k')])]],
   ])('rejects a key that is %s', async (_, success) => {
     await expect(txn({ success })).rejects.toEqual(duplicate);
     await expect(txn({ failure: success })).rejects.toEqual(duplicate);
   });
 
   test.each([
-    ['put in both branches of the one inside', [inner([put('k')], [put('k')])]],
+    ['put in both branches of a nested txn', [inner([put('k')], [put('k')])]],
     ['put in one branch and deleted in the other', [inner([put('k')], [del('k')])]],
     ['deleted in one branch and put in the other', [inner([del('k')], [put('k')])]],
     ['put in one txn, deleted in a later one', [inner([put('k')]), inner([del('k')])]],

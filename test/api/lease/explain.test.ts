@@ -45,7 +45,7 @@ const expire = (member: FakeMember, id: bigint): void => {
   });
 };
 
-test('reports the keys and client of a live lease, and the cause of an ended one', async () => {
+test('reports the keys and client of a live lease, and whether a removed lease expired or was revoked', async () => {
   const { member } = fixture;
   for (const id of [5n, 6n, 7n]) member.apply({ type: 'grant', id, ttlMs: 9_000 });
   member.apply(put('a', 'v', { lease: 5n }));
@@ -67,7 +67,7 @@ test('reports the keys and client of a live lease, and the cause of an ended one
   expect([renewals.address, renewals.client]).toEqual([alive.renewals.address, 1]);
   expect(toNumber(renewals.backAgoMs)).toBe(0);
   await renew(5);
-  // A minute has passed since its end.
+  // A minute has passed since the expiry.
   member.leaseHistory.observe(1n, { hostMs: member.leaseHistory.nowMs + 60_000, stalledMs: 0 });
   const late = (await explain(5)).renewals;
   expect([toNumber(late.backAgoMs) > 0, toNumber(late.lastAgoMs) > toNumber(late.backAgoMs)]).toEqual([true, true]);
@@ -146,12 +146,12 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   expect([first.pings, stateOf(1n)]).toEqual([1, 'unknown']);
   isAcknowledged = true;
   await advance(1_000);
-  expect([stateOf(1n), stateOf(2n)]).toEqual(['stopped', 'stopped']);
+  expect([stateOf(1n), stateOf(2n)]).toEqual(['paused', 'paused']);
   first.lastReceivedMs = nowMs + 5_000;
   await advance(6_000);
-  expect(lost.get(2n)?.probe).toMatchObject({ state: 'stopped', recoveredMs: first.lastReceivedMs });
+  expect(lost.get(2n)?.probe).toMatchObject({ state: 'paused', recoveredMs: first.lastReceivedMs });
   for (const [id, liveness, acknowledged, state] of [
-    [3n, second, false, 'cut'],
+    [3n, second, false, 'unreachable'],
     [4n, third, undefined, 'silent'],
   ] as const) {
     isAcknowledged = acknowledged;
@@ -163,19 +163,19 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   fourth.lastReceivedMs = nowMs + 1;
   fifth.closedMs = nowMs;
   await expireLease(6n, fifth);
-  expect([stateOf(5n), stateOf(6n), fifth.pings]).toEqual(['there', 'closed', 0]);
+  expect([stateOf(5n), stateOf(6n), fifth.pings]).toEqual(['responsive', 'closed', 0]);
 });
 
 test('in a mass expiry, the most recent leases are retained, and each renewed one is reported or counted', () => {
   const { clock } = new FakeMember();
-  const [notes, callers] = [new LeaseHistory(), new LeaseCallers()];
-  const lost = new LostLeases(notes, callers, clock, async () => undefined);
-  notes.observe(1n, { hostMs: 1_000, stalledMs: 0 });
+  const [history, callers] = [new LeaseHistory(), new LeaseCallers()];
+  const lost = new LostLeases(history, callers, clock, async () => undefined);
+  history.observe(1n, { hostMs: 1_000, stalledMs: 0 });
   const count = revocationsMax + 5_000;
   let reported = 0;
   for (let id = 1; id <= count; id++) {
     callers.recordRenewal(0, id, { address: `c:${id}`, user: '', liveness: undefined, isGrant: id % 2 === 0 }, 1);
-    notes.recordRevocation(BigInt(id), 2_000, { cause: 'expired', keyCount: 0, revision: 0 }, id, 0);
+    history.recordRevocation(BigInt(id), 2_000, { cause: 'expired', keyCount: 0, revision: 0 }, id, 0);
     if (id % 1_000 !== 0 && id < count) continue;
     lost.poll();
     const taken = lost.takeDiagnosed(3);
@@ -189,7 +189,7 @@ test('in a mass expiry, the most recent leases are retained, and each renewed on
     `c:${revocationsMax}`,
     `c:${count}`,
   ]);
-  // A new incarnation of the id has ended, but has not been polled yet.
-  notes.recordRevocation(BigInt(count), 2_000, { cause: 'revoked', keyCount: 0, revision: 0 }, count + 1, 0);
+  // A new incarnation of the id has been revoked, but not polled yet.
+  history.recordRevocation(BigInt(count), 2_000, { cause: 'revoked', keyCount: 0, revision: 0 }, count + 1, 0);
   expect(addressOf(count)).toBeUndefined();
 });

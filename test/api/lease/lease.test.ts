@@ -53,23 +53,23 @@ describe('grant', () => {
 
   test('a TTL in milliseconds is rounded down to whole seconds in etcd’s RPCs', async () => {
     const { NewLease, GrantResponse } = grantWire;
-    const short = async (ttlMs: number, id = 0) => {
+    const grantMs = async (ttlMs: number, id = 0) => {
       const response = await client.call('/leasehold.v1.Lease/Grant', NewLease, GrantResponse, { id, ttlMs });
       return [toBigInt(response.id), toNumber(response.ttlMs)];
     };
-    expect([await short(300, 5), await short(1_999, 6)]).toEqual([
+    expect([await grantMs(300, 5), await grantMs(1_999, 6)]).toEqual([
       [5n, 300],
       [6n, 1_999],
     ]);
-    expect((await short(-1))[1]).toBe(100);
+    expect((await grantMs(-1))[1]).toBe(100);
     expect([(await timeToLive(5n)).granted, (await timeToLive(6n)).granted]).toEqual([0, 1]);
     const stream = client.keepAlive();
     for (const ID of [5, 6]) stream.send({ ID });
     expect([toNumber((await stream.next()).TTL), toNumber((await stream.next()).TTL)]).toEqual([0, 1]);
-    await expect(short(300, 5)).rejects.toMatchObject({ text: 'etcdserver: lease already exists' });
+    await expect(grantMs(300, 5)).rejects.toMatchObject({ text: 'etcdserver: lease already exists' });
   });
 
-  test('C2: id 0 gets a positive id of its own; no revision is used', async () => {
+  test('C2: id 0 is replaced by a unique positive id, and the revision is unchanged', async () => {
     const granted = await Promise.all([grant(10n), grant(10n), grant(10n)]);
     expect(new Set(granted.map((one) => one.id)).size).toBe(3);
     for (const one of granted) expect(one.id > 0n && one.revision === 1).toBe(true);
@@ -102,7 +102,7 @@ describe('grant', () => {
 });
 
 describe('revoke and time to live', () => {
-  test('C6, C7: unknown is NotFound, a lease without keys leaves no revision', async () => {
+  test('C6, C7: revoking an unknown lease returns NotFound, and revoking one without keys creates no revision', async () => {
     for (const id of [12_345n, 0n]) {
       await expect(revoke(id)).rejects.toEqual({ code: 5, text: 'etcdserver: requested lease not found' });
     }
@@ -168,7 +168,7 @@ describe('revoke and time to live', () => {
 });
 
 describe('keep-alive', () => {
-  test('C30: unknown, 0 and live in order on one open stream; EOF ends it with OK', async () => {
+  test('C30: unknown, zero and live ids get responses in order, and a half-close ends the stream with OK', async () => {
     await grant(10n, 7n);
     const stream = client.keepAlive();
     for (const ID of [99, 0, 7, 7]) stream.send({ ID });

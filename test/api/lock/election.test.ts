@@ -24,7 +24,7 @@ afterEach(async () => {
   expect(fixture.bugs).toEqual([]);
 });
 
-const session = (id: number): number => {
+const grantLease = (id: number): number => {
   member.apply({ type: 'grant', id: BigInt(id), ttlMs: 60_000 });
   return id;
 };
@@ -56,7 +56,7 @@ const notLeader = { code: 2, text: 'election: not leader' };
 
 describe('C71', () => {
   test('candidates become leader in order, each with its own value', async () => {
-    for (const lease of [1, 2, 3]) session(lease);
+    for (const lease of [1, 2, 3]) grantLease(lease);
     expect(await campaign(1, 'one')).toEqual({ header: { revision: 2 }, leader: leaderKey(1, 2) });
     const second = campaign(2, 'two');
     await waitForWaiters(1);
@@ -77,7 +77,7 @@ describe('C71', () => {
   });
 
   test('F5: Proclaim and Resign by a former leader have no effect', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await campaign(1, 'one');
     const old = leaderKey(1, 2);
     await resign(old);
@@ -88,7 +88,7 @@ describe('C71', () => {
   });
 
   test('a campaign with the leader’s lease updates the value', async () => {
-    session(1);
+    grantLease(1);
     await campaign(1, 'one');
     expect(await campaign(1, 'two')).toEqual({ header: { revision: 2 }, leader: leaderKey(1, 2) });
     expect(await leaderNow()).toBe('two');
@@ -112,7 +112,7 @@ describe('C71', () => {
 
 describe('C56: the candidate’s session dies while it waits', () => {
   test('the campaign fails with lease not found', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await campaign(1, 'one');
     const second = campaign(2, 'two');
     await waitForWaiters(1);
@@ -121,7 +121,7 @@ describe('C56: the candidate’s session dies while it waits', () => {
   });
 
   test('the campaign fails with not leader if only its key was deleted', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await campaign(1, 'one');
     const second = campaign(2, 'two');
     await waitForWaiters(1);
@@ -132,14 +132,14 @@ describe('C56: the candidate’s session dies while it waits', () => {
 
 describe('C58: a failed campaign leaves no key', () => {
   test('when its deadline passes', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await campaign(1, 'one');
     expect(await campaign(2, 'two', 60)).toMatchObject({ code: 4 });
     await until(() => member.state.keyCount === 1, 'its key is gone');
   });
 
   test('when its new value cannot be proclaimed', async () => {
-    session(1);
+    grantLease(1);
     await campaign(1, 'one');
     const big = 'v'.repeat(1_572_864 - 20);
     await fixture.stop();

@@ -20,7 +20,7 @@ class ControlledMember extends FakeMember {
 
   override async barrier(): Promise<void> {
     await super.barrier();
-    if (this.heldBarriers !== undefined) await new Promise<void>((go) => this.heldBarriers?.push(go));
+    if (this.heldBarriers !== undefined) await new Promise<void>((resolve) => this.heldBarriers?.push(resolve));
     if (this.failWith !== undefined) throw new UnavailableError(this.failWith);
   }
 
@@ -48,7 +48,7 @@ afterEach(async () => {
 });
 
 const expired: Status = { code: 2, text: 'mutex: session is expired' };
-const session = (id: number): number => {
+const grantLease = (id: number): number => {
   member.apply({ type: 'grant', id: BigInt(id), ttlMs: 60_000 });
   return id;
 };
@@ -71,7 +71,7 @@ const waitForWaiters = (count: number): Promise<void> =>
 
 describe('C70', () => {
   test('the key ends with the lease id in hexadecimal, and the holder’s lease reacquires the lock immediately', async () => {
-    session(0xabcdef);
+    grantLease(0xabcdef);
     expect(await lock(0xabcdef)).toEqual({ header: { revision: 2 }, key: 'm/abcdef' });
     expect(await lock(0xabcdef)).toEqual({ header: { revision: 2 }, key: 'm/abcdef' });
     expect(member.hub.count).toBe(0);
@@ -81,10 +81,10 @@ describe('C70', () => {
     const order: number[] = [];
     const tokens: number[] = [];
     const calls = [];
-    session(9);
+    grantLease(9);
     await lock(9);
     for (let lease = 1; lease <= 5; lease++) {
-      session(lease);
+      grantLease(lease);
       calls.push(
         lock(lease).then((response) => {
           order.push(lease);
@@ -103,7 +103,7 @@ describe('C70', () => {
   });
 
   test('a release wakes only the next waiter', async () => {
-    for (const lease of [1, 2, 3, 4]) session(lease);
+    for (const lease of [1, 2, 3, 4]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -121,7 +121,7 @@ describe('C70', () => {
   });
 
   test('the order is preserved when a waiter in the middle leaves', async () => {
-    for (const lease of [1, 2, 3]) session(lease);
+    for (const lease of [1, 2, 3]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -155,7 +155,7 @@ describe('C70', () => {
   test('a call waits for a lock although the limit on watchers is reached', async () => {
     await fixture.stop();
     await start({ watchers: 0 });
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -166,7 +166,7 @@ describe('C70', () => {
   test('waiters beyond the limit are rejected without effect', async () => {
     await fixture.stop();
     await start({ lock_waiters: 2 });
-    for (const lease of [1, 2, 3, 4]) session(lease);
+    for (const lease of [1, 2, 3, 4]) grantLease(lease);
     await lock(1);
     const two = [lock(2), lock(3)];
     await waitForWaiters(2);
@@ -180,7 +180,7 @@ describe('C70', () => {
 
 describe('C56: a waiter whose session dies', () => {
   test('fails immediately, without affecting the holder', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -190,7 +190,7 @@ describe('C56: a waiter whose session dies', () => {
   });
 
   test('F3: does not acquire a lock that is released at the same time', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -200,7 +200,7 @@ describe('C56: a waiter whose session dies', () => {
   });
 
   test('F3: does not acquire the lock based on stale local state', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -213,7 +213,7 @@ describe('C56: a waiter whose session dies', () => {
   });
 
   test('can queue again with a new key of the same name', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -226,7 +226,7 @@ describe('C56: a waiter whose session dies', () => {
   });
 
   test('retries the barrier until there is a leader', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const second = lock(2);
     await waitForWaiters(1);
@@ -244,19 +244,19 @@ describe('C56: a waiter whose session dies', () => {
 });
 
 describe('C58: a call that fails before acquiring the lock leaves no key', () => {
-  const late = { code: 4 };
+  const deadlineExceeded = { code: 4 };
 
   test('when its deadline passes', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
-    expect(await lock(2, 60)).toMatchObject(late);
+    expect(await lock(2, 60)).toMatchObject(deadlineExceeded);
     await until(() => keys().length === 1, 'its key is gone');
     expect(keys()).toEqual(['m/1']);
     expect(member.hub.count).toBe(0);
   });
 
   test('when its client cancels, and the next waiter moves up', async () => {
-    for (const lease of [1, 2, 3]) session(lease);
+    for (const lease of [1, 2, 3]) grantLease(lease);
     await lock(1);
     const second = client.serverStream(
       '/v3lockpb.Lock/Lock',
@@ -273,15 +273,15 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
   });
 
   test('and its server-granted lease is revoked', async () => {
-    session(1);
+    grantLease(1);
     await lock(1);
-    expect(await lock(0, 60)).toMatchObject(late);
+    expect(await lock(0, 60)).toMatchObject(deadlineExceeded);
     await until(() => !member.state.leases().includes(1000n), 'the lease is gone');
     expect(keys()).toEqual(['m/1']);
   });
 
   test('when the outcome of its join is unknown, but an older key is kept', async () => {
-    session(1);
+    grantLease(1);
     let lost = 0;
     member.before = (command) => {
       if (command.type !== 'txn' || command.success[0]?.type !== 'put') return;
@@ -304,7 +304,7 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
   });
 
   test('unless all cleanup attempts fail, which leaves the key to its lease', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     let attempts = 0;
     member.before = (command) => {
@@ -312,7 +312,7 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
       attempts++;
       throw new UnavailableError('noLeader');
     };
-    expect(await lock(2, 60)).toMatchObject(late);
+    expect(await lock(2, 60)).toMatchObject(deadlineExceeded);
     await until(() => attempts === queueLeaveAttemptsMax, 'all attempts are made');
     member.before = undefined;
     revoke(2);
@@ -321,11 +321,11 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
   });
 
   test('unless another call is waiting with the same key', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
     const stays = lock(2);
     await waitForWaiters(1);
-    expect(await lock(2, 60)).toMatchObject(late);
+    expect(await lock(2, 60)).toMatchObject(deadlineExceeded);
     await waitForWaiters(1);
     expect(keys()).toEqual(['m/1', 'm/2']);
     await unlock('m/1');
@@ -355,13 +355,13 @@ describe('fencing', () => {
     outcome.ok && outcome.result.type === 'txn' && outcome.result.succeeded;
   const tokenOf = (response: unknown): number => (response as { header: { revision: number } }).header.revision;
 
-  test('F2: a write guarded by the token passes while the key is there, and never after', async () => {
-    for (const lease of [1, 2]) session(lease);
+  test('F2: a write guarded by the fencing token succeeds only while the lock key exists', async () => {
+    for (const lease of [1, 2]) grantLease(lease);
     const token = tokenOf(await lock(1));
     expect(succeeded(guardedPut(token, 'm/1', 'mine'))).toBe(true);
     revoke(1);
     expect(succeeded(guardedPut(token, 'm/1', 'late'))).toBe(false);
-    session(1);
+    grantLease(1);
     const next = tokenOf(await lock(1));
     expect(next).toBeGreaterThan(token);
     expect(succeeded(guardedPut(token, 'm/1', 'late'))).toBe(false);
@@ -369,7 +369,7 @@ describe('fencing', () => {
   });
 
   test('C57: a release guarded by an old token keeps the newer lock, whereas Unlock checks only the key, as in etcd', async () => {
-    session(1);
+    grantLease(1);
     const token = tokenOf(await lock(1));
     await unlock('m/1');
     await lock(1);
@@ -380,7 +380,7 @@ describe('fencing', () => {
   });
 
   test('F4: a resource that checks tokens rejects a former holder', async () => {
-    for (const lease of [1, 2]) session(lease);
+    for (const lease of [1, 2]) grantLease(lease);
     let highest = 0;
     const accepts = (token: number): boolean => {
       if (token < highest) return false;

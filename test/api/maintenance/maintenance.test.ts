@@ -68,13 +68,13 @@ describe('Maintenance', () => {
     });
   });
 
-  test('MoveLeader: only the leader, only to a voter', async () => {
+  test('MoveLeader must be sent to the leader and must target a voter', async () => {
     for (const target of [5n, learner, 0n]) {
       await expect(moveLeader(target)).rejects.toEqual({ code: 9, text: 'etcdserver: bad leader transferee' });
     }
     await moveLeader(otherMember);
     await moveLeader(memberId);
-    expect(fixture.member.moved).toEqual([otherMember]);
+    expect(fixture.member.transferTargets).toEqual([otherMember]);
     fixture.member.moveSucceeds = false;
     await expect(moveLeader(otherMember)).rejects.toMatchObject({ code: 14 });
     fixture.member.leader = otherMember;
@@ -204,7 +204,7 @@ describe('Maintenance', () => {
   });
 });
 
-test('Cluster.MemberList: names, URLs, learners; a barrier only when asked; no revision in the header', async () => {
+test('MemberList returns names, URLs and learners with revision 0, and uses a barrier only if linearizable', async () => {
   const list = (linearizable: boolean) =>
     client.call('/etcdserverpb.Cluster/MemberList', wire.MemberListRequest, wire.MemberListResponse, { linearizable });
   const response = await list(false);

@@ -42,7 +42,7 @@ describe('a snapshot', () => {
   });
 
   test('ends with an error and no hash if the backend fails', async () => {
-    fixture.member.snapshotData = { pieces: [bytes('some')], failure: rpcError('imageUnreadable') };
+    fixture.member.snapshotData = { pieces: [bytes('some')], failure: rpcError('backendUnreadable') };
     const stream = fixture.client().serverStream(path, bytes(''));
     await stream.next();
     expect(await stream.status).toMatchObject({ code: 14, text: expect.stringContaining('cannot be read now') });

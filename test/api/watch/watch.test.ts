@@ -103,7 +103,7 @@ describe('creating and cancelling', () => {
     expect(summarize(await watch.next())).toBe('r6 #3 +w@5 +w@6');
   });
 
-  test('half-close keeps the stream, cancel forgets its watchers', async () => {
+  test('a half-close keeps the stream open, and a cancellation removes its watchers', async () => {
     const watch = client.watch();
     watch.send({ createRequest: { key: bytes('w') } });
     await watch.next();

@@ -2,7 +2,7 @@
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
 import { buildTypes } from '../../../src/api/wire/schema/build-types.ts';
-import { declared } from '../../../src/api/wire/schema/protos.ts';
+import { loadProtos } from '../../../src/api/wire/schema/protos.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
 
 function generatedCode(space: protobuf.ReflectionObject): string[] {
@@ -13,9 +13,12 @@ function generatedCode(space: protobuf.ReflectionObject): string[] {
 }
 
 test('types built in steps have the same declarations and generated code as Root.fromJSON', () => {
-  const [ours, expected] = [runToCompletion(buildTypes(declared('types'))), protobuf.Root.fromJSON(declared('types'))];
+  const [ours, expected] = [
+    runToCompletion(buildTypes(loadProtos('types'))),
+    protobuf.Root.fromJSON(loadProtos('types')),
+  ];
   expect(ours.toJSON()).toEqual(expected.toJSON());
   expect(generatedCode(ours)).toEqual(generatedCode(expected));
   expect(generatedCode(ours).length).toBeGreaterThan(300);
-  expect([...buildTypes(declared('types'))].length).toBeGreaterThan(15);
+  expect([...buildTypes(loadProtos('types'))].length).toBeGreaterThan(15);
 });

@@ -5,8 +5,8 @@
 import protobuf from 'protobufjs';
 import { lookupType } from '../../../src/api/wire/codec.ts';
 
-/** Every decoder accepts `plain` bytes and rejects `broken` ones. Decoders disagree on `odd` ones. */
-export type Encoding = 'plain' | 'broken' | 'odd';
+/** Every decoder accepts `valid` bytes and rejects `malformed` ones. Decoders disagree on `ambiguous` ones. */
+export type Encoding = 'valid' | 'malformed' | 'ambiguous';
 
 export function classifyEncoding(typeName: string, bytes: Uint8Array): Encoding {
   return walk(lookupType(typeName), bytes, 0);
@@ -15,40 +15,40 @@ export function classifyEncoding(typeName: string, bytes: Uint8Array): Encoding 
 function walk(type: protobuf.Type, bytes: Uint8Array, depth: number): Encoding {
   let offset = 0;
   while (offset < bytes.length) {
-    const tag = varint(bytes, offset);
-    if (tag === undefined) return brokenOrOdd(bytes, offset);
+    const tag = readVarint(bytes, offset);
+    if (tag === undefined) return classifyBadVarint(bytes, offset);
     offset = tag.end;
     const [number, wireType] = [Math.floor(tag.value / 8), tag.value % 8];
-    if (number === 0 || number >= 2 ** 29) return 'broken';
+    if (number === 0 || number >= 2 ** 29) return 'malformed';
     // A field with the wrong wire type counts as unknown.
     const known = type.fieldsById[number];
     const field = known !== undefined && wireType === wireTypeOf(known) ? known : undefined;
     if (wireType === 0) {
-      const value = varint(bytes, offset);
-      if (value === undefined) return brokenOrOdd(bytes, offset);
+      const value = readVarint(bytes, offset);
+      if (value === undefined) return classifyBadVarint(bytes, offset);
       offset = value.end;
     } else if (wireType === 1 || wireType === 5) {
       offset += wireType === 1 ? 8 : 4;
-      if (offset > bytes.length) return 'broken';
+      if (offset > bytes.length) return 'malformed';
     } else if (wireType === 2) {
-      const length = varint(bytes, offset);
-      if (length === undefined) return brokenOrOdd(bytes, offset);
+      const length = readVarint(bytes, offset);
+      if (length === undefined) return classifyBadVarint(bytes, offset);
       offset = length.end + length.value;
-      if (length.value >= 2 ** 31) return 'odd';
-      if (offset > bytes.length) return 'broken';
+      if (length.value >= 2 ** 31) return 'ambiguous';
+      if (offset > bytes.length) return 'malformed';
       if (field?.resolvedType instanceof protobuf.Type) {
-        if (depth > 100) return 'odd';
+        if (depth > 100) return 'ambiguous';
         const inner = walk(field.resolvedType, bytes.subarray(length.end, offset), depth + 1);
-        if (inner !== 'plain') return inner;
+        if (inner !== 'valid') return inner;
       }
-    } else return 'odd';
+    } else return 'ambiguous';
   }
-  return 'plain';
+  return 'valid';
 }
 
 /** Every decoder rejects a truncated varint, but some accept one of more than ten bytes. */
-function brokenOrOdd(bytes: Uint8Array, offset: number): Encoding {
-  return bytes.length - offset < 10 ? 'broken' : 'odd';
+function classifyBadVarint(bytes: Uint8Array, offset: number): Encoding {
+  return bytes.length - offset < 10 ? 'malformed' : 'ambiguous';
 }
 
 function wireTypeOf(field: protobuf.Field): number {
@@ -58,7 +58,7 @@ function wireTypeOf(field: protobuf.Field): number {
 }
 
 /** Loses bits beyond 2^53, which no length and no tag has. */
-function varint(bytes: Uint8Array, from: number): { readonly value: number; readonly end: number } | undefined {
+function readVarint(bytes: Uint8Array, from: number): { readonly value: number; readonly end: number } | undefined {
   let value = 0;
   for (let i = 0; i < 10; i++) {
     const byte = bytes[from + i];

@@ -46,22 +46,24 @@ function outcomeOf<T>(read: () => T): T | string {
 
 /** Decodes one request as a stream does. */
 function decodeSingle(bytes: Uint8Array): bigint | undefined {
-  const taken: bigint[] = [];
+  const decoded: bigint[] = [];
   readKeepAlive(
     // Between bytes that look like a request.
     Buffer.concat([Buffer.of(8, 1), bytes, Buffer.of(8, 1)]),
     2,
     2 + bytes.length,
-    { onLeaseId: (hi, lo) => taken.push(idFrom(hi, lo)) },
+    { onLeaseId: (hi, lo) => decoded.push(idFrom(hi, lo)) },
     (left) => wire.LeaseKeepAliveRequest.decode(left).ID,
   );
-  expect(taken).toHaveLength(1);
-  return taken[0];
+  expect(decoded).toHaveLength(1);
+  return decoded[0];
 }
 
 function decodeBatch(bytes: Uint8Array, idsMax = 1_000): bigint[] | undefined {
-  const taken: bigint[] = [];
-  return readKeepAliveBatch(bytes, idsMax, { onLeaseId: (hi, lo) => taken.push(idFrom(hi, lo)) }) ? taken : undefined;
+  const decoded: bigint[] = [];
+  return readKeepAliveBatch(bytes, idsMax, { onLeaseId: (hi, lo) => decoded.push(idFrom(hi, lo)) })
+    ? decoded
+    : undefined;
 }
 
 test('a request is decoded as by protobufjs', () => {
@@ -98,7 +100,7 @@ function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
 }
 
 /** Returns the message that `trySendKeepAlive` passes to the transport. */
-function copyOf(response: RenewalResult): Buffer {
+function captureTrySend(response: RenewalResult): Buffer {
   let framed = Buffer.alloc(0);
   const trySend = ({ buffer, byteOffset }: DataView, bytes: number): boolean => {
     framed = Buffer.from(new Uint8Array(buffer, byteOffset, bytes));
@@ -110,19 +112,19 @@ function copyOf(response: RenewalResult): Buffer {
 }
 
 test('the largest response fits the scratch buffer, and a transport may decline it', () => {
-  const most = Number.MAX_SAFE_INTEGER;
-  const bytes = encodeHeaderField(splitInt64(-1n), splitInt64(-1n), most, most);
-  const response = { ...splitInt64(-1n), ttl: most, header: { bytes } };
-  expect([copyOf(response)]).toEqual(sentMessages(encodeKeepAliveResponses([response])));
+  const max = Number.MAX_SAFE_INTEGER;
+  const bytes = encodeHeaderField(splitInt64(-1n), splitInt64(-1n), max, max);
+  const response = { ...splitInt64(-1n), ttl: max, header: { bytes } };
+  expect([captureTrySend(response)]).toEqual(sentMessages(encodeKeepAliveResponses([response])));
   expect(trySendKeepAlive(response, { trySend: () => false } as unknown as Outgoing)).toBe(false);
   expect(trySendKeepAlive(response, {} as Outgoing)).toBe(false);
 });
 
 test('a stream uses trySend for a single response, and otherwise write', () => {
   const renewal = new Renewal(0, 7, new ResponseHeaders(new FakeMember()).field(), { onResponse: () => {} });
-  const callsFor = (count: number, takes: boolean): string[] => {
+  const callsFor = (count: number, accepts: boolean): string[] => {
     const calls: string[] = [];
-    const outgoing = { trySend: () => calls.push('try') > 0 && takes, write: () => calls.push('write') > 0 };
+    const outgoing = { trySend: () => calls.push('try') > 0 && accepts, write: () => calls.push('write') > 0 };
     expect(etcdKeepAliveFormat.send(new Array(count).fill(renewal), outgoing as unknown as Outgoing)).toBe(true);
     return calls;
   };
@@ -151,7 +153,7 @@ test('responses are encoded exactly as by protobufjs', () => {
         wire.LeaseKeepAliveResponse.encode({ header: headers.at(revision), ID: toInt64(id), TTL }),
       );
       expect(sentMessages(encodeKeepAliveResponses(results))).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
-      expect(results.map(copyOf)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
+      expect(results.map(captureTrySend)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
       const [, , revision] = inputs[0] as (typeof inputs)[number];
       const together = batchWire.KeepAliveResponse.encode({
         header: headers.at(revision),

@@ -11,7 +11,7 @@ import { readBytesMax, responseBytesMax } from '../../../src/base/limits.ts';
 import { chargedVersionBytes } from '../../../src/state/quota.ts';
 import { bytes, Fixture, type WireClient } from '../wire-client.ts';
 
-const tooLarge = { code: 8, text: rpcError('answerTooLarge').message };
+const tooLarge = { code: 8, text: rpcError('responseTooLarge').message };
 const opsMax = 128;
 const times = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
 

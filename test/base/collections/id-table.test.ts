@@ -72,10 +72,10 @@ describe('IdTable', () => {
     expect(table.restoreHalves(70, -1, -7)).toBe(true);
     expect(table.restoreHalves(71, 0, 7)).toBe(false);
     expect([table.find(7n), table.find(-7n), table.size, table.slotCount]).toEqual([3, 70, 2, 71]);
-    const given = Array.from({ length: 70 }, (_, i) => table.add(BigInt(100 + i)));
-    expect(new Set([...given, 3, 70]).size).toBe(72);
-    expect([Math.min(...given), Math.max(...given)]).toEqual([0, 71]);
-    expect(given.slice(0, -1).every((slot) => slot < 70)).toBe(true);
+    const newSlots = Array.from({ length: 70 }, (_, i) => table.add(BigInt(100 + i)));
+    expect(new Set([...newSlots, 3, 70]).size).toBe(72);
+    expect([Math.min(...newSlots), Math.max(...newSlots)]).toEqual([0, 71]);
+    expect(newSlots.slice(0, -1).every((slot) => slot < 70)).toBe(true);
     expect(() => table.restoreHalves(5, 0, 1_000)).toThrow('ascending');
   });
 
@@ -89,13 +89,13 @@ describe('IdTable', () => {
 
 it('ids crafted to collide under one seed do not collide under another', () => {
   const defaultSeed = 0x297a2d39;
-  const chosen = Array.from({ length: 8_000 }, (_, i): [number, number] => {
+  const collidingIds = Array.from({ length: 8_000 }, (_, i): [number, number] => {
     const lo = i + 1;
     const first = Math.imul(lo ^ defaultSeed, 0x2c1b3c6d);
     return [first ^ (first >>> 16), lo];
   });
   // Counts the distinct home cells in a table of 2^14 cells.
-  const homes = (seed: number): number => new Set(chosen.map(([hi, lo]) => hashId(hi, lo, seed) & 0x3fff)).size;
+  const homes = (seed: number): number => new Set(collidingIds.map(([hi, lo]) => hashId(hi, lo, seed) & 0x3fff)).size;
   expect(homes(defaultSeed)).toBe(1);
   for (const seed of [1, 0x1234_5678, 0xffff_ffff]) expect(homes(seed), `seed ${seed}`).toBeGreaterThan(4_000);
 });

@@ -12,7 +12,7 @@ import { runToCompletion } from '../../../src/base/steps.ts';
 class Slots {
   readonly keys: string[] = [];
   readonly #slots = new Map<string, number>();
-  readonly #owner: SlotKeys = {
+  readonly #slotKeys: SlotKeys = {
     keyAt: (slot) => this.keys[slot] as string,
     compare: (slot, key, knownPrefix) => {
       const own = this.keys[slot] as string;
@@ -24,21 +24,21 @@ class Slots {
       return own > key ? at + 1 : -at - 1;
     },
   };
-  readonly sorted = new SlotTree(this.#owner);
-  readonly hashed = new SlotHashTable({ hasKey: (slot, key) => this.keys[slot] === byteString(key) }, 7);
+  readonly tree = new SlotTree(this.#slotKeys);
+  readonly table = new SlotHashTable({ hasKey: (slot, key) => this.keys[slot] === byteString(key) }, 7);
 
   add(key: string): void {
     this.#slots.set(key, this.keys.length);
-    this.sorted.add(key, this.keys.push(key) - 1);
+    this.tree.add(key, this.keys.push(key) - 1);
   }
 
   delete(key: string): boolean {
-    return this.sorted.delete(key, this.#slots.get(key) ?? -1);
+    return this.tree.delete(key, this.#slots.get(key) ?? -1);
   }
 
   between(from: string, to: string | undefined, max = Number.POSITIVE_INFINITY): string[] {
     const seen: string[] = [];
-    this.sorted.scan(from, to, (slot) => seen.push(this.keys[slot] as string) < max);
+    this.tree.scan(from, to, (slot) => seen.push(this.keys[slot] as string) < max);
     return seen;
   }
 }
@@ -58,12 +58,12 @@ describe('SlotTree', () => {
           else if (!model.has(each)) slots.add(each);
           if (adds) model.add(each);
         }
-        slots.sorted.check();
-        expect(slots.sorted.size).toBe(model.size);
+        slots.tree.check();
+        expect(slots.tree.size).toBe(model.size);
         const expected = [...model].filter((each) => each >= from && (to === undefined || each < to)).sort();
         expect(slots.between(from, to)).toEqual(expected);
-        expect(slots.sorted.count(from, to)).toBe(expected.length);
-        expect(slots.sorted.find(from)).toBe(model.has(from) ? slots.keys.lastIndexOf(from) : -1);
+        expect(slots.tree.count(from, to)).toBe(expected.length);
+        expect(slots.tree.find(from)).toBe(model.has(from) ? slots.keys.lastIndexOf(from) : -1);
       }),
       { numRuns: 200 },
     );
@@ -83,19 +83,19 @@ describe('SlotTree', () => {
       if (order === 'random') keys.sort(() => (prng.chance(0.5) ? -1 : 1));
       const slots = new Slots();
       for (const each of keys) slots.add(each);
-      slots.sorted.check();
+      slots.tree.check();
       const all = [...keys].sort();
       expect(slots.between('', undefined)).toEqual(all);
-      expect(keys.filter((each, slot) => slots.sorted.find(each) !== slot)).toEqual([]);
+      expect(keys.filter((each, slot) => slots.tree.find(each) !== slot)).toEqual([]);
       for (let i = 0; i < 200; i++) {
         const [a, b] = [prng.below(count), prng.below(count)];
-        expect(slots.sorted.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
+        expect(slots.tree.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
       }
       for (let i = 0; i < count; i++) {
         expect(slots.delete(keys[(i * 7919) % count] as string)).toBe(true);
         if (i % 2500 !== 0) continue;
-        slots.sorted.check();
-        expect(slots.sorted.size).toBe(count - i - 1);
+        slots.tree.check();
+        expect(slots.tree.size).toBe(count - i - 1);
       }
       expect(slots.between('', undefined)).toEqual([]);
       expect(slots.delete('00000')).toBe(false);
@@ -126,7 +126,7 @@ describe('SlotTree', () => {
     // Adjacent runs of 64 keys are swapped.
     const keys = Array.from({ length: 100 * LEAF_MAX }, (_, i) => String((i + 32) ^ 64).padStart(5, '0'));
     for (const each of keys) slots.add(each);
-    slots.sorted.check();
+    slots.tree.check();
     expect(slots.between('', undefined)).toEqual(keys.toSorted());
     expect(acquire.mock.calls.length).toBeLessThan(115);
     vi.restoreAllMocks();
@@ -138,10 +138,10 @@ describe('SlotTree', () => {
     for (let from = 0; from < 100 * LEAF_MAX; from = slots.keys.length) {
       const to = from + prng.pick([0, 1, 200, LEAF_MAX, 700]);
       for (let slot = from; slot < to; slot++) slots.keys.push(String(slot).padStart(5, '0'));
-      slots.sorted.append(from, to);
+      slots.tree.append(from, to);
     }
     expect(acquire).not.toHaveBeenCalled();
-    slots.sorted.check();
+    slots.tree.check();
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(acquire).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
     vi.restoreAllMocks();
@@ -159,20 +159,20 @@ describe('SlotTree', () => {
     for (let slot = 0; slot < 30_000; slot++) slots.keys.push(String(slot).padStart(5, '0'));
     for (let from = 3; from < 28_000; from += prng.pick([0, 0, 1, 5])) {
       const to = from + prng.pick([0, 1, 30, LEAF_MAX, 1_500]);
-      slots.sorted.append(from, to);
+      slots.tree.append(from, to);
       for (; from < to; from++) model.add(slots.keys[from] as string);
-      if (prng.chance(0.2)) expect(slots.sorted.find('9')).toBe(-1);
+      if (prng.chance(0.2)) expect(slots.tree.find('9')).toBe(-1);
     }
     for (let slot = 5_000; slot < 15_000; slot++) {
       const key = slots.keys[slot] as string;
-      if (slot % 3_000 < 1_000) expect(slots.sorted.delete(key, slot)).toBe(model.delete(key));
+      if (slot % 3_000 < 1_000) expect(slots.tree.delete(key, slot)).toBe(model.delete(key));
     }
     for (let slot = 0; slot < 30_000; slot += 700) {
       const key = `${slots.keys[slot]}+`;
-      slots.sorted.add(key, slots.keys.push(key) - 1);
+      slots.tree.add(key, slots.keys.push(key) - 1);
       model.add(key);
     }
-    slots.sorted.check();
+    slots.tree.check();
     expect(slots.between('', undefined)).toEqual([...model].sort());
   });
 
@@ -190,19 +190,19 @@ test('SlotHashTable finds every key under churn', () => {
   for (let step = 0; step < 60_000; step++) {
     const each = prng.below(20_000).toString(36);
     const known = model.get(each);
-    if (slots.hashed.find(toBytes(each)) !== (known ?? -1))
-      throw new Error(`${each} is at ${slots.hashed.find(toBytes(each))}, not ${known}`);
+    if (slots.table.find(toBytes(each)) !== (known ?? -1))
+      throw new Error(`${each} is at ${slots.table.find(toBytes(each))}, not ${known}`);
     if (known === undefined) {
       const slot = slots.keys.push(each) - 1;
-      slots.hashed.add(slot, slots.hashed.hash(toBytes(each)));
+      slots.table.add(slot, slots.table.hash(toBytes(each)));
       model.set(each, slot);
     } else if (prng.chance(0.7)) {
-      slots.hashed.delete(known);
+      slots.table.delete(known);
       model.delete(each);
     }
   }
   expect(model.size).toBeGreaterThan(5_000);
-  for (const [each, slot] of model) expect(slots.hashed.find(toBytes(each))).toBe(slot);
+  for (const [each, slot] of model) expect(slots.table.find(toBytes(each))).toBe(slot);
 });
 
 test.each([1, 5_000, 2 ** 20 + 5])(

@@ -122,7 +122,7 @@ test('take and putBack throw in the wrong state', () => {
 test('matches a simple model under random operations and time jumps', { tags: ['slow'] }, () => {
   for (let seed = 1; seed <= 60; seed++) {
     const prng = new Prng(seed, 'wheel');
-    const why = `seed ${seed}`;
+    const label = `seed ${seed}`;
     let nowMs = prng.unit() * 1e7;
     const wheel = new TimingWheel(nowMs);
     const due = new Map<number, number>();
@@ -156,16 +156,17 @@ test('matches a simple model under random operations and time jumps', { tags: ['
         }
         const out = takeAll(wheel, nowMs);
         for (const taken of out)
-          if ((due.get(taken) ?? Number.NaN) <= nowMs !== true) expect.fail(`${why} step ${step}: early`);
+          if ((due.get(taken) ?? Number.NaN) <= nowMs !== true) expect.fail(`${label} step ${step}: early`);
         // Every slot that was due a full millisecond ago must have been returned.
         for (const taken of out) due.delete(taken);
         for (const [left, at] of due)
-          expect(at, `${why} step ${step}: slot ${left} is late`).toBeGreaterThan(nowMs - 1);
+          expect(at, `${label} step ${step}: slot ${left} is late`).toBeGreaterThan(nowMs - 1);
         for (const taken of out) wheel.remove(taken);
         // `nextDue` may be early, but never late.
         const first = Math.min(...[...due.values()].map((at) => Math.ceil(at)));
         const next = wheel.nextDue(nowMs + 1_000, 1e9);
-        if (first <= nowMs + 1_000) expect(next, `${why} step ${step}: nextDue is too late`).toBeLessThanOrEqual(first);
+        if (first <= nowMs + 1_000)
+          expect(next, `${label} step ${step}: nextDue is too late`).toBeLessThanOrEqual(first);
       }
     }
   }

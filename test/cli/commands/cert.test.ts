@@ -16,7 +16,7 @@ const out = join(home, 'certs');
 const file = (name: string): string => join(out, name);
 const cert = (...argv: string[]) => runLeasectl(['cert', `--out=${out}`, ...argv]);
 
-test('members and a client get their folders, and connect with them', async () => {
+test('creates folders for members and a client, whose certificates allow a TLS connection', async () => {
   const created = await cert('n1=10.0.0.1,db.example', 'n2=127.0.0.1');
   expect(created).toMatchObject({ code: 0, err: '' });
   expect(readdirSync(out).sort()).toEqual(['authority', 'client', 'n1', 'n2']);
@@ -30,8 +30,8 @@ test('members and a client get their folders, and connect with them', async () =
     ...defaultTls,
   };
   const log = { info: () => undefined, warn: () => undefined };
-  const door = await TlsAcceptor.open(settings, log);
-  const fixture = await Fixture.start({ accept: { tls: { acceptor: door, only: true } } });
+  const acceptor = await TlsAcceptor.open(settings, log);
+  const fixture = await Fixture.start({ accept: { tls: { acceptor, only: true } } });
   try {
     // The command that was printed, with the port of this test.
     const words = created.out.trim().split('\n').at(-1)?.trim().split(' ').slice(1) ?? [];
@@ -47,7 +47,7 @@ test('members and a client get their folders, and connect with them', async () =
     expect((await runLeasectl([...argv.filter((word) => !/^--(cert|key)=/.test(word)), ...peer])).code).not.toBe(0);
   } finally {
     await fixture.stop();
-    door.close();
+    acceptor.close();
   }
 });
 

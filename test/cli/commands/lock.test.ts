@@ -90,11 +90,11 @@ describe('against etcd', { tags: ['etcd'] }, () => lockTests(etcdEndpoint));
 function lockTests(getEndpoint) {
   let endpoint: string;
   let client: WireClient;
-  const keys = async (name: string): Promise<number> => {
+  const countKeys = async (name: string): Promise<number> => {
     const response = await plainCall(client, 'KV/Range', { key: `${name}/`, rangeEnd: `${name}0` });
     return 'code' in response ? -1 : Number(response['count'] ?? 0);
   };
-  const leases = async (): Promise<number> => {
+  const countLeases = async (): Promise<number> => {
     const response = await plainCall(client, 'Lease/LeaseLeases', {});
     return 'code' in response ? -1 : ((response['leases'] as readonly unknown[] | undefined)?.length ?? 0);
   };
@@ -106,26 +106,26 @@ function lockTests(getEndpoint) {
   });
 
   test('holds a lock until interrupted, and leaves no key or lease', async () => {
-    const holder = new RunningCommand(endpoint, ['lock', 'door']);
-    await holder.waitForOutput(/^door\/[0-9a-f]+\n\n$/);
-    const next = new RunningCommand(endpoint, ['lock', 'door', '-w', 'json']);
-    await expect.poll(() => keys('door'), { timeout: 10_000 }).toBe(2);
+    const holder = new RunningCommand(endpoint, ['lock', 'mutex']);
+    await holder.waitForOutput(/^mutex\/[0-9a-f]+\n\n$/);
+    const next = new RunningCommand(endpoint, ['lock', 'mutex', '-w', 'json']);
+    await expect.poll(() => countKeys('mutex'), { timeout: 10_000 }).toBe(2);
     expect(await holder.interrupt()).toBe(0);
     await next.waitForOutput(/^\{"header":\{.*\},"kvs":\[\{"key":".*"create_revision":\d+.*\],"count":1\}\n$/);
     expect(await next.interrupt()).toBe(0);
-    expect(await keys('door')).toBe(0);
-    expect(await leases()).toBe(0);
+    expect(await countKeys('mutex')).toBe(0);
+    expect(await countLeases()).toBe(0);
     expect(holder.err + next.err).toBe('');
   });
 
   test('an interrupted waiter leaves no key', async () => {
-    const holder = new RunningCommand(endpoint, ['lock', 'door']);
-    await holder.waitForOutput(/^door/);
-    const waiting = new RunningCommand(endpoint, ['lock', 'door']);
-    await expect.poll(() => keys('door'), { timeout: 10_000 }).toBe(2);
+    const holder = new RunningCommand(endpoint, ['lock', 'mutex']);
+    await holder.waitForOutput(/^mutex/);
+    const waiting = new RunningCommand(endpoint, ['lock', 'mutex']);
+    await expect.poll(() => countKeys('mutex'), { timeout: 10_000 }).toBe(2);
     expect(await waiting.interrupt()).toBe(1);
     expect(waiting.err).toBe('Error: context canceled\n');
-    expect(await keys('door')).toBe(1);
+    expect(await countKeys('mutex')).toBe(1);
     await holder.interrupt();
   });
 
@@ -138,7 +138,7 @@ function lockTests(getEndpoint) {
     );
     for (const holder of holders) await holder.waitForOutput(/^pool/);
     const waiter = new RunningCommand(endpoint, ['lock', 'pool', '--wait=1m', ...waiterFlags]);
-    await expect.poll(() => keys('pool'), { timeout: 10_000 }).toBe(3);
+    await expect.poll(() => countKeys('pool'), { timeout: 10_000 }).toBe(3);
     expect(await new RunningCommand(endpoint, ['lock', 'pool', flag, '--no-wait']).ended).toBe(75);
     const { out } = await runLeasectl([`--endpoints=${endpoint}`, 'why', 'pool']);
     expect(out.match(/^\S+(?= +holds it)/gm).sort()).toEqual(holders.map((holder) => holder.out.trim()).sort());
@@ -164,18 +164,18 @@ function lockTests(getEndpoint) {
     ['--wait=0', 'is busy'],
     ['--wait=300ms', 'was not acquired within 0.3s'],
   ])('%s exits with 75 if the lock is busy, and leaves no key or lease', async (flag, text) => {
-    const holder = new RunningCommand(endpoint, ['lock', 'door', '--wait=1ms']);
-    await holder.waitForOutput(/^door/);
-    const other = new RunningCommand(endpoint, ['lock', 'door', flag]);
+    const holder = new RunningCommand(endpoint, ['lock', 'mutex', '--wait=1ms']);
+    await holder.waitForOutput(/^mutex/);
+    const other = new RunningCommand(endpoint, ['lock', 'mutex', flag]);
     expect(await other.ended).toBe(75);
-    expect(other.err).toContain(`Error: lock "door" ${text}`);
-    expect([await keys('door'), await leases()]).toEqual([1, 1]);
+    expect(other.err).toContain(`Error: lock "mutex" ${text}`);
+    expect([await countKeys('mutex'), await countLeases()]).toEqual([1, 1]);
     await holder.interrupt();
   });
 
   test.each(['90', '1m30s', '89.2s'])('--ttl=%s grants 90 seconds', async (ttl) => {
-    const holder = new RunningCommand(endpoint, ['lock', 'door', `--ttl=${ttl}`]);
-    await holder.waitForOutput(/^door/);
+    const holder = new RunningCommand(endpoint, ['lock', 'mutex', `--ttl=${ttl}`]);
+    await holder.waitForOutput(/^mutex/);
     const { out } = await runLeasectl([
       `--endpoints=${endpoint}`,
       'lease',
@@ -187,18 +187,18 @@ function lockTests(getEndpoint) {
   });
 
   test.each([
-    [['lock', 'door'], 'lock lost: its key was deleted\nError: session expired\n'],
-    [['elect', 'door', 'me'], 'Error: elect: session expired\n'],
+    [['lock', 'mutex'], 'lock lost: its key was deleted\nError: session expired\n'],
+    [['elect', 'mutex', 'me'], 'Error: elect: session expired\n'],
   ])('%j fails when its key is deleted', async (argv, err) => {
     const holder = new RunningCommand(endpoint, argv);
-    await holder.waitForOutput(/^door/);
-    await runLeasectl([`--endpoints=${endpoint}`, 'del', '--prefix', 'door/']);
+    await holder.waitForOutput(/^mutex/);
+    await runLeasectl([`--endpoints=${endpoint}`, 'del', '--prefix', 'mutex/']);
     expect([await holder.ended, holder.err]).toEqual([1, err]);
   });
 
   test('reports the lock as lost when its lease is revoked', async () => {
-    const holder = new RunningCommand(endpoint, ['lock', 'door']);
-    await holder.waitForOutput(/^door/);
+    const holder = new RunningCommand(endpoint, ['lock', 'mutex']);
+    await holder.waitForOutput(/^mutex/);
     const id = toInt64(parseLeaseId(holder.out));
     await plainCall(client, 'Lease/LeaseRevoke', { ID: id });
     expect(await holder.ended).toBe(1);
@@ -210,14 +210,14 @@ function lockTests(getEndpoint) {
     const one = new RunningCommand(endpoint, ['elect', 'chair', 'one']);
     await one.waitForOutput(/^chair\/[0-9a-f]+\none\n$/);
     const two = new RunningCommand(endpoint, ['elect', 'chair', 'two']);
-    await expect.poll(() => keys('chair'), { timeout: 10_000 }).toBe(2);
+    await expect.poll(() => countKeys('chair'), { timeout: 10_000 }).toBe(2);
     await observer.waitForOutput(/^chair\/[0-9a-f]+\none\n$/);
     expect(await one.interrupt()).toBe(0);
     await two.waitForOutput(/^chair\/[0-9a-f]+\ntwo\n$/);
     await observer.waitForOutput(/^chair\/[0-9a-f]+\none\nchair\/[0-9a-f]+\ntwo\n$/);
     expect(await two.interrupt()).toBe(0);
     expect(await observer.interrupt()).toBe(0);
-    expect(await keys('chair')).toBe(0);
+    expect(await countKeys('chair')).toBe(0);
   });
 }
 

@@ -16,10 +16,10 @@ import { scratchDirectory } from '../../storage/scratch.ts';
 import {
   boot,
   entryAt,
-  expected,
   freshMember,
-  generationOf,
+  memberGeneration,
   memberId,
+  memberKey,
   run,
   writeLog,
 } from '../../storage/test-member.ts';
@@ -182,7 +182,7 @@ describe('the log', () => {
   test('is printed up to a corruption, whose offset is reported', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 100, backendEvery: 1_000 });
-    const file = join(generationOf(paths).log, segmentName(3));
+    const file = join(memberGeneration(paths).log, segmentName(3));
     await overwrite(file, 4_096 + 200, Buffer.alloc(64, 0xff));
     const { code, out, err } = await log(paths);
     expect(code).toBe(1);
@@ -195,13 +195,13 @@ describe('the log', () => {
   test('is read correctly after an interrupted repair', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 10, backendEvery: 1_000 });
-    const { log: directory } = generationOf(paths);
+    const { log: directory } = memberGeneration(paths);
     const { out } = await log(paths);
     const names = (await readdir(directory)).filter((name) => name.endsWith('.wal'));
     const files = await Promise.all(
       names.map(async (name) => ({ name, bytes: await readFile(join(directory, name)) })),
     );
-    const found = recoverWal(files, { identity: { ...expected, generation: 1 }, segmentBytes: 16 * 1024 });
+    const found = recoverWal(files, { identity: { ...memberKey, generation: 1 }, segmentBytes: 16 * 1024 });
     if (found.type === 'damage') throw new Error(found.description);
     for (const step of found.repairs) {
       if (step.type === 'create') await writeFile(join(directory, segmentName(step.segment)), step.header);
@@ -213,7 +213,7 @@ describe('the log', () => {
 
   test('is rejected if it has a newer format', async () => {
     const paths = await freshMember();
-    const file = join(generationOf(paths).log, segmentName(1));
+    const file = join(memberGeneration(paths).log, segmentName(1));
     const header = (await readFile(file)).subarray(0, 512);
     header.writeUInt32LE(WAL_FORMAT + 1, 12);
     header.writeUInt32LE(crc32(header.subarray(12)), 8);

@@ -19,7 +19,7 @@ function startWorker(name, detached) {
   return `child_process.spawn(process.execPath, ${JSON.stringify(['-e', worker])}, ${JSON.stringify(options)})`;
 }
 
-function needProcessTable(ctx) {
+function requireProcessTable(ctx) {
   if (process.platform === 'win32' && readWindowsTable().length === 0)
     ctx.skip('PowerShell cannot list processes here, as under Wine');
 }
@@ -51,7 +51,7 @@ test.each([
 });
 
 test('deleting the key kills a detached grandchild', async (ctx) => {
-  needProcessTable(ctx);
+  requireProcessTable(ctx);
   const run = await hold('deleted');
   await host.client.delete({ prefix: 'deleted/' });
   expect(await run.closed).not.toBe(0);
@@ -59,7 +59,7 @@ test('deleting the key kills a detached grandchild', async (ctx) => {
 });
 
 test('killing leasectl kills a detached grandchild while the lock is still held', async (ctx) => {
-  needProcessTable(ctx);
+  requireProcessTable(ctx);
   const run = await hold('killed');
   run.child.kill('SIGKILL');
   await run.closed;
@@ -67,7 +67,7 @@ test('killing leasectl kills a detached grandchild while the lock is still held'
 });
 
 test('the lock is held until background processes exit', { tags: ['slow'] }, async (ctx) => {
-  needProcessTable(ctx);
+  requireProcessTable(ctx);
   const run = host.lock(['waits', ...node(`${startWorker('waits')}.unref()`)]);
   await until(() => run.err.includes('background processes') && host.read('waits'));
   expect(await host.client.count({ prefix: 'waits/' })).toBe(1);

@@ -20,7 +20,7 @@ const finish = ({ id }) => writeFileSync(host.path(`finish-${id}`), '');
 const signal = (name) => (holder) => holder.run.child.kill(name);
 
 /** Kills members, applies `fault` to the holder, and restarts them once its processes have exited. */
-async function without(members, holder, fault) {
+async function withMembersDown(members, holder, fault) {
   await Promise.all(members.map((member) => member.stop('SIGKILL')));
   fault?.(holder);
   await holder.run.closed;
@@ -32,8 +32,8 @@ const faults = [
   finish,
   ...['SIGTERM', 'SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGKILL', 'SIGSTOP'].map(signal),
   ({ proxies }) => proxies.map((proxy) => proxy.stall()),
-  async (holder) => without([await host.cluster.leader()], holder, signal('SIGTERM')),
-  (holder) => without(host.cluster.members.slice(1), holder),
+  async (holder) => withMembersDown([await host.cluster.leader()], holder, signal('SIGTERM')),
+  (holder) => withMembersDown(host.cluster.members.slice(1), holder),
   finish,
 ];
 

@@ -1,4 +1,4 @@
-/** When the supervisor sends which signal, in simulated time. */
+/** Tests the timing of the supervisor's signals, with fake timers. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { deadlineIn } from '../../../src/cli/lock/deadline.ts';
 import { Supervision } from '../../../src/cli/lock/supervision.ts';

@@ -1,4 +1,4 @@
-/** Text as Go prints it. The expected strings were printed by Go programs (etcdctl 3.4.23 here). */
+/** Tests Go-compatible formatting. The expected strings come from etcdctl 3.4.23. */
 import { describe, expect, it } from 'vitest';
 import {
   formatBytes,

@@ -10,8 +10,8 @@ import { buildTimeline, type MemberReport } from '../../../src/cli/why/timeline.
 type End = NonNullable<ExplainResponse['end']>;
 type Renewals = NonNullable<ExplainResponse['renewals']>;
 
-/** Time of day as `-SECONDS`. */
-const clock = (agoMs: number): string => `-${agoMs / 1_000}`;
+/** Formats a time as `-SECONDS`. */
+const formatTime = (agoMs: number): string => `-${agoMs / 1_000}`;
 const states = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'];
 
 const expired: End = {
@@ -53,8 +53,8 @@ const dead = (number: number): MemberReport => ({
   failure: 'is not responding',
 });
 
-const steady = [[1, 90_000]] as const;
-const conclude = (reports: readonly MemberReport[]): string => inferCause(buildTimeline(reports), clock);
+const stableLeader = [[1, 90_000]] as const;
+const conclude = (reports: readonly MemberReport[]): string => inferCause(buildTimeline(reports), formatTime);
 
 test.each([
   ['stopped', 4_000, /^the client was paused: its host acknowledged a ping from n2.*reappeared at -4\./],
@@ -63,14 +63,14 @@ test.each([
   ['closed', 0, /^the client closed its connection to n2, or its process ended/],
   ['responsive', 0, /^the client was reachable.*it abandoned the lease or renewed too late$/],
   ['silent', 0, /was paused or cut off, and n2 cannot tell which/],
-])('describes a client in the state %s', (state, backAgoMs, sentence) => {
+])('describes a client in the state %s', (state, backAgoMs, expected) => {
   const reports = [
-    report(1, steady, { end: { ...expired, lateMs: 12n } }),
+    report(1, stableLeader, { end: { ...expired, lateMs: 12n } }),
     // The client used this member earlier.
-    report(3, steady, { end: expired, renewals: renewed(33_000, 'closed') }),
-    report(2, steady, { end: expired, renewals: renewed(30_100, state, backAgoMs) }),
+    report(3, stableLeader, { end: expired, renewals: renewed(33_000, 'closed') }),
+    report(2, stableLeader, { end: expired, renewals: renewed(30_100, state, backAgoMs) }),
   ];
-  expect(conclude(reports)).toMatch(sentence);
+  expect(conclude(reports)).toMatch(expected);
 });
 
 test('detects a failed leader whose client knew no other member', () => {
@@ -80,8 +80,8 @@ test('detects a failed leader whose client knew no other member', () => {
     [2, 30_000],
   ] as const;
   const others = [report(2, after, { end: expired }), report(3, after, { end: expired })];
-  const sentence = /^the leader failed: n1 was the leader until -31 and is not responding.*knew only n1/;
-  expect(conclude([dead(1), ...others])).toMatch(sentence);
+  const expected = /^the leader failed: n1 was the leader until -31 and is not responding.*knew only n1/;
+  expect(conclude([dead(1), ...others])).toMatch(expected);
   const restarted = report(1, [[2, 5_000]], { end: { ...expired, agoMs: 5_000n }, remembersMs: 5_000n });
   expect(conclude([restarted, ...others])).toMatch(/n1 was the leader until -31 and has restarted since/);
   // Here another member received the last renewal.
@@ -94,15 +94,15 @@ test('detects a TTL that is too short for a leader change', () => {
   const change = (gapMs: number) => [[1, 90_000] as const, [0, 20_650] as const, [2, 20_650 - gapMs] as const];
   const concludeWith = (gapMs: number, renewals: Renewals | null, first = dead(1)): string =>
     conclude([first, report(2, change(gapMs), { end, renewals })]);
-  const died = 'the leader failed: n1 was the leader until -20.65 and is not responding. ';
+  const leaderFailed = 'the leader failed: n1 was the leader until -20.65 and is not responding. ';
   expect(concludeWith(25, null)).toContain(
-    `${died}No renewal reached another member after that: the client gave up a lease`,
+    `${leaderFailed}No renewal reached another member after that: the client gave up a lease`,
   );
   expect(concludeWith(25, renewed(20_640, 'responsive'))).toContain(
-    `${died}The client was reachable, but gave up a lease`,
+    `${leaderFailed}The client was reachable, but gave up a lease`,
   );
   expect(concludeWith(200, renewed(20_640, 'responsive'))).toContain(
-    `${died}No leader was available from -20.65 to -20.45`,
+    `${leaderFailed}No leader was available from -20.65 to -20.45`,
   );
   const restarted = report(1, [[2, 20_300]], { end, remembersMs: 20_300n });
   expect(concludeWith(25, null, restarted)).toContain(
@@ -114,17 +114,17 @@ test('detects a TTL that is too short for a leader change', () => {
 });
 
 test('aligns the times of responses that arrive seconds apart', () => {
-  const early = { ...report(1, steady, { end: { ...expired, agoMs: 17_000n } }), receivedAtMs: 1_000 };
-  const late = { ...report(2, steady, { renewals: renewed(30_100, 'stopped') }), receivedAtMs: 4_000 };
-  const { end, renewal, backAgoMs } = buildTimeline([early, late], 5_000);
-  expect([end?.agoMs, renewal?.agoMs, backAgoMs]).toEqual([21_000, 31_100, 0]);
+  const early = { ...report(1, stableLeader, { end: { ...expired, agoMs: 17_000n } }), receivedAtMs: 1_000 };
+  const late = { ...report(2, stableLeader, { renewals: renewed(30_100, 'stopped') }), receivedAtMs: 4_000 };
+  const { end, renewal, reappearedAgoMs } = buildTimeline([early, late], 5_000);
+  expect([end?.agoMs, renewal?.agoMs, reappearedAgoMs]).toEqual([21_000, 31_100, 0]);
 });
 
 test('explains a holder that deleted its key before its lease expired, and accepts IDs with 0x', async () => {
   const past = [{ key: 'lock/a/1', lease: 0xabn, from: 2n, to: 3n, cause: 'deleted' as const }];
-  const memberReport = report(1, steady, { end: { ...expired, revision: 0n }, renewals: renewed(30_100, 'cut') });
+  const memberReport = report(1, stableLeader, { end: { ...expired, revision: 0n }, renewals: renewed(30_100, 'cut') });
   const sources = {
-    fetchReports: async (lease: bigint) => [lease === 0xabn ? memberReport : report(1, steady)],
+    fetchReports: async (lease: bigint) => [lease === 0xabn ? memberReport : report(1, stableLeader)],
     readHolderHistory: async () => ({ past, pastCount: 1, present: [], waiting: [] }),
   };
   const { rows } = await explain('lock/a', sources);
@@ -146,31 +146,34 @@ test('explains a leaderless cluster, a failed follower, a revocation and an unkn
   const stalled = report(1, [[1, 90_000]], { end: expired });
   const stall = { kind: 1, member: 0n, agoMs: 30_500n, lastedMs: 9_000n };
   const incidents = [...(stalled.response?.incidents ?? []), stall];
-  const blind = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
-  expect(conclude([blind, report(2, gap, { end: expired })])).toMatch(/^no leader was available from -40/);
-  expect(conclude([report(1, steady, { end: expired }), dead(3)])).toMatch(
+  const stalledReport = { ...stalled, response: { ...(stalled.response as ExplainResponse), incidents } };
+  expect(conclude([stalledReport, report(2, gap, { end: expired })])).toMatch(/^no leader was available from -40/);
+  expect(conclude([report(1, stableLeader, { end: expired }), dead(3)])).toMatch(
     /^n3 is not responding, and no other member received/,
   );
-  expect(conclude([report(1, steady, { end: expired })])).toBe('it was never renewed');
+  expect(conclude([report(1, stableLeader, { end: expired })])).toBe('it was never renewed');
   const revoked = { ...expired, cause: 2 };
   expect(
-    conclude([report(1, steady, { end: revoked }), report(2, steady, { end: { ...revoked, revokedBy: 'x:1' } })]),
+    conclude([
+      report(1, stableLeader, { end: revoked }),
+      report(2, stableLeader, { end: { ...revoked, revokedBy: 'x:1' } }),
+    ]),
   ).toBe('x:1 revoked it');
-  expect(conclude([report(1, steady, { end: { ...expired, cause: 3 } })])).toMatch(/^it ended with its last key/);
+  expect(conclude([report(1, stableLeader, { end: { ...expired, cause: 3 } })])).toMatch(/^it ended with its last key/);
   const selfRevoked = { ...revoked, revokedBy: '10.0.0.7:4321' };
-  expect(conclude([report(1, steady, { end: selfRevoked, renewals: renewed(21_000) })])).toBe(
+  expect(conclude([report(1, stableLeader, { end: selfRevoked, renewals: renewed(21_000) })])).toBe(
     'the client that renewed it revoked it',
   );
-  expect(conclude([report(1, steady, { end: revoked }), dead(3)])).toMatch(
+  expect(conclude([report(1, stableLeader, { end: revoked }), dead(3)])).toMatch(
     /perhaps through n3, which is not responding$/,
   );
-  expect(conclude([report(1, steady)])).toBe('no member has a record of this lease');
+  expect(conclude([report(1, stableLeader)])).toBe('no member has a record of this lease');
 });
 
 test('explains a lease that was never renewed', () => {
   const granted = (state: string) => ({ ...renewed(30_000, state), onlyGranted: true });
   const concludeWith = (state: string): string =>
-    conclude([report(1, steady, { end: expired, renewals: granted(state) })]);
+    conclude([report(1, stableLeader, { end: expired, renewals: granted(state) })]);
   expect(concludeWith('responsive')).toMatch(
     /^it was never renewed, although the client that created it was reachable/,
   );
@@ -198,27 +201,29 @@ test('explains an isolated member, and a client that reappeared on another membe
   expect(conclude([isolated, report(2, others, { end: expired }), report(3, others, { end: expired })])).toBe(
     'n1, which the client used, was cut off from the others from -30 to -20; another member would have renewed it',
   );
-  const stopped = report(2, steady, { end: expired, renewals: renewed(30_100, 'stopped') });
-  expect(conclude([stopped, report(3, steady, { end: expired, renewals: renewed(0, 'unknown', 5_000) })])).toMatch(
-    /^the client was paused.*reappeared at -5\./,
-  );
-  const waits = report(2, steady, { life: { grantedMs: 0n, leftMs: 0n, keyCount: 0n, key: new Uint8Array() } });
-  expect(timelineRows(5n, buildTimeline([waits, dead(1)]), '', clock)[0]?.[1]).toBe(
+  const stopped = report(2, stableLeader, { end: expired, renewals: renewed(30_100, 'stopped') });
+  expect(
+    conclude([stopped, report(3, stableLeader, { end: expired, renewals: renewed(0, 'unknown', 5_000) })]),
+  ).toMatch(/^the client was paused.*reappeared at -5\./);
+  const leaderless = report(2, stableLeader, {
+    life: { grantedMs: 0n, leftMs: 0n, keyCount: 0n, key: new Uint8Array() },
+  });
+  expect(timelineRows(5n, buildTimeline([leaderless, dead(1)]), '', formatTime)[0]?.[1]).toBe(
     'active, remaining TTL unknown (no leader), without keys',
   );
 });
 
 test('prints one row for each known fact', () => {
-  const lives = report(1, steady, {
+  const liveReport = report(1, stableLeader, {
     life: { grantedMs: 10_000n, leftMs: 8_200n, keyCount: 0n, key: new Uint8Array() },
   });
   const rows = (reports: readonly MemberReport[]) =>
-    timelineRows(0x5n, buildTimeline(reports), 'the conclusion', clock);
-  expect(rows([lives, report(2, steady, { renewals: renewed(1_800) })])).toEqual([
+    timelineRows(0x5n, buildTimeline(reports), 'the conclusion', formatTime);
+  expect(rows([liveReport, report(2, stableLeader, { renewals: renewed(1_800) })])).toEqual([
     ['lease 0000000000000005', 'active: 8.2 s left of 10 s, without keys'],
     ['  last renewed', 'at -1.8 (1.8 s ago) through n2, by 10.0.0.7:4321'],
   ]);
-  expect(rows([report(1, steady, { end: { ...expired, lateMs: 36n } }), dead(2)])).toEqual([
+  expect(rows([report(1, stableLeader, { end: { ...expired, lateMs: 36n } }), dead(2)])).toEqual([
     ['lease 0000000000000005', '(TTL 10 s) expired at -20, 36 ms after its deadline, with 1 key: lock/a (revision 7)'],
     ['  n2', 'is not responding'],
     ['  cause', 'the conclusion'],
@@ -248,9 +253,9 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   expect(tracker.history.past).toEqual([]);
   event(1, 'lock/a/1', 8);
   event(0, 'lock/a/4', 9, 4);
-  const holds = { key: 'lock/a/3', lease: 3n, from: 8n, to: undefined };
+  const currentHolder = { key: 'lock/a/3', lease: 3n, from: 8n, to: undefined };
   const first = { key: 'lock/a/1', lease: 1n, from: 2n, to: 8n, cause: undefined };
-  expect(tracker.history).toEqual({ past: [first], pastCount: 1, present: [holds], waiting: ['lock/a/4'] });
+  expect(tracker.history).toEqual({ past: [first], pastCount: 1, present: [currentHolder], waiting: ['lock/a/4'] });
   const describeHolder = (cause?: 'expired' | 'deleted') => holderRows({ ...first, cause }, undefined)[0]?.[1];
   expect(describeHolder()).toMatch(
     /^held it from revision 2 to revision 8, when it was deleted for an unknown reason$/,
@@ -267,7 +272,7 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
     { key: 'lock/a', lease: 5n, from: 10n, to: 11n, cause: 'replaced' },
     { key: 'lock/a', lease: 6n, from: 11n, to: 12n, cause: undefined },
   ];
-  expect(tracker.history).toEqual({ past: own, pastCount: 3, present: [holds], waiting: ['lock/a/4'] });
+  expect(tracker.history).toEqual({ past: own, pastCount: 3, present: [currentHolder], waiting: ['lock/a/4'] });
 });
 
 test('reports a freeze that postponed expiry, and still uses the renewal before it', () => {
@@ -278,18 +283,18 @@ test('reports a freeze that postponed expiry, and still uses the renewal before 
     return { ...memberReport, response: { ...all, incidents: [...all.incidents, ...extra] } };
   };
   const lines = (memberReport: MemberReport) =>
-    timelineRows(5n, buildTimeline([memberReport]), '', clock).flatMap(([label, text]) =>
+    timelineRows(5n, buildTimeline([memberReport]), '', formatTime).flatMap(([label, text]) =>
       label === '  frozen' ? [text] : [],
     );
-  const cut = report(1, steady, { end: expired, renewals: renewed(80_000, 'cut') });
+  const cut = report(1, stableLeader, { end: expired, renewals: renewed(80_000, 'cut') });
   const ended = frozen(cut, [4, 85_000n, 1_000n], [3, 78_000n, 0n], [4, 28_000n, 50_000n], [3, 5_000n, 0n]);
   expect(lines(ended)).toEqual(['from -78 to -28: lease expiry was suspended for 50 s']);
   expect(conclude([ended, dead(2)])).toMatch(/^the client was cut off/);
   const life = { grantedMs: 10_000n, leftMs: 8_200n, keyCount: 0n, key: new Uint8Array() };
-  expect(lines(frozen(report(1, steady, { life }), [3, 60_000n, 0n]))).toEqual([
+  expect(lines(frozen(report(1, stableLeader, { life }), [3, 60_000n, 0n]))).toEqual([
     'since -60: lease expiry is suspended',
   ]);
-  expect(lines(frozen(report(1, steady), [3, 60_000n, 0n]))).toEqual([]);
+  expect(lines(frozen(report(1, stableLeader), [3, 60_000n, 0n]))).toEqual([]);
 });
 
 test.each([

@@ -1,4 +1,4 @@
-/** How `doctor` and `top` name members' problems and their heaviest clients. */
+/** Tests how `doctor` and `top` report members' problems and their heaviest clients. */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
@@ -73,7 +73,7 @@ test('a heavy client is a problem only when it is throttled, and its name is esc
   expect(top(members, 8)).toHaveLength(8);
 });
 
-test('running members: a pause, a hung disk and a member without peers are named', {
+test('reports a pause, a hung disk and an isolated member in a running cluster', {
   tags: ['slow', 'linux'],
 }, async () => {
   const cluster = await ProcessCluster.start({ faultEnv: { STRANGE_SYNC: '1' } });

@@ -57,7 +57,7 @@ export class Checks {
     );
     if (others.length > 0) this.sharedHolds++;
     if (others.some(({ sharing }) => sharing !== hold.sharing))
-      throw this.#violation('F9', contender, hold, 'holds beside a holder of another mode');
+      throw this.#violation('F9', contender, hold, 'shares the lock with a holder of another mode');
     if (typeof hold.sharing === 'number' && others.length >= hold.sharing)
       throw this.#violation('F8', contender, hold, `is holder ${others.length + 1} of ${hold.sharing}`);
   }
@@ -80,9 +80,10 @@ export class Checks {
   /** Called when a contender sends a write after checking its hold. */
   onWrite(contender: Contender, hold: Hold, delayMs: number): void {
     const stale = !this.#oracle.owns(hold.token);
-    const { checkMethod: afterStep } = contender.plan;
+    const { checkMethod } = contender.plan;
     // A holder that relies on a timer is notified shortly after its process resumes.
-    const isGuaranteed = afterStep !== 'naive' && !(afterStep === 'timer' && this.#nowMs() <= contender.graceUntilMs);
+    const isGuaranteed =
+      checkMethod !== 'naive' && !(checkMethod === 'timer' && this.#nowMs() <= contender.graceUntilMs);
     if (stale && isGuaranteed)
       throw this.#violation('F7', contender, hold, 'wrote after a check that should have failed');
     // Only exclusive holders can be fenced by the greatest token.
@@ -114,8 +115,8 @@ export class Checks {
     if (hold.held()) throw this.#violation('F6', contender, hold, 'reports held');
   }
 
-  #violation(invariant: string, contender: Contender, hold: Hold, what: string): Violation {
-    const text = `${contender.name} (${contender.plan.checkMethod}, ttl ${hold.ttlMs} ms) with token ${hold.token} ${what}`;
+  #violation(invariant: string, contender: Contender, hold: Hold, description: string): Violation {
+    const text = `${contender.name} (${contender.plan.checkMethod}, ttl ${hold.ttlMs} ms) with token ${hold.token} ${description}`;
     return new Violation(invariant, this.#nowMs(), `${text}; owners: ${this.#oracle.owners.join() || 'none'}`);
   }
 }

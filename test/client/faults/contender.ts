@@ -14,7 +14,7 @@ import type { CheckMethod, ContenderPlan, Kind } from './plan.ts';
 
 /** Most writes are fast, but some are delayed in flight. */
 const writeMsMax = 5;
-const hangingMsMax = 3_000;
+const delayedWriteMsMax = 3_000;
 
 export class Contender {
   readonly name: string;
@@ -39,16 +39,16 @@ export class Contender {
   constructor(
     name: string,
     plan: ContenderPlan,
-    parts: { process: ClientProcess; kind: Kind; limit: number | undefined; prng: Prng; checks: Checks },
+    options: { process: ClientProcess; kind: Kind; limit: number | undefined; prng: Prng; checks: Checks },
   ) {
     this.name = name;
     this.plan = plan;
-    this.process = parts.process;
-    this.#kind = parts.kind;
-    this.#limit = parts.limit;
-    this.#clock = parts.process.clock;
-    this.#prng = parts.prng;
-    this.#checks = parts.checks;
+    this.process = options.process;
+    this.#kind = options.kind;
+    this.#limit = options.limit;
+    this.#clock = options.process.clock;
+    this.#prng = options.prng;
+    this.#checks = options.checks;
     this.client = this.process.client();
   }
 
@@ -109,7 +109,7 @@ export class Contender {
     const untilMs = this.#clock.monotonicMs() + this.plan.ttlMs * (0.2 + 2.5 * prng.unit());
     while (!this.#stop.signal.aborted && this.#clock.monotonicMs() < untilMs && this.considersHeld()) {
       this.writes++;
-      const delayMs = prng.chance(0.05) ? prng.between(1, hangingMsMax) : prng.between(1, writeMsMax);
+      const delayMs = prng.chance(0.05) ? prng.between(1, delayedWriteMsMax) : prng.between(1, writeMsMax);
       this.#checks.onWrite(this, hold, delayMs);
       await sleep(this.#clock, prng.between(20, 300));
     }

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../../src/client/clock.ts';
 import type { Lease } from '../../../src/client/lease/lease.ts';
 import type { Kind } from './plan.ts';
 
-/** What was requested: a read lock, or a semaphore with this limit. Undefined for exclusive holds. */
+/** The requested mode: a read lock, or a semaphore with this limit. Undefined for exclusive holds. */
 export type Sharing = 'read' | number | undefined;
 
 export interface Hold {
@@ -23,8 +23,8 @@ export interface Hold {
   release(choice: number): Promise<void>;
 }
 
-/** The name of the contended lock. All keys of its queue begin with `${name}/`. */
-export const name = 'faults';
+/** All keys in the queue of the contended lock begin with this name and a slash. */
+export const lockName = 'faults';
 
 export interface HoldRequest {
   readonly client: Client;
@@ -37,7 +37,7 @@ export interface HoldRequest {
 /** Acquires without the lock API, by creating a leased key if it is absent. Returns undefined if stopped. */
 async function acquireLeasedKey({ client, clock, ttlMs, stop }: HoldRequest): Promise<Hold | undefined> {
   const lease = await client.lease({ ttl: ttlMs, signal: stop });
-  const key = `${name}/bare`;
+  const key = `${lockName}/bare`;
   try {
     while (!stop.aborted && lease.held()) {
       const result = await client
@@ -58,13 +58,13 @@ async function acquireLeasedKey({ client, clock, ttlMs, stop }: HoldRequest): Pr
 }
 
 function acquire(client: Client, sharing: Sharing, options: LockOptions): Promise<Held> {
-  if (typeof sharing === 'number') return client.semaphore(name, { ...options, limit: sharing });
-  return sharing === 'read' ? client.readLock(name, options) : client.lock(name, options);
+  if (typeof sharing === 'number') return client.semaphore(lockName, { ...options, limit: sharing });
+  return sharing === 'read' ? client.readLock(lockName, options) : client.lock(lockName, options);
 }
 
 function tryAcquire(client: Client, sharing: Sharing, options: LockOptions): Promise<Held | undefined> {
-  if (typeof sharing === 'number') return client.trySemaphore(name, { ...options, limit: sharing });
-  return sharing === 'read' ? client.tryReadLock(name, options) : client.tryLock(name, options);
+  if (typeof sharing === 'number') return client.trySemaphore(lockName, { ...options, limit: sharing });
+  return sharing === 'read' ? client.tryReadLock(lockName, options) : client.tryLock(lockName, options);
 }
 
 /** A shared hold or, with probability `exclusiveShare`, an exclusive one on the same name. */
@@ -99,7 +99,7 @@ async function acquireLock({ client, clock, ttlMs, stop }: HoldRequest, sharing?
 
 /** Acquires one term of an election. */
 async function acquireTerm({ client, ttlMs, stop }: HoldRequest): Promise<Hold | undefined> {
-  const campaign = client.election(name, { ttl: ttlMs }).campaign('leads', { signal: stop });
+  const campaign = client.election(lockName, { ttl: ttlMs }).campaign('leads', { signal: stop });
   const { value: term } = await campaign.next();
   if (term === undefined) return undefined;
   return wrapHeld(term, ttlMs, async (choice) => {

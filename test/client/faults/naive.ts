@@ -3,7 +3,7 @@
  * of each response, and relies on its own timer instead of checking the clocks.
  */
 import { sleep, type Timer } from '../../../src/client/clock.ts';
-import { type Hold, type HoldRequest, name } from './hold.ts';
+import { type Hold, type HoldRequest, lockName } from './hold.ts';
 
 export async function acquireNaively({ client, clock, ttlMs, stop }: HoldRequest): Promise<Hold | undefined> {
   const { id } = await client.grant(ttlMs, { signal: stop });
@@ -27,7 +27,7 @@ export async function acquireNaively({ client, clock, ttlMs, stop }: HoldRequest
   };
   onRenewed();
   let interval = clock.after(ttlMs / 3, renew);
-  const key = `${name}/bare`;
+  const key = `${lockName}/bare`;
   try {
     while (!stop.aborted && !lost.signal.aborted) {
       const result = await client

@@ -93,8 +93,8 @@ function generateRound(seed: bigint, { kind, naive = false }: PlanOptions, extra
 /** Tests the safety margin and the start of the TTL: maximum drift, optionally slow responses, and then a partitioned owner. */
 function generateBoundaryRound(seed: bigint, prng: Prng, kind: Kind = prng.pick<Kind>(['lock', 'bare'])): Plan {
   const driftMax = drifts[1];
-  const late = prng.chance(0.6);
-  const ttlMs = 1_000 * (late ? prng.between(3, 6) : prng.between(10, 15));
+  const hasSlowResponses = prng.chance(0.6);
+  const ttlMs = 1_000 * (hasSlowResponses ? prng.between(3, 6) : prng.between(10, 15));
   const checkMethods: readonly CheckMethod[] = ['held', 'guard', 'signal', 'timer'];
   const contenders = Array.from({ length: 2 }, () => ({
     ttlMs,
@@ -104,7 +104,7 @@ function generateBoundaryRound(seed: bigint, prng: Prng, kind: Kind = prng.pick<
   const cut = { kind: 'cut', target: 'owner', way: 'both', lost: true, forMs: Math.round(1.2 * ttlMs) } as const;
   const slow = { kind: 'slow', atMs: 1, forMs: 60_000, byMs: prng.between(150, 400) } as const;
   const faults: Fault[] = [{ ...cut, atMs: prng.between(1_000, 4_000) }];
-  if (late) faults.unshift({ ...slow, target: 0 }, { ...slow, target: 1 });
+  if (hasSlowResponses) faults.unshift({ ...slow, target: 0 }, { ...slow, target: 1 });
   return {
     seed,
     kind,
@@ -179,10 +179,10 @@ function generateFault(
 }
 
 function pickFaultKind(prng: Prng): Fault['kind'] {
-  let at = prng.unit() * weights.reduce((sum, [, weight]) => sum + weight, 0);
+  let remainingWeight = prng.unit() * weights.reduce((sum, [, weight]) => sum + weight, 0);
   for (const [kind, weight] of weights) {
-    at -= weight;
-    if (at < 0) return kind;
+    remainingWeight -= weight;
+    if (remainingWeight < 0) return kind;
   }
   return 'pause';
 }

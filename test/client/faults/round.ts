@@ -6,7 +6,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 import { Checks } from './checks.ts';
 import { Contender } from './contender.ts';
-import { acquireByKind, name } from './hold.ts';
+import { acquireByKind, lockName } from './hold.ts';
 import { FaultInjector } from './injector.ts';
 import { OwnerOracle } from './oracle.ts';
 import type { Plan } from './plan.ts';
@@ -17,7 +17,7 @@ export interface RoundReport {
   readonly simulatedMs: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly holds: number;
-  /** Holds that began beside another holder, as readers and semaphores allow. */
+  /** Holds that began while another was active, as read locks and semaphores allow. */
   readonly sharedHolds: number;
   readonly writes: number;
   /** Changes of owner. */
@@ -40,7 +40,7 @@ const recoveryMs = 30_000;
 /** Throws a `Violation` if an invariant is broken. */
 export async function runRound(plan: Plan): Promise<RoundReport> {
   const { seed, members, memberDrifts: drifts } = plan;
-  const oracle = new OwnerOracle(`${name}/`);
+  const oracle = new OwnerOracle(`${lockName}/`);
   let checks: Checks | undefined;
   await using cluster = await TestCluster.start({
     members,
@@ -67,18 +67,19 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
     running.push(contender.run());
   }
   const { contenders } = checks;
-  const broken = Promise.race(running);
+  const firstFailure = Promise.race(running);
   injector.start(plan.faults);
-  await Promise.race([cluster.advance(plan.faultsMs), broken]);
+  await Promise.race([cluster.advance(plan.faultsMs), firstFailure]);
   injector.healAll();
   await cluster.advance(1_000);
   for (const contender of contenders) if (!contender.dead) contender.stop();
-  const ends = Promise.all(running.filter((_, i) => contenders[i]?.dead === false));
-  await requireSuccess(cluster.until(ends, { within: recoveryMs }), 'V9', nowMs, 'a contender did not finish');
+  const allFinished = Promise.all(running.filter((_, i) => contenders[i]?.dead === false));
+  await requireSuccess(cluster.until(allFinished, { within: recoveryMs }), 'V9', nowMs, 'a contender did not finish');
   await assertLockAvailable(cluster, plan, oracle);
   checks.checkStore();
   await assertNoLeaks(cluster, contenders);
-  const sum = (of: (contender: Contender) => number): number => contenders.reduce((all, each) => all + of(each), 0);
+  const sum = (select: (contender: Contender) => number): number =>
+    contenders.reduce((all, each) => all + select(each), 0);
   return {
     simulatedMs: nowMs(),
     faults: injector.counts,
@@ -89,14 +90,14 @@ export async function runRound(plan: Plan): Promise<RoundReport> {
     looks: checks.firstChecks.all,
     looksLost: checks.firstChecks.lost,
     timedOut: checks.timedOut,
-    turnedAway: store.turnedAway,
+    turnedAway: store.rejected,
     overlaps: checks.overlaps,
     stale: store.stale,
     fingerprint: cluster.fingerprint,
   };
 }
 
-/** A client that comes when all is well gets the lock, with a token greater than all before. */
+/** Checks that a new client can acquire the lock after recovery, with a token greater than all earlier ones. */
 async function assertLockAvailable(
   cluster: TestCluster,
   { kind, contenders }: Plan,
@@ -121,16 +122,16 @@ async function assertLockAvailable(
   await client.close();
 }
 
-/** Closed clients leave nothing behind. */
+/** Checks that closed clients have no pending timers or calls. */
 async function assertNoLeaks(cluster: TestCluster, contenders: readonly Contender[]): Promise<void> {
   for (const { client, dead } of contenders) if (!dead) await client.close();
   await cluster.advance(100);
-  for (const { process, dead, name: who } of contenders) {
+  for (const { process, dead, name: contenderName } of contenders) {
     if (dead || process.pending === 0) continue;
     throw new Violation(
       'V10',
       cluster.clock.monotonicMs(),
-      `${who} is closed and has ${process.pending} timers or calls`,
+      `${contenderName} is closed and has ${process.pending} timers or calls`,
     );
   }
 }

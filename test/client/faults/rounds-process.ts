@@ -25,10 +25,10 @@ for (let i = 0; i < Number(count); i++) {
   };
   // Any unhandled rejection fails the round.
   process.removeAllListeners('unhandledRejection').on('unhandledRejection', fail);
-  const began = process.cpuUsage();
+  const cpuAtStart = process.cpuUsage();
   try {
     const report = await runRound(plan);
-    const { user, system } = process.cpuUsage(began);
+    const { user, system } = process.cpuUsage(cpuAtStart);
     print({ type: 'passed', ...identity, cpuMs: (user + system) / 1_000, report });
   } catch (error) {
     fail(error);

@@ -8,7 +8,7 @@ export class Store {
   #newest = 0n;
   /** Tokens that were accepted, in order. */
   readonly accepted: bigint[] = [];
-  turnedAway = 0;
+  rejected = 0;
   /** Writes from former owners, which an unfenced store would have accepted. */
   stale = 0;
 
@@ -21,7 +21,7 @@ export class Store {
     this.#clock.after(delayMs, () => {
       if (stale) this.stale++;
       if (token < this.#newest) {
-        this.turnedAway++;
+        this.rejected++;
         return;
       }
       this.#newest = token;

@@ -36,9 +36,9 @@ test('put, get and delete return values, revisions, leases and keys without the 
   expect([...(kv?.value ?? [])]).toEqual([0xff, 0]);
   expect((await client.get('k', { revision: first.revision }))?.text).toBe('one');
   expect((await unscoped.get(`/kv${namespaceCount - 1}/k`))?.keyText).toBe(`/kv${namespaceCount - 1}/k`);
-  const gone = await client.delete({ all: true }, { prevKv: true });
-  expect(gone).toMatchObject({ revision: second.revision + 1n, deleted: 1 });
-  expect(gone.prev.map(({ keyText }) => keyText)).toEqual(['k']);
+  const deletion = await client.delete({ all: true }, { prevKv: true });
+  expect(deletion).toMatchObject({ revision: second.revision + 1n, deleted: 1 });
+  expect(deletion.prev.map(({ keyText }) => keyText)).toEqual(['k']);
 });
 
 test('a single key is not treated as a range', async () => {

@@ -28,7 +28,7 @@ afterEach(() => client.close());
 
 const recordingConnect: Connect = (endpoint) => {
   const channel = grpcConnect({ pingMs: 5_000 })(endpoint);
-  const watching: Channel = {
+  const recording: Channel = {
     endpoint,
     ready: (...args) => channel.ready(...args),
     unary: (...args) => channel.unary(...args),
@@ -38,7 +38,7 @@ const recordingConnect: Connect = (endpoint) => {
     },
     close: () => channel.close(),
   };
-  return watching;
+  return recording;
 };
 
 /** The member that the client has its stream on. */
@@ -59,10 +59,10 @@ async function waitForRenewals(leases: readonly Lease[]): Promise<void> {
   for (const lease of leases) if (!lease.held()) throw new Error(`lease ${lease.id} is lost: ${lease.lost}`);
 }
 
-// First, because a write can time out while the cluster recovers from the faults of the other tests.
+// This test runs first, because a write can time out while the cluster recovers from the faults of the other tests.
 test('renews 10,000 leases on one stream, in the protocol that the members support', async () => {
   const leases: Lease[] = [];
-  for (let made = 0; made < 10_000; made += 500)
+  for (let granted = 0; granted < 10_000; granted += 500)
     leases.push(...(await Promise.all(Array.from({ length: 500 }, () => client.lease({ ttl: '20s' })))));
   await waitForRenewals(leases);
   const paths = streams.map(({ path }) => path);

@@ -136,9 +136,13 @@ export class FakeMembers {
       return encode('LeaseRevokeResponse', {});
     }
     if (path === calls.status[0]) {
-      const idOf = (which: FakeMember | undefined): bigint =>
+      const memberId = (which: FakeMember | undefined): bigint =>
         BigInt(which === undefined ? 0 : this.members.indexOf(which) + 1);
-      return encode('StatusResponse', { header: { memberId: idOf(member) }, leader: idOf(this.leader), raftTerm: 1n });
+      return encode('StatusResponse', {
+        header: { memberId: memberId(member) },
+        leader: memberId(this.leader),
+        raftTerm: 1n,
+      });
     }
     if (path === calls.put[0]) {
       if (!this.leases.has(decode('PutRequest', bytes).lease)) throw leaseNotFound();
@@ -201,7 +205,7 @@ export class FakeMembers {
     if (stream.closed) return;
     stream.closed = true;
     stream.member.streams.delete(stream);
-    for (const respond of stream.responses) respond.cancel();
+    for (const timer of stream.responses) timer.cancel();
     for (const resolve of stream.waiting.splice(0)) resolve();
     stream.sink.end(failure);
   }

@@ -33,19 +33,19 @@ test('scanLeases returns TTLs and keys, and applies its filters', async () => {
   await using scoped = new Client({ endpoints: target.endpoints, namespace: 'scan/' });
   const [{ id }, { id: keyless }] = [await client.grant('20s', { id: -7n }), await client.grant('2h')];
   for (const key of ['w/2', 'w/1', 'x']) await scoped.put(key, '', { lease: id });
-  const infos = async (options: ScanLeasesOptions) => {
+  const scan = async (options: ScanLeasesOptions) => {
     const all: LeaseInfo[] = [];
     for await (const each of scoped.scanLeases(options)) all.push(each);
     return all;
   };
-  const found = async (options: ScanLeasesOptions) =>
-    (await infos(options)).map((each) => [each.id, each.keys.map(String)]);
+  const scanIdsAndKeys = async (options: ScanLeasesOptions) =>
+    (await scan(options)).map((each) => [each.id, each.keys.map(String)]);
   const keys = ['w/1', 'w/2', 'x'].map((key) => String(Buffer.from(key)));
-  expect(await found({ prefix: '' })).toEqual([[id, keys]]);
-  expect(await found({ prefix: 'w/', leftBelow: '20s', keysMax: 1 })).toEqual([[id, keys.slice(0, 1)]]);
-  expect(await found({ prefix: 'w/', leftBelow: '1s' })).toEqual([]);
-  expect((await found({ withoutKeys: true })).map(([first]) => first)).toContain(keyless);
-  const [info] = await infos({ prefix: 'x' });
+  expect(await scanIdsAndKeys({ prefix: '' })).toEqual([[id, keys]]);
+  expect(await scanIdsAndKeys({ prefix: 'w/', leftBelow: '20s', keysMax: 1 })).toEqual([[id, keys.slice(0, 1)]]);
+  expect(await scanIdsAndKeys({ prefix: 'w/', leftBelow: '1s' })).toEqual([]);
+  expect((await scanIdsAndKeys({ withoutKeys: true })).map(([first]) => first)).toContain(keyless);
+  const [info] = await scan({ prefix: 'x' });
   expect(info).toMatchObject({ ttl: 20_000, keyCount: 3 });
   expect(info?.remaining).toBeGreaterThan(10_000);
   await expect(client.scanLeases({ keysMax: 0 }).next()).rejects.toMatchObject({ code: 'invalid_argument' });
@@ -62,8 +62,8 @@ test('rejects a duplicate id, and invalid ids, TTLs and endpoints', async () => 
 });
 
 test('an unreachable member yields unavailable without mayHaveApplied', async () => {
-  await using lost = new Client({ endpoints: ['127.0.0.1:1'], timeout: '300ms' });
-  await expect(lost.grant('10s')).rejects.toMatchObject({
+  await using unreachable = new Client({ endpoints: ['127.0.0.1:1'], timeout: '300ms' });
+  await expect(unreachable.grant('10s')).rejects.toMatchObject({
     code: 'unavailable',
     retryable: true,
     mayHaveApplied: false,

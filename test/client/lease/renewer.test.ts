@@ -32,7 +32,7 @@ async function grantLeases(count: number, ttl: string): Promise<Lease[]> {
 }
 
 /** Advances time by `ms`, and calls `step` every `intervalMs`. */
-async function during(ms: number, intervalMs: number, step: () => void): Promise<void> {
+async function advanceInSteps(ms: number, intervalMs: number, step: () => void): Promise<void> {
   for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += intervalMs) {
     await time.advance(intervalMs);
     step();
@@ -61,8 +61,8 @@ test('batches renewals that are due together, up to 1,000 per message', async ()
 });
 
 test('spreads the renewals of leases granted together', async () => {
-  let draws = 0;
-  time.random = () => (draws++ % 97) / 97;
+  let randomCalls = 0;
+  time.random = () => (randomCalls++ % 97) / 97;
   await grantLeases(1_000, '30s');
   await time.advance(60_000);
   expect(Math.max(...members.requests.map(({ ids }) => ids.length))).toBeLessThan(100);
@@ -239,7 +239,7 @@ test('fails over from an unresponsive member in time', async () => {
   await time.advance(10_000);
   const used = members.members.find(({ streams }) => streams.size > 0) as FakeMember;
   used.silent = true;
-  await during(20_000, 100, () => expect(held.every((lease) => lease.held())).toBe(true));
+  await advanceInSteps(20_000, 100, () => expect(held.every((lease) => lease.held())).toBe(true));
   expect(members.requests.at(-1)?.member).not.toBe(used.endpoint);
 });
 
@@ -247,12 +247,12 @@ test('replaces the stream in time if a single renewal gets no response', async (
   start(2);
   const held = await grantLeases(10, '10s');
   for (const each of members.members.slice(0, 1)) each.ignoredIds.add(3n);
-  await during(40_000, 100, () => expect(held.every((lease) => lease.held())).toBe(true));
+  await advanceInSteps(40_000, 100, () => expect(held.every((lease) => lease.held())).toBe(true));
 });
 
 test('spreads missed renewals after an outage and preserves their phases', async () => {
-  let draws = 0;
-  time.random = () => ((draws++ * 37) % 101) / 101;
+  let randomCalls = 0;
+  time.random = () => ((randomCalls++ * 37) % 101) / 101;
   const held = await grantLeases(3_000, '30s');
   await time.advance(60_000);
   const perSecond = (fromMs: number, toMs: number): number[] => {
@@ -266,11 +266,11 @@ test('spreads missed renewals after an outage and preserves their phases', async
   members.break(member);
   await time.advance(8_000);
   member.down = false;
-  const backMs = time.monotonicMs();
-  await during(20_000, 250, () => expect(held.every((lease) => lease.held())).toBe(true));
-  const first = members.requests.findIndex(({ atMs }) => atMs >= backMs);
+  const recoveredMs = time.monotonicMs();
+  await advanceInSteps(20_000, 250, () => expect(held.every((lease) => lease.held())).toBe(true));
+  const first = members.requests.findIndex(({ atMs }) => atMs >= recoveredMs);
   expect(members.requests[first]?.ids.length).toBeLessThan(100);
-  expect(Math.max(...perSecond(backMs, time.monotonicMs()))).toBeLessThan(2.5 * baseline);
+  expect(Math.max(...perSecond(recoveredMs, time.monotonicMs()))).toBeLessThan(2.5 * baseline);
   await time.advance(40_000);
   expect(Math.max(...perSecond(time.monotonicMs() - 20_000, time.monotonicMs()))).toBeLessThan(1.2 * baseline);
 });
@@ -282,9 +282,9 @@ test('sends urgent renewals immediately after a long outage', async () => {
   members.break(member);
   await time.advance(21_000);
   member.down = false;
-  const backMs = time.monotonicMs();
+  const recoveredMs = time.monotonicMs();
   await time.advance(2_500);
-  expect(new Set(members.idsSince(backMs)).size).toBe(50);
+  expect(new Set(members.idsSince(recoveredMs)).size).toBe(50);
   expect(held.every((lease) => lease.held())).toBe(true);
 });
 

@@ -29,8 +29,8 @@ const ttls = ['1s', '2s', '5s', '20s', '60s'];
 
 async function run(events: readonly Event[], randomValues: readonly number[]): Promise<number> {
   const time = new FakeTime();
-  let draws = 0;
-  time.random = () => randomValues[draws++ % randomValues.length] ?? 0.5;
+  let randomCalls = 0;
+  time.random = () => randomValues[randomCalls++ % randomValues.length] ?? 0.5;
   const members = new FakeMembers(time, 3);
   members.expiring = true;
   const client = new Client({ endpoints: members.endpoints, clock: time, connect: members.connect });
@@ -40,8 +40,8 @@ async function run(events: readonly Event[], randomValues: readonly number[]): P
     for (const lease of leases) {
       if (!lease.held()) continue;
       checks++;
-      const leftMs = (members.deadlines.get(lease.id) ?? 0) - time.monotonicMs();
-      expect(leftMs).toBeGreaterThan(lease.remaining);
+      const remainingMs = (members.deadlines.get(lease.id) ?? 0) - time.monotonicMs();
+      expect(remainingMs).toBeGreaterThan(lease.remaining);
     }
   };
   for (const each of events) {

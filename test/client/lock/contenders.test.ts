@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, LeaseError, type Term } from '../../../src/client/client.ts';
 import { LockFixture } from './fixture.ts';
 
-const clientsCount = 6;
+const clientCount = 6;
 const contendersPerClient = 4;
 const attemptsMax = 200;
 
@@ -46,14 +46,14 @@ async function retry(step: () => Promise<boolean>): Promise<void> {
 
 test('a lock has one holder at a time', async () => {
   const tokens: bigint[] = [];
-  let inside = 0;
+  let holderCount = 0;
   let written = 0;
   let stopped = false;
   const contend = async (client: Client): Promise<void> => {
     do {
       await retry(async () => {
         await client.lock('contended', { ttl: '15s' }, async (held) => {
-          expect(++inside).toBe(1);
+          expect(++holderCount).toBe(1);
           try {
             tokens.push(held.token);
             const before = Number((await client.get('written'))?.text ?? 0);
@@ -67,14 +67,14 @@ test('a lock has one holder at a time', async () => {
             if (put.succeeded) written++;
             else expect(held.held()).toBe(false);
           } finally {
-            inside--;
+            holderCount--;
           }
         });
         return true;
       });
     } while (!stopped);
   };
-  const clients = Array.from({ length: clientsCount }, () => fixture.client());
+  const clients = Array.from({ length: clientCount }, () => fixture.client());
   const work = clients.flatMap((client) => Array.from({ length: contendersPerClient }, () => contend(client)));
   await killEachInTurn(tokens);
   stopped = true;
@@ -94,13 +94,13 @@ test('an election has one leader at a time, and an observer sees each token', as
   const observed: bigint[] = [];
   const stop = new AbortController();
   const stopObserving = new AbortController();
-  let leading = 0;
+  let leaderCount = 0;
   const lead = async (client: Client, name: string): Promise<void> => {
     const work = async (term: Term): Promise<void> => {
-      expect(++leading).toBe(1);
+      expect(++leaderCount).toBe(1);
       tokens.push(term.token);
       await term.proclaim(`${name} works`).catch((error: unknown) => expect(isTransient(error)).toBe(true));
-      leading--;
+      leaderCount--;
     };
     for await (const term of client.election('seat', { ttl: '15s' }).campaign(name, { signal: stop.signal }))
       await work(term);
@@ -110,7 +110,7 @@ test('an election has one leader at a time, and an observer sees each token', as
       if (leader !== undefined && leader.token !== observed.at(-1)) observed.push(leader.token);
   };
   const observing = observe();
-  const clients = Array.from({ length: clientsCount }, () => fixture.client());
+  const clients = Array.from({ length: clientCount }, () => fixture.client());
   const work = clients.map((client, i) => lead(client, `c${i}`));
   await killEachInTurn(tokens);
   stop.abort();

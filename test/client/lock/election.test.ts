@@ -13,8 +13,8 @@ afterAll(() => fixture.stop());
 /** Describes the next leader that an observer yields. */
 async function nextLeader(observer: AsyncIterator<Leader | undefined, void>): Promise<string> {
   const { value, done } = await observer.next();
-  if (done === true) return 'over';
-  return value === undefined ? 'nobody' : `${(value as Leader).text} ${(value as Leader).token}`;
+  if (done === true) return 'ended';
+  return value === undefined ? 'no leader' : `${(value as Leader).text} ${(value as Leader).token}`;
 }
 
 async function nextTerm(campaign: AsyncIterator<Term, void>): Promise<Term> {
@@ -42,12 +42,12 @@ describe('a campaign', () => {
   });
 
   test('passes leadership in order, and an ended term can change nothing', async () => {
-    const [one, two] = [fixture.client(), fixture.client()].map((client) => client.election('hand'));
+    const [one, two] = [fixture.client(), fixture.client()].map((client) => client.election('handover'));
     const first = one?.campaign('one') as ReturnType<NonNullable<typeof one>['campaign']>;
     const second = two?.campaign('two') as typeof first;
     const term = await nextTerm(first);
     const waiting = nextTerm(second);
-    await fixture.waitForQueue('hand', 2);
+    await fixture.waitForQueue('handover', 2);
     expect(await one?.leader()).toMatchObject({ text: 'one', token: term.token });
     await term.resign();
     expect(term.held()).toBe(false);
@@ -59,7 +59,7 @@ describe('a campaign', () => {
     await first.close();
     await second.close();
     expect(await two?.leader()).toBeUndefined();
-    expect(await fixture.keys('hand')).toEqual([]);
+    expect(await fixture.keys('handover')).toEqual([]);
   });
 
   test('replaces a lost implicit session, but ends with a lost explicit one', async () => {
@@ -73,11 +73,11 @@ describe('a campaign', () => {
     expect(again.token).toBeGreaterThan(term.token);
     await campaign.close();
     const session = await client.session();
-    const given = client.election('lost', { session }).campaign('me');
-    await nextTerm(given);
+    const sessionCampaign = client.election('lost', { session }).campaign('me');
+    await nextTerm(sessionCampaign);
     await session.close();
-    await expect(given.next()).rejects.toMatchObject({ code: 'lease_lost' });
-    expect(await given.next()).toEqual({ value: undefined, done: true });
+    await expect(sessionCampaign.next()).rejects.toMatchObject({ code: 'lease_lost' });
+    expect(await sessionCampaign.next()).toEqual({ value: undefined, done: true });
   });
 
   test('aborts the term and ends without an error when its signal aborts', async () => {
@@ -94,19 +94,19 @@ describe('a campaign', () => {
   });
 
   test('leaves no candidate when cancelled or closed while waiting', async () => {
-    const gate = fixture.client().election('wait').campaign('gate');
-    await nextTerm(gate);
+    const incumbent = fixture.client().election('wait').campaign('gate');
+    await nextTerm(incumbent);
     const stop = new AbortController();
     const cancelled = fixture.client().election('wait').campaign('a', { signal: stop.signal }).next();
-    const left = fixture.client().election('wait').campaign('b');
-    const pending = left.next();
+    const abandoned = fixture.client().election('wait').campaign('b');
+    const pending = abandoned.next();
     await fixture.waitForQueue('wait', 3);
     stop.abort();
     expect(await cancelled).toEqual({ value: undefined, done: true });
-    await left.close();
+    await abandoned.close();
     expect(await pending).toEqual({ value: undefined, done: true });
     await fixture.waitForQueue('wait', 1);
-    await gate.close();
+    await incumbent.close();
     const none = fixture.client().election('wait').campaign('c', { signal: AbortSignal.abort() });
     expect(await none.next()).toEqual({ value: undefined, done: true });
   });
@@ -115,9 +115,9 @@ describe('a campaign', () => {
     const requested = latch();
     let txns = 0;
     const client = fixture.client({
-      connect: intercept((path, pass, options) => {
+      connect: intercept((path, forward, options) => {
         if (path !== txnPath || ++txns !== 1) return undefined;
-        void pass().then(requested.open, requested.open);
+        void forward().then(requested.open, requested.open);
         return hang(options);
       }),
     });
@@ -145,30 +145,30 @@ describe('a campaign', () => {
 
   test('ends with the client, and rejects an empty name', async () => {
     const client = fixture.client();
-    const gate = fixture.client().election('shut').campaign('gate');
-    await nextTerm(gate);
+    const incumbent = fixture.client().election('shut').campaign('gate');
+    await nextTerm(incumbent);
     const pending = client.election('shut').campaign('me').next();
     pending.catch(() => {});
     await fixture.waitForQueue('shut', 2);
     await client.close();
     await expect(pending).rejects.toMatchObject({ code: 'closed' });
     expect(() => client.election('')).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
-    await gate.close();
+    await incumbent.close();
   });
 });
 
 describe('a leader', () => {
   test('proclaims values in order and keeps its guard valid', async () => {
     const client = fixture.client();
-    const campaign = client.election('say').campaign('a');
+    const campaign = client.election('proclaim').campaign('a');
     const term = await nextTerm(campaign);
     await Promise.all(['b', 'c', 'd'].map((value) => term.proclaim(value)));
-    expect(await client.election('say').leader()).toMatchObject({ text: 'd', token: term.token });
+    expect(await client.election('proclaim').leader()).toMatchObject({ text: 'd', token: term.token });
     expect((await client.txn().if(term.guard).commit()).succeeded).toBe(true);
     await fixture.call('KV/DeleteRange', { key: term.key });
     await expect(term.proclaim('e')).rejects.toMatchObject({ code: 'not_held' });
     await expect.poll(() => term.signal.aborted).toBe(true);
-    expect(await fixture.keys('say')).toEqual([]);
+    expect(await fixture.keys('proclaim')).toEqual([]);
     await campaign.close();
   });
 
@@ -177,12 +177,12 @@ describe('a leader', () => {
     let txns = 0;
     let lateResponse: Promise<unknown> = Promise.resolve();
     const client = fixture.client({
-      connect: intercept((path, pass) => {
+      connect: intercept((path, forward) => {
         if (path !== txnPath) return undefined;
         txns++;
-        if (txns === 2) return pass().then(() => Promise.reject(lostResponse()));
+        if (txns === 2) return forward().then(() => Promise.reject(lostResponse()));
         if (txns !== 4) return undefined;
-        lateResponse = late.opened.then(() => pass());
+        lateResponse = late.opened.then(() => forward());
         return Promise.reject(lostResponse());
       }),
     });
@@ -202,7 +202,7 @@ describe('an observer', () => {
   test('sees each leader, each value and the absence of a leader', async () => {
     const client = fixture.client();
     const observer = fixture.client().election('see').observe();
-    expect(await nextLeader(observer)).toBe('nobody');
+    expect(await nextLeader(observer)).toBe('no leader');
     const campaign = client.election('see').campaign('a');
     const first = await nextTerm(campaign);
     expect(await nextLeader(observer)).toBe(`a ${first.token}`);
@@ -212,27 +212,27 @@ describe('an observer', () => {
     expect(await nextLeader(observer)).toBe(`c ${first.token}`);
     await first.resign();
     const second = await nextTerm(campaign);
-    expect(await nextLeader(observer)).toBe('nobody');
+    expect(await nextLeader(observer)).toBe('no leader');
     expect(await nextLeader(observer)).toBe(`a ${second.token}`);
     const late = fixture.client().election('see').observe();
     expect(await nextLeader(late)).toBe(`a ${second.token}`);
     await campaign.close();
-    expect(await nextLeader(late)).toBe('nobody');
+    expect(await nextLeader(late)).toBe('no leader');
     await Promise.all([observer.close(), late.close()]);
-    expect(await nextLeader(observer)).toBe('over');
+    expect(await nextLeader(observer)).toBe('ended');
   });
 
   test('ignores waiting candidates and misses no short term', async () => {
     const observer = fixture.client().election('many').observe();
-    expect(await nextLeader(observer)).toBe('nobody');
-    const gate = fixture.client().election('many').campaign('gate');
-    const tokens = [(await nextTerm(gate)).token];
+    expect(await nextLeader(observer)).toBe('no leader');
+    const incumbent = fixture.client().election('many').campaign('gate');
+    const tokens = [(await nextTerm(incumbent)).token];
     const rest = [fixture.client(), fixture.client()].flatMap((client) => [0, 1, 2].map((i) => lead(client, `v${i}`)));
     await fixture.waitForQueue('many', 7);
-    await gate.close();
+    await incumbent.close();
     tokens.push(...(await Promise.all(rest)));
     const received: string[] = [];
-    while (!['nobody', 'over'].includes(received.at(-1) ?? '')) received.push(await nextLeader(observer));
+    while (!['no leader', 'ended'].includes(received.at(-1) ?? '')) received.push(await nextLeader(observer));
     expect(received.slice(0, -1).map((text) => BigInt(text.split(' ')[1] ?? 0))).toEqual(
       tokens.sort((a, b) => Number(a - b)),
     );
@@ -248,12 +248,12 @@ describe('an observer', () => {
     const stop = new AbortController();
     const client = fixture.client();
     const observer = client.election('end').observe({ signal: stop.signal });
-    expect(await nextLeader(observer)).toBe('nobody');
+    expect(await nextLeader(observer)).toBe('no leader');
     const pending = nextLeader(observer);
     stop.abort();
-    expect(await pending).toBe('over');
+    expect(await pending).toBe('ended');
     const other = client.election('end').observe();
-    expect(await nextLeader(other)).toBe('nobody');
+    expect(await nextLeader(other)).toBe('no leader');
     const waiting = other.next();
     waiting.catch(() => {});
     await client.close();

@@ -106,21 +106,21 @@ test.each(['won', 'taken', 'failed'])(
   'deletes the key of a delayed attempt after a try with the result %s',
   (outcome) =>
     runScenario(async (client, other, cluster) => {
-      let late = (): Promise<unknown> => Promise.resolve();
+      let sendDelayed = (): Promise<unknown> => Promise.resolve();
       spyOnCalls(client, (send, onAttempt) => {
-        late = send;
+        sendDelayed = send;
         onAttempt(false);
         onAttempt(true);
         return outcome === 'failed'
           ? Promise.reject(new LeaseError('timeout', 'late', { mayHaveApplied: true }))
           : send();
       });
-      const gate = outcome === 'taken' ? await other.lock('a') : undefined;
+      const blocker = outcome === 'taken' ? await other.lock('a') : undefined;
       const held = await client.tryLock('a').catch(() => undefined);
       expect(held !== undefined).toBe(outcome === 'won');
-      await (held ?? gate)?.release();
+      await (held ?? blocker)?.release();
       await cluster.advance('500ms');
-      await late();
+      await sendDelayed();
       expect(await other.count({ prefix: 'a/' })).toBe(1);
       await cluster.advance('1s');
     }),

@@ -19,12 +19,12 @@ export class LockFixture {
   readonly target: ClientTarget;
   readonly #connection: GrpcConnection;
   readonly #clients: Client[] = [];
-  readonly #own: Client;
+  readonly #observer: Client;
 
   constructor(target: ClientTarget) {
     this.target = target;
     this.#connection = openConnection(target.endpoints[0] as string);
-    this.#own = new Client({ endpoints: target.endpoints });
+    this.#observer = new Client({ endpoints: target.endpoints });
   }
 
   static async start(members = 1): Promise<LockFixture> {
@@ -44,7 +44,7 @@ export class LockFixture {
 
   async stop(): Promise<void> {
     await this.closeClients();
-    await this.#own.close();
+    await this.#observer.close();
     this.#connection.close();
     await this.target.stop();
   }
@@ -73,7 +73,7 @@ export class LockFixture {
   }
 
   async leases(): Promise<ReadonlySet<bigint>> {
-    return new Set(await this.#own.leases());
+    return new Set(await this.#observer.leases());
   }
 
   /** Returns the leases created since `before`. */
@@ -90,7 +90,7 @@ export class LockFixture {
 /** Intercepts a unary call. Returning undefined passes it through. */
 export type Interceptor = (
   path: string,
-  pass: (options?: UnaryOptions) => Promise<Uint8Array>,
+  forward: (options?: UnaryOptions) => Promise<Uint8Array>,
   options: UnaryOptions,
 ) => Promise<Uint8Array> | undefined;
 
@@ -103,8 +103,8 @@ export function intercept(interceptor: Interceptor): Connect {
       endpoint,
       ready: (timeoutMs, signal) => channel.ready(timeoutMs, signal),
       unary: (path, request, options) => {
-        const pass = (other = options): Promise<Uint8Array> => channel.unary(path, request, other);
-        return interceptor(path, pass, options) ?? pass();
+        const forward = (other = options): Promise<Uint8Array> => channel.unary(path, request, other);
+        return interceptor(path, forward, options) ?? forward();
       },
       stream: (path, metadata, sink) => channel.stream(path, metadata, sink),
       close: () => channel.close(),

@@ -25,7 +25,7 @@ describe('the Lock service', () => {
   test('and the library acquire in arrival order', async () => {
     const client = fixture.client();
     const order: string[] = [];
-    const gate = await client.lock('mixed');
+    const blocker = await client.lock('mixed');
     const work: Promise<void>[] = [];
     for (let position = 0; position < 6; position++) {
       const ours = async (): Promise<void> => {
@@ -40,7 +40,7 @@ describe('the Lock service', () => {
       work.push(position % 2 === 0 ? theirs(await lease()) : ours());
       await fixture.waitForQueue('mixed', position + 2);
     }
-    await gate.release();
+    await blocker.release();
     await Promise.all(work);
     expect(order).toEqual(['theirs 0', 'ours 1', 'theirs 2', 'ours 3', 'theirs 4', 'ours 5']);
   });

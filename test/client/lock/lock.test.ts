@@ -49,7 +49,7 @@ describe('a lock', () => {
 
   test('is granted in arrival order with increasing tokens', async () => {
     const clients = [fixture.client(), fixture.client(), fixture.client()];
-    const gate = await fixture.client().lock('order');
+    const blocker = await fixture.client().lock('order');
     const order: number[] = [];
     const tokens: bigint[] = [];
     const work: Promise<unknown>[] = [];
@@ -64,7 +64,7 @@ describe('a lock', () => {
       );
       await fixture.waitForQueue('order', position + 2);
     }
-    await gate.release();
+    await blocker.release();
     await Promise.all(work);
     expect(order).toEqual([...order.keys()]);
     expect(tokens).toEqual([...tokens].sort((a, b) => Number(a - b)));
@@ -98,7 +98,7 @@ describe('a lock', () => {
   });
 
   test('rejects invalid names and options before sending anything', async () => {
-    const client = fixture.client({ connect: intercept(() => Promise.reject(new Error('asked'))) });
+    const client = fixture.client({ connect: intercept(() => Promise.reject(new Error('unexpected request'))) });
     await expect(client.lock('')).rejects.toMatchObject({ code: 'invalid_argument' });
     await expect(client.lock('x', { ttl: 'soon' })).rejects.toMatchObject({ code: 'invalid_argument' });
     await expect(client.tryLock('x', { timeout: 'soon' })).rejects.toMatchObject({ code: 'invalid_argument' });
@@ -134,9 +134,9 @@ describe('tryLock', () => {
   test('succeeds although its first response is lost', async () => {
     let txns = 0;
     const client = fixture.client({
-      connect: intercept((path, pass) => {
+      connect: intercept((path, forward) => {
         if (!path.endsWith('.KV/Txn')) return undefined;
-        return pass().then((response) => (++txns === 1 ? Promise.reject(lostResponse()) : response));
+        return forward().then((response) => (++txns === 1 ? Promise.reject(lostResponse()) : response));
       }),
     });
     const held = await client.tryLock('again');
@@ -152,17 +152,17 @@ test('a failed tryLock deletes the key of a delayed earlier attempt', async () =
   let txns = 0;
   let arrived: Promise<unknown> = Promise.resolve();
   const client = fixture.client({
-    connect: intercept((path, pass, options) => {
+    connect: intercept((path, forward, options) => {
       if (path !== txnPath || ++txns !== 1) return undefined;
-      arrived = late.opened.then(() => pass({ ...options, timeoutMs: 10_000 }));
+      arrived = late.opened.then(() => forward({ ...options, timeoutMs: 10_000 }));
       return Promise.reject(lostResponse());
     }),
   });
   await using session = await client.session();
-  const gate = await fixture.client().lock('no');
+  const blocker = await fixture.client().lock('no');
   expect(await client.tryLock('no', { session })).toBeUndefined();
   await expect.poll(() => txns).toBe(3);
-  await gate.release();
+  await blocker.release();
   late.open();
   await arrived;
   expect(await fixture.keys('no')).toHaveLength(1);
@@ -210,7 +210,7 @@ describe('a session', () => {
 
   test('fails its waiters immediately when revoked, and leaves no key', async () => {
     const client = fixture.client();
-    const gate = await fixture.client().lock('death');
+    const blocker = await fixture.client().lock('death');
     const session = await client.session();
     const waiting = client.lock('death', { session });
     waiting.catch(() => {});
@@ -218,7 +218,7 @@ describe('a session', () => {
     await session.revoke();
     await expect(waiting).rejects.toMatchObject({ code: 'lease_lost' });
     await fixture.waitForQueue('death', 1);
-    await gate.release();
+    await blocker.release();
   });
 
   test('is replaced after an external revoke, which loses its lock', async () => {
@@ -239,7 +239,7 @@ describe('an abandoned wait', () => {
   test('leaves no key after a signal or timeout, and later waiters advance', async () => {
     const before = await fixture.leases();
     const client = fixture.client();
-    const gate = await fixture.client().lock('leave');
+    const blocker = await fixture.client().lock('leave');
     const stop = new AbortController();
     const cancelled = client.lock('leave', { signal: stop.signal });
     await fixture.waitForQueue('leave', 2);
@@ -250,7 +250,7 @@ describe('an abandoned wait', () => {
     stop.abort('enough');
     await expect(cancelled).rejects.toMatchObject({ code: 'cancelled', cause: 'enough' });
     await fixture.waitForQueue('leave', 2);
-    await gate.release();
+    await blocker.release();
     await (await behind).release();
     await fixture.waitForQueue('leave', 0);
     await fixture.expectNoNewLeases(before);
@@ -261,10 +261,10 @@ describe('an abandoned wait', () => {
     const requested = latch();
     const response = latch();
     const client = fixture.client({
-      connect: intercept((path, pass) => {
+      connect: intercept((path, forward) => {
         if (!path.endsWith('LeaseGrant')) return undefined;
         requested.open();
-        return pass().then(async (bytes) => {
+        return forward().then(async (bytes) => {
           await response.opened;
           return bytes;
         });
@@ -285,10 +285,10 @@ describe('an abandoned wait', () => {
     const requested = latch();
     const client = fixture.client({
       connect: (endpoint) => {
-        const channel = intercept((path, pass) => {
+        const channel = intercept((path, forward) => {
           if (isDown) return Promise.reject(new CallFailure(grpcCodes.unavailable, 'down', false));
           if (!path.endsWith('LeaseGrant')) return undefined;
-          return pass().then(async (bytes) => {
+          return forward().then(async (bytes) => {
             isDown = true;
             await client.get('x', { timeout: 100 }).catch(() => {});
             requested.open();
@@ -305,8 +305,8 @@ describe('an abandoned wait', () => {
     await requested.opened;
     await new Promise((resolve) => setImmediate(resolve));
     stop.abort();
-    const nextTurn = new Promise((resolve) => setImmediate(resolve));
-    await expect(Promise.race([waiting, nextTurn])).rejects.toMatchObject({ code: 'cancelled' });
+    const nextIteration = new Promise((resolve) => setImmediate(resolve));
+    await expect(Promise.race([waiting, nextIteration])).rejects.toMatchObject({ code: 'cancelled' });
   });
 
   test.each(['applied', 'not applied', 'applied later'] as const)(
@@ -317,11 +317,11 @@ describe('an abandoned wait', () => {
       let txns = 0;
       let applied: Promise<unknown> = Promise.resolve();
       const client = fixture.client({
-        connect: intercept((path, pass, options) => {
+        connect: intercept((path, forward, options) => {
           if (path !== txnPath || ++txns !== 1) return undefined;
-          if (outcome === 'applied') applied = pass().finally(requested.open);
+          if (outcome === 'applied') applied = forward().finally(requested.open);
           else requested.open();
-          if (outcome === 'applied later') applied = late.opened.then(() => pass());
+          if (outcome === 'applied later') applied = late.opened.then(() => forward());
           applied.catch(() => {});
           return hang(options);
         }),
@@ -343,11 +343,11 @@ describe('an abandoned wait', () => {
   test('leaves the lock held or free when it races with acquisition', async () => {
     const client = fixture.client();
     for (let round = 0; round < 20; round++) {
-      const gate = await client.lock('edge');
+      const blocker = await client.lock('edge');
       const stop = new AbortController();
       const waiting = client.lock('edge', { signal: stop.signal }).catch(() => undefined);
       await fixture.waitForQueue('edge', 2);
-      const freed = gate.release();
+      const freed = blocker.release();
       if (round % 2 === 0) await new Promise((resolve) => setImmediate(resolve));
       stop.abort();
       await freed;
@@ -359,10 +359,10 @@ describe('an abandoned wait', () => {
   test('leaves no listener on a long-lived signal', async () => {
     const { signal } = new AbortController();
     const client = fixture.client();
-    const gate = await client.lock('long', { signal });
+    const blocker = await client.lock('long', { signal });
     await expect(client.lock('long', { signal, timeout: 20 })).rejects.toMatchObject({ code: 'timeout' });
     expect(await client.tryLock('long', { signal })).toBeUndefined();
-    await gate.release();
+    await blocker.release();
     for await (const term of client.election('long').campaign('me', { signal })) {
       expect(term.held()).toBe(true);
       break;
@@ -378,28 +378,28 @@ describe('an abandoned wait', () => {
     let txns = 0;
     const client = fixture.client({
       clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs },
-      connect: intercept((path, pass) => {
+      connect: intercept((path, forward) => {
         if (path !== txnPath || ++txns !== 3) return undefined;
-        return pass().then(async (bytes) => {
+        return forward().then(async (bytes) => {
           response.open();
           aheadMs = 60_000;
           return bytes;
         });
       }),
     });
-    const gate = await fixture.client().lock('slept');
+    const blocker = await fixture.client().lock('slept');
     const waiting = client.lock('slept');
     waiting.catch(() => {});
     await fixture.waitForQueue('slept', 2);
     await expect.poll(() => txns).toBe(2);
-    await gate.release();
+    await blocker.release();
     await response.opened;
     await expect(waiting).rejects.toMatchObject({ code: 'lease_lost' });
     await fixture.waitForQueue('slept', 0);
   });
 
   test('fails with closed when the client is closed', async () => {
-    const gate = await fixture.client().lock('shut');
+    const blocker = await fixture.client().lock('shut');
     const client = fixture.client();
     const waiting = client.lock('shut');
     waiting.catch(() => {});
@@ -407,7 +407,7 @@ describe('an abandoned wait', () => {
     await client.close();
     await expect(waiting).rejects.toMatchObject({ code: 'closed' });
     await expect(client.lock('shut')).rejects.toMatchObject({ code: 'closed' });
-    await gate.release();
+    await blocker.release();
   });
 });
 
@@ -456,7 +456,7 @@ describe('a lost lock', () => {
     const session = await client.session();
     const observed: unknown[] = [];
     session.signal.addEventListener('abort', () => observed.push(held.held(), held.signal.aborted, held.signal.reason));
-    const held = await client.lock('first to hear', { session });
+    const held = await client.lock('listener order', { session });
     await session.close();
     expect(observed).toEqual([false, true, session.signal.reason]);
   });
@@ -469,7 +469,7 @@ describe('a lost lock', () => {
         shouldIntercept = false;
         return fixture
           .call('KV/DeleteRange', { key: held.key })
-          .then(() => Promise.reject(new CallFailure(grpcCodes.unavailable, 'it did not leave', false)));
+          .then(() => Promise.reject(new CallFailure(grpcCodes.unavailable, 'not sent', false)));
       }),
     });
     const held = await client.lock('gone before');
@@ -562,7 +562,7 @@ describe('release', () => {
       connect: intercept((path) => {
         if (path !== txnPath || !shouldIntercept) return undefined;
         shouldIntercept = false;
-        return Promise.reject(new CallFailure(grpcCodes.unknown, 'what a proxy says', true));
+        return Promise.reject(new CallFailure(grpcCodes.unknown, 'proxy error', true));
       }),
     });
     await using session = await client.session();
@@ -583,9 +583,9 @@ describe('release', () => {
   test('succeeds although its first response is lost', async () => {
     let deletes = 0;
     const client = fixture.client({
-      connect: intercept((path, pass) => {
+      connect: intercept((path, forward) => {
         if (path !== txnPath || ++deletes !== 2) return undefined;
-        return pass().then(() => Promise.reject(lostResponse()));
+        return forward().then(() => Promise.reject(lostResponse()));
       }),
     });
     const held = await client.lock('done');

@@ -1,4 +1,4 @@
-/** Semaphores and read-write locks on a member process. */
+/** Tests semaphores and read-write locks against a real member. */
 import { afterAll, afterEach, beforeAll } from 'vitest';
 import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';

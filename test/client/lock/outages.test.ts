@@ -80,7 +80,7 @@ describe.each([
     ['pause', 'resume'],
   ] as const)('outlasts an outage longer than its TTL (%s)', (fail, recover) =>
     simulated(async ({ cluster, client, other, timed }) => {
-      const gate = await other.lock('job', { ttl: '60s' });
+      const blocker = await other.lock('job', { ttl: '60s' });
       const session = await client.session({ ttl: '3s' });
       const calls = [timed(lock(client, { session }, ran)), timed(lock(client, { ttl: '3s' }, ran))];
       await cluster.advance('1s');
@@ -88,7 +88,7 @@ describe.each([
       calls.push(timed(lock(client, { ttl: '2s' }, ran)));
       await cluster.advance('14s');
       cluster[recover](0);
-      await gate.release({ timeout: '20s' });
+      await blocker.release({ timeout: '20s' });
       expect(await Promise.all(calls)).toMatchObject([
         { error: { code: 'lease_lost', retryable: false, mayHaveApplied: false } },
         { value: 'ran' },

@@ -1,5 +1,5 @@
 /**
- * Which waiters a release wakes, and how many calls that takes.
+ * Tests which waiters a release wakes, and how many RPCs that takes.
  * @module-tag slow
  */
 import { expect, test } from 'vitest';

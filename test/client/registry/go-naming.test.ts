@@ -50,8 +50,9 @@ async function serve(name: string): Promise<{ readonly server: grpc.Server; read
   const handler = (_call: unknown, callback: grpc.sendUnaryData<Buffer>): void => callback(null, Buffer.from(name));
   server.addService({ who }, { who: handler });
   const port = await new Promise<number>((resolve, reject) => {
-    const bound = (error: Error | null, at: number): void => (error === null ? resolve(at) : reject(error));
-    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), bound);
+    const onBound = (error: Error | null, boundPort: number): void =>
+      error === null ? resolve(boundPort) : reject(error);
+    server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), onBound);
   });
   return { server, addr: `127.0.0.1:${port}` };
 }
@@ -74,7 +75,7 @@ test('Go and the library discover the instances that the other registered', asyn
       if (done === true) throw new Error(`the Go program ended: ${stderr}`);
       return value;
     };
-    await using _me = await registry.register('app/users', { addr, metadata: { zone: 'a' } });
+    await using _registration = await registry.register('app/users', { addr, metadata: { zone: 'a' } });
     expect(await request('list')).toBe(`app/users/${addr} ${addr} {"zone":"a"}`);
     expect(await request('who')).toBe('from here');
     expect(await request('add app/users/of-go 127.0.0.1:1')).toBe('added');

@@ -7,7 +7,7 @@ import { type ClientTarget, startTarget } from '../target.ts';
 let target: ClientTarget;
 let client: Client;
 let namespaceCount = 0;
-const open: { close(): void }[] = [];
+const resources: { close(): void }[] = [];
 
 beforeAll(async () => {
   target = await startTarget();
@@ -17,7 +17,7 @@ beforeEach(() => {
   client = new Client({ endpoints: target.endpoints, namespace: `/resolver${namespaceCount++}/` });
 });
 afterEach(async () => {
-  for (const one of open.splice(0).reverse()) one.close();
+  for (const one of resources.splice(0).reverse()) one.close();
   await client.close();
 });
 
@@ -44,7 +44,7 @@ async function serve(): Promise<string> {
     );
   });
   addr = `127.0.0.1:${port}`;
-  open.push({ close: () => server.forceShutdown() });
+  resources.push({ close: () => server.forceShutdown() });
   return addr;
 }
 
@@ -53,7 +53,7 @@ const roundRobin = { 'grpc.service_config': JSON.stringify({ loadBalancingConfig
 /** Returns a function that calls the service, and resolves to the responder's address or the error status. */
 function createCaller(name: string, config: grpc.ChannelOptions = roundRobin): (waitMs?: number) => Promise<string> {
   const stub = new grpc.Client(name, grpc.credentials.createInsecure(), config);
-  open.push(stub);
+  resources.push(stub);
   return (waitMs) =>
     new Promise((resolve) => {
       const options = waitMs === undefined ? {} : { deadline: Date.now() + waitMs };
@@ -65,8 +65,8 @@ function createCaller(name: string, config: grpc.ChannelOptions = roundRobin): (
 }
 
 /** Waits until several consecutive calls reach exactly the given servers. */
-async function expectResponders(call: () => Promise<string>, by: readonly string[]): Promise<void> {
-  const expected = [...by].sort();
+async function expectResponders(call: () => Promise<string>, addrs: readonly string[]): Promise<void> {
+  const expected = [...addrs].sort();
   await expect
     .poll(async () => [...new Set([await call(), await call(), await call(), await call()])].sort(), {
       timeout: 15_000,
@@ -104,9 +104,9 @@ test('calls fail immediately while there are no instances', async () => {
     const call = createCaller('kratos:///users', config);
     expect(await call()).toBe(none);
     const addr = await serve();
-    const me = await registry.register('users', { addr });
+    const registration = await registry.register('users', { addr });
     await expectResponders(call, [addr]);
-    await me.close();
+    await registration.close();
     await expectResponders(call, [config === roundRobin ? none : addr]);
   }
 });

@@ -30,41 +30,41 @@ function recordEvents(registration: Registration<string | Uint8Array>): string[]
   return events;
 }
 
-const valueAt = async (key: string): Promise<string | undefined> => (await other.get(key))?.text;
+const readValue = async (key: string): Promise<string | undefined> => (await other.get(key))?.text;
 
 test('keeps its key alive, updates its value, and deletes it on close', { tags: ['slow'] }, async () => {
-  const me = await client.register('workers/7', { at: 1 }, { ttl: '2s', codec: json<{ at: number }>() });
-  expect(me.registered).toBe(true);
-  expect(me.key).toBe('workers/7');
+  const registration = await client.register('workers/7', { at: 1 }, { ttl: '2s', codec: json<{ at: number }>() });
+  expect(registration.registered).toBe(true);
+  expect(registration.key).toBe('workers/7');
   const kv = await other.get('workers/7', { codec: json<{ at: number }>() });
   expect(kv?.value).toEqual({ at: 1 });
-  expect(kv?.lease).toBe(me.lease);
-  await me.update({ at: 2 });
-  await Promise.all([me.update({ at: 3 }), me.update({ at: 4 })]);
+  expect(kv?.lease).toBe(registration.lease);
+  await registration.update({ at: 2 });
+  await Promise.all([registration.update({ at: 3 }), registration.update({ at: 4 })]);
   const endMs = performance.now() + 3_500;
   await until(() => performance.now() > endMs, 'more than its TTL has passed');
   expect((await other.get('workers/7'))?.json()).toEqual({ at: 4 });
   expect((await other.get('workers/7'))?.createRevision).toBe(kv?.createRevision);
-  await me.close();
-  expect(me.registered).toBe(false);
+  await registration.close();
+  expect(registration.registered).toBe(false);
   expect(await other.get('workers/7')).toBeUndefined();
-  await expect(me.update({ at: 5 })).rejects.toMatchObject({ code: 'closed' });
-  await me.close();
+  await expect(registration.update({ at: 5 })).rejects.toMatchObject({ code: 'closed' });
+  await registration.close();
 });
 
 test('registers its latest value again after a delete or revoke', async () => {
-  await using me = await client.register('a', 'one', { ttl: '10s' });
-  const events = recordEvents(me);
-  const first = me.lease;
+  await using registration = await client.register('a', 'one', { ttl: '10s' });
+  const events = recordEvents(registration);
+  const first = registration.lease;
   await other.delete('a');
-  await until(() => events.length === 2, 'it is notified that it is put again');
-  expect(await valueAt('a')).toBe('one');
-  expect(me.lease).toBe(first);
-  await me.update('two');
+  await until(() => events.length === 2, 'the registered event is dispatched');
+  expect(await readValue('a')).toBe('one');
+  expect(registration.lease).toBe(first);
+  await registration.update('two');
   await other.revoke(first as bigint);
-  await until(() => me.registered && me.lease !== first, 'it is put under another lease');
-  expect(await valueAt('a')).toBe('two');
-  expect(me.failure).toBeUndefined();
+  await until(() => registration.registered && registration.lease !== first, 'it is put under another lease');
+  expect(await readValue('a')).toBe('two');
+  expect(registration.failure).toBeUndefined();
   expect(events[0]).toBe('deleted');
   expect(events[1]).toBe('registered');
   expect(events.at(-1)).toBe('registered');
@@ -73,18 +73,18 @@ test('registers its latest value again after a delete or revoke', async () => {
 test('a new registration takes the key, and the old one regains it when it is free', async () => {
   await using old = await client.register('a', 'old', { ttl: '10s' });
   const events = recordEvents(old);
-  const young = await other.register('a', 'young', { ttl: '10s' });
+  const successor = await other.register('a', 'young', { ttl: '10s' });
   await until(() => events.length > 0, 'the old one is notified');
   expect(events).toEqual(['replaced']);
   expect(old.registered).toBe(false);
   expect(old.key).toBeUndefined();
   const late = old.update('older');
-  await young.update('younger');
-  expect(await valueAt('a')).toBe('younger');
-  expect(young.registered).toBe(true);
-  await young.close();
+  await successor.update('younger');
+  expect(await readValue('a')).toBe('younger');
+  expect(successor.registered).toBe(true);
+  await successor.close();
   await late;
-  expect(await valueAt('a')).toBe('older');
+  expect(await readValue('a')).toBe('older');
   await until(() => events.length > 1, 'the old one is notified again');
   expect(events).toEqual(['replaced', 'registered']);
 });
@@ -96,10 +96,10 @@ test('a value that cannot be written in time is written later', async () => {
   const stop = AbortSignal.abort('enough');
   await expect(old.update('new', { timeout: 50 })).rejects.toMatchObject({ code: 'timeout', mayHaveApplied: true });
   await expect(old.update('newer', { signal: stop })).rejects.toMatchObject({ code: 'cancelled' });
-  const never = old.update('newest', { timeout: '60s' });
+  const pendingUpdate = old.update('newest', { timeout: '60s' });
   await other.delete('a');
-  await never;
-  expect(await valueAt('a')).toBe('newest');
+  await pendingUpdate;
+  expect(await readValue('a')).toBe('newest');
 });
 
 test('under a session, registers again until the session ends and deletes only its own key', async () => {
@@ -112,8 +112,8 @@ test('under a session, registers again until the session ends and deletes only i
   await until(() => events.length === 2, 'it is put again');
   expect((await other.get('two'))?.lease).toBe(session.id);
   await one.close();
-  expect(await valueAt('one')).toBeUndefined();
-  expect(await valueAt('two')).toBe('y');
+  expect(await readValue('one')).toBeUndefined();
+  expect(await readValue('two')).toBe('y');
   await session.close();
   await until(() => events.length === 4, 'it is notified');
   expect(events.slice(1)).toEqual(['registered', 'revoked', 'closed']);
@@ -127,20 +127,20 @@ test('rejects invalid registrations and leaves nothing behind', async () => {
   const before = (await client.leases()).length;
   await expect(client.register('', 'x')).rejects.toMatchObject({ code: 'invalid_argument' });
   await expect(client.register('a', 'x', { ttl: 0 })).rejects.toMatchObject({ code: 'invalid_argument' });
-  const gone = AbortSignal.abort();
-  await expect(client.register('a', 'x', { signal: gone })).rejects.toMatchObject({ code: 'cancelled' });
+  const aborted = AbortSignal.abort();
+  await expect(client.register('a', 'x', { signal: aborted })).rejects.toMatchObject({ code: 'cancelled' });
   await expect.poll(async () => (await client.leases()).length, { timeout: 10_000 }).toBe(before);
   expect(await client.count({ all: true })).toBe(0);
 });
 
 test('reports closed when the client is closed', async () => {
-  const me = await client.register('a', 'x', { ttl: '10s' });
-  const events = recordEvents(me);
+  const registration = await client.register('a', 'x', { ttl: '10s' });
+  const events = recordEvents(registration);
   await client.close();
   await until(() => events.length > 0, 'it is notified');
   expect(events).toEqual(['closed']);
-  await expect(me.update('y')).rejects.toMatchObject({ code: 'closed' });
-  await me.close();
+  await expect(registration.update('y')).rejects.toMatchObject({ code: 'closed' });
+  await registration.close();
 });
 
 /** A transport that drops the responses of the next `lose` txns. Only the first `arrive` of those reach a member. */
@@ -148,46 +148,46 @@ function lossyTransport(): { lose: number; arrive: number; readonly connect: Con
   const state: ReturnType<typeof lossyTransport> = {
     lose: 0,
     arrive: Number.POSITIVE_INFINITY,
-    connect: intercept((path, pass) => {
+    connect: intercept((path, forward) => {
       if (path !== txnPath || state.lose === 0) return undefined;
       state.lose--;
-      return state.arrive-- > 0 ? pass().then(() => Promise.reject(lostResponse())) : Promise.reject(lostResponse());
+      return state.arrive-- > 0 ? forward().then(() => Promise.reject(lostResponse())) : Promise.reject(lostResponse());
     }),
   };
   return state;
 }
 
 test('writes each value once despite lost responses', async () => {
-  const net = lossyTransport();
+  const transport = lossyTransport();
   const namespace = `/registration${namespaceCount - 1}/`;
-  await using cut = new Client({ endpoints: target.endpoints, namespace, connect: net.connect });
-  net.lose = 2;
-  await using me = await cut.register('a', 'one', { ttl: '10s' });
-  const events = recordEvents(me);
-  expect(net.lose).toBe(0);
+  await using lossyClient = new Client({ endpoints: target.endpoints, namespace, connect: transport.connect });
+  transport.lose = 2;
+  await using registration = await lossyClient.register('a', 'one', { ttl: '10s' });
+  const events = recordEvents(registration);
+  expect(transport.lose).toBe(0);
   expect((await other.get('a'))?.version).toBe(1n);
-  net.lose = 2;
-  await me.update('two');
-  expect(net.lose).toBe(0);
+  transport.lose = 2;
+  await registration.update('two');
+  expect(transport.lose).toBe(0);
   expect((await other.get('a'))?.version).toBe(2n);
-  expect([me.registered, events]).toEqual([true, []]);
+  expect([registration.registered, events]).toEqual([true, []]);
 });
 
 test('a failed first registration deletes the key that it wrote', async () => {
-  const net = lossyTransport();
+  const transport = lossyTransport();
   const namespace = `/registration${namespaceCount - 1}/`;
-  await using cut = new Client({ endpoints: target.endpoints, namespace, connect: net.connect });
-  await using session = await cut.session({ ttl: '60s' });
+  await using lossyClient = new Client({ endpoints: target.endpoints, namespace, connect: transport.connect });
+  await using session = await lossyClient.session({ ttl: '60s' });
   for (const settings of [{ ttl: '60s' }, { session }]) {
-    net.lose = 1_000;
+    transport.lose = 1_000;
     // The last try has little time left. If it waited for a member, a slow one would make the error a timeout.
-    net.arrive = 2;
+    transport.arrive = 2;
     const written: string[] = [];
     await using watch = other.watch('a');
     await watch.started();
-    const registering = cut.register('a', 'x', { ...settings, timeout: 500 });
+    const registering = lossyClient.register('a', 'x', { ...settings, timeout: 500 });
     await expect(registering).rejects.toMatchObject({ code: 'unavailable', mayHaveApplied: true });
-    net.lose = 0;
+    transport.lose = 0;
     for await (const event of watch) {
       written.push(event.type);
       if (event.type === 'delete') break;

@@ -51,21 +51,21 @@ test('skips entries that are not instances', async () => {
 
 test('go-zero: the key contains the lease id and changes with it', async () => {
   const registry = client.registry({ format: 'go-zero', ttl: '10s' });
-  await using me = await registry.register('users.rpc', { addr: 'h:1' });
-  const first = me.lease as bigint;
-  expect(me.key).toBe(`users.rpc/${first}`);
+  await using registration = await registry.register('users.rpc', { addr: 'h:1' });
+  const first = registration.lease as bigint;
+  expect(registration.key).toBe(`users.rpc/${first}`);
   expect((await client.get(`users.rpc/${first}`))?.text).toBe('h:1');
   await client.revoke(first);
-  await expect.poll(() => me.registered && me.lease !== first, { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => registration.registered && registration.lease !== first, { timeout: 10_000 }).toBe(true);
   expect((await registry.instances('users.rpc')).map(({ key, addr }) => [key, addr])).toEqual([
-    [`users.rpc/${me.lease}`, 'h:1'],
+    [`users.rpc/${registration.lease}`, 'h:1'],
   ]);
 });
 
 test('Kratos: supports the default and a custom prefix', async () => {
   for (const prefix of [undefined, 'mine/']) {
     const registry = client.registry({ format: 'kratos', prefix });
-    await using _me = await registry.register('users', { addr: 'h:1', id: 'e1', version: 'v2' });
+    await using _registration = await registry.register('users', { addr: 'h:1', id: 'e1', version: 'v2' });
     expect(await client.get(`${prefix ?? '/microservices/'}users/e1`)).toBeDefined();
     expect(await registry.instances('users')).toMatchObject([
       { id: 'e1', addr: 'h:1', version: 'v2', endpoints: ['grpc://h:1'] },
@@ -81,7 +81,7 @@ test('supports a custom layout', async () => {
     decode: (_service, bytes) => ({ addr: new TextDecoder().decode(bytes) }),
   };
   const registry = client.registry({ format: layout });
-  await using _me = await registry.register('users', { addr: 'h:1' });
+  await using _registration = await registry.register('users', { addr: 'h:1' });
   expect((await client.get('svc:users/h:1'))?.text).toBe('h:1');
   expect(addrs(await registry.instances('users'))).toEqual(['h:1']);
 });

@@ -22,14 +22,14 @@ const auth = { user: 'root', password: 'secret' };
 /** A one-second token has expired after this time. Polling for that would extend it. */
 const tokenMsMax = 2_600;
 
-/** Fields 1 and 2 as strings: how etcd's user and role requests begin. */
-function strings(...fields: readonly string[]): Uint8Array {
+/** Encodes strings as protobuf fields 1, 2 and so on, which is enough for etcd's user and role requests. */
+function encodeStringFields(...fields: readonly string[]): Uint8Array {
   return Buffer.concat(
-    fields.map((text, at) => Buffer.concat([Buffer.from([((at + 1) << 3) | 2, text.length]), Buffer.from(text)])),
+    fields.map((text, index) => Buffer.concat([Buffer.from([((index + 1) << 3) | 2, text.length]), Buffer.from(text)])),
   );
 }
 
-async function admin(etcd: RealEtcd, path: string, request: Uint8Array, token?: string): Promise<void> {
+async function callAuthRpc(etcd: RealEtcd, path: string, request: Uint8Array, token?: string): Promise<void> {
   const channel = grpcConnect({ pingMs: 6_000 })(etcd.address);
   const metadata = token === undefined ? {} : { token };
   await channel.unary(`/etcdserverpb.Auth/${path}`, request, { metadata, timeoutMs: 10_000 });
@@ -37,10 +37,10 @@ async function admin(etcd: RealEtcd, path: string, request: Uint8Array, token?: 
 }
 
 async function enableAuth(etcd: RealEtcd): Promise<void> {
-  await admin(etcd, 'UserAdd', strings(auth.user, auth.password));
-  await admin(etcd, 'RoleAdd', strings('root'));
-  await admin(etcd, 'UserGrantRole', strings('root', 'root'));
-  await admin(etcd, 'AuthEnable', new Uint8Array());
+  await callAuthRpc(etcd, 'UserAdd', encodeStringFields(auth.user, auth.password));
+  await callAuthRpc(etcd, 'RoleAdd', encodeStringFields('root'));
+  await callAuthRpc(etcd, 'UserGrantRole', encodeStringFields('root', 'root'));
+  await callAuthRpc(etcd, 'AuthEnable', new Uint8Array());
 }
 
 /** Returns a transport that records methods and tokens. */
@@ -104,7 +104,7 @@ describe('with authentication enabled and one-second tokens', () => {
     const { connect, requests } = recordingTransport();
     const calls = rawCalls(connect, true);
     await calls.put();
-    await calls.call('UserChangePassword', strings(auth.user, auth.password));
+    await calls.call('UserChangePassword', encodeStringFields(auth.user, auth.password));
     await Promise.all(Array.from({ length: 20 }, () => calls.put()));
     expect(count(requests, 'Authenticate')).toBeLessThanOrEqual(3);
     calls.close();
@@ -114,8 +114,8 @@ describe('with authentication enabled and one-second tokens', () => {
     const { connect, requests } = recordingTransport();
     const wrong = { user: 'root', password: 'wrong' };
     await using client = new Client({ endpoints: [etcd.address], auth: wrong, connect, timeout: '30s' });
-    const ends = await Promise.allSettled(Array.from({ length: 20 }, () => client.grant('10s')));
-    for (const end of ends)
+    const results = await Promise.allSettled(Array.from({ length: 20 }, () => client.grant('10s')));
+    for (const end of results)
       expect(end).toMatchObject({
         reason: { code: 'auth_failed', retryable: false, mayHaveApplied: false },
       });
@@ -133,7 +133,7 @@ describe('with authentication enabled and one-second tokens', () => {
 
   test('a stream rejected for its token is reopened with a new one', async () => {
     const { connect, tokens } = recordingTransport();
-    const { members, streams, close } = rawCalls(connect, true);
+    const { balancer, streams, close } = rawCalls(connect, true);
     const watch = async (): Promise<string> => {
       const received: string[] = [];
       const sink = {
@@ -145,7 +145,7 @@ describe('with authentication enabled and one-second tokens', () => {
       };
       const stream = await streams.open('watch', sink, { timeoutMs: 10_000 });
       stream.call.write(encode('WatchRequest', { createRequest: { key: Buffer.from('k') } }));
-      await until(() => received.length > 0, 'an answer');
+      await until(() => received.length > 0, 'a response arrives');
       stream.call.cancel();
       if (received[0] !== 'created') streams.reportFailure(stream.channel, rejection);
       return received[0] ?? '';
@@ -157,23 +157,23 @@ describe('with authentication enabled and one-second tokens', () => {
     expect(await watch()).toBe('created');
     expect([...tokens].filter((token) => token !== undefined)).toHaveLength(2);
     // The member was not at fault.
-    expect(members.channels).toHaveLength(1);
+    expect(balancer.channels).toHaveLength(1);
     close();
   });
 
   /** The layers below a client, for calls that it has no method for. */
   function rawCalls(connect: Connect, withCredentials = false) {
-    const members = new Balancer([etcd.address], connect, systemClock);
-    const tokens = withCredentials ? new Tokens(members, auth, systemClock) : undefined;
-    const calls = new Calls(members, systemClock, tokens, 10_000);
+    const balancer = new Balancer([etcd.address], connect, systemClock);
+    const tokens = withCredentials ? new Tokens(balancer, auth, systemClock) : undefined;
+    const calls = new Calls(balancer, systemClock, tokens, 10_000);
     const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
     /** Sends an authenticated Auth RPC. */
     const call = async (path: string, request: Uint8Array) => {
       const metadata = await calls.metadata({ withoutLeader: true, timeoutMs: 10_000 });
-      const channel = await members.choose({ timeoutMs: 10_000 });
+      const channel = await balancer.choose({ timeoutMs: 10_000 });
       await channel.unary(`/etcdserverpb.Auth/${path}`, request, { metadata, timeoutMs: 10_000 });
     };
-    return { members, streams: new Streams(members, calls), put, call, close: () => members.close() };
+    return { balancer, streams: new Streams(balancer, calls), put, call, close: () => balancer.close() };
   }
 });
 
@@ -181,17 +181,17 @@ describe('with authentication off', () => {
   test('credentials are tried once, and a token is fetched after authentication is enabled', async () => {
     const etcd = await RealEtcd.start({ 'bcrypt-cost': '4' });
     const { connect, requests } = recordingTransport();
-    const members = new Balancer([etcd.address], connect, systemClock);
+    const balancer = new Balancer([etcd.address], connect, systemClock);
     try {
-      const calls = new Calls(members, systemClock, new Tokens(members, auth, systemClock), 10_000);
+      const calls = new Calls(balancer, systemClock, new Tokens(balancer, auth, systemClock), 10_000);
       const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
-      for (let more = 0; more < 5; more++) await put();
+      for (let i = 0; i < 5; i++) await put();
       expect(count(requests, 'Authenticate')).toBe(1);
       await enableAuth(etcd);
       await put();
       expect(count(requests, 'Authenticate')).toBe(2);
     } finally {
-      members.close();
+      balancer.close();
       etcd.stop();
     }
   }, 30_000);
@@ -199,7 +199,7 @@ describe('with authentication off', () => {
 
 describe('tokens', () => {
   /** A fake member that issues `t1`, `t2`, … on demand. */
-  function scripted() {
+  function createTokenIssuer() {
     let issued = 0;
     const waiting: (() => void)[] = [];
     const channel = {
@@ -211,17 +211,17 @@ describe('tokens', () => {
       },
       close: () => {},
     } as Partial<Channel> as Channel;
-    const members = new Balancer(['a'], () => channel, systemClock);
+    const balancer = new Balancer(['a'], () => channel, systemClock);
     const issue = async (): Promise<void> => {
-      await until(() => waiting.length > 0, 'a token is asked for');
+      await until(() => waiting.length > 0, 'a token is requested');
       waiting.shift()?.();
     };
-    return { tokens: new Tokens(members, auth, systemClock), waiting, issue };
+    return { tokens: new Tokens(balancer, auth, systemClock), waiting, issue };
   }
   const limit = { timeoutMs: 10_000 };
 
   test('invalidating an old token keeps a newer one', async () => {
-    const { tokens, waiting, issue } = scripted();
+    const { tokens, waiting, issue } = createTokenIssuer();
     const first = tokens.current(limit);
     await issue();
     expect(await first).toBe('t1');
@@ -246,15 +246,15 @@ describe('tokens', () => {
       },
       close: () => {},
     } as Partial<Channel> as Channel;
-    const members = new Balancer(['a'], () => channel, systemClock);
-    const calls = new Calls(members, systemClock, new Tokens(members, { token: 'a.b.c' }, systemClock), 10_000);
+    const balancer = new Balancer(['a'], () => channel, systemClock);
+    const calls = new Calls(balancer, systemClock, new Tokens(balancer, { token: 'a.b.c' }, systemClock), 10_000);
     const rejection = { code: 'invalid_auth_token' };
     await expect(calls.call('memberList', {}, { kind: 'read' })).rejects.toMatchObject(rejection);
     expect(requests).toBe(1);
   });
 
   test('a timeout or cancellation does not affect other waiters', async () => {
-    const { tokens, issue } = scripted();
+    const { tokens, issue } = createTokenIssuer();
     const abort = new AbortController();
     const short = expect(tokens.current({ timeoutMs: 30 })).rejects.toMatchObject({ code: 'unavailable' });
     const cancelled = expect(tokens.current({ timeoutMs: 10_000, signal: abort.signal })).rejects.toMatchObject({

@@ -30,35 +30,35 @@ function recordingTransport(): { connect: Connect; calls: Map<string, string[]> 
   const inner = grpcConnect({ pingMs: 6_000 });
   const connect: Connect = (endpoint) => {
     const channel = inner(endpoint);
-    const here: string[] = [];
-    calls.set(endpoint, here);
-    const counted: Channel = {
+    const paths: string[] = [];
+    calls.set(endpoint, paths);
+    const recording: Channel = {
       endpoint,
       ready: (...args) => channel.ready(...args),
       unary: (path, ...args) => {
-        here.push(path);
+        paths.push(path);
         return channel.unary(path, ...args);
       },
       stream: (path, ...args) => {
-        here.push(path);
+        paths.push(path);
         return channel.stream(path, ...args);
       },
       close: () => channel.close(),
     };
-    return counted;
+    return recording;
   };
   return { connect, calls };
 }
 
 async function findLeader(): Promise<number> {
   for (;;) {
-    for (const [at, endpoint] of target.endpoints.entries()) {
+    for (const [index, endpoint] of target.endpoints.entries()) {
       const channel = grpcConnect({ pingMs: 6_000 })(endpoint);
       try {
         const options = { metadata: {}, timeoutMs: 1_000 };
         const raw = await channel.unary('/etcdserverpb.Maintenance/Status', new Uint8Array(), options);
         const { leader, header } = decode('StatusResponse', raw);
-        if (leader !== 0n && leader === header?.memberId) return at;
+        if (leader !== 0n && leader === header?.memberId) return index;
       } catch {
         // The member is down or has no leader. Try the next.
       } finally {
@@ -88,7 +88,7 @@ test('killing members under load fails no read, and duplicates or loses no write
   await using client = new Client({ endpoints: target.endpoints, timeout: '20s' });
   let stopped = false;
   const granted: bigint[] = [];
-  const unknown: unknown[] = [];
+  const inDoubt: unknown[] = [];
   let reads = 0;
   const reading = async (): Promise<void> => {
     for (; !stopped; reads++) await client.leases();
@@ -99,7 +99,7 @@ test('killing members under load fails no read, and duplicates or loses no write
         granted.push((await client.grant('600s')).id);
       } catch (error) {
         expect(error).toMatchObject({ mayHaveApplied: true, retryable: true });
-        unknown.push(error);
+        inDoubt.push(error);
       }
     }
   };
@@ -114,7 +114,7 @@ test('killing members under load fails no read, and duplicates or loses no write
   await Promise.all(load);
   expect(await client.leases()).toEqual(expect.arrayContaining(granted));
   // With two writers and three kills, at most six writes were in flight.
-  expect(unknown.length).toBeLessThanOrEqual(6);
+  expect(inDoubt.length).toBeLessThanOrEqual(6);
   expect(new Set(granted).size).toBe(granted.length);
 }, 120_000);
 
@@ -147,9 +147,9 @@ test('a graceful shutdown fails only writes that are in flight', async () => {
     let calls = 0;
     const granted: bigint[] = [];
     const inDoubt: LeaseError[] = [];
-    const load = Array.from({ length: 8 }, async (_, lane) => {
+    const load = Array.from({ length: 8 }, async (_, worker) => {
       for (; !stopped; calls++) {
-        if (lane % 2 === 0) await client.leases();
+        if (worker % 2 === 0) await client.leases();
         else
           await client.grant('600s').then(
             ({ id }) => granted.push(id),
@@ -200,29 +200,29 @@ describe("prefer: 'leader'", () => {
   test('calls go to the leader, and follow a leader change', async () => {
     const { connect, calls } = recordingTransport();
     await using client = new Client({ endpoints: target.endpoints, prefer: 'leader', connect, timeout: '20s' });
-    const goesTo = async (at: number): Promise<void> => {
-      const here = calls.get(target.endpoints[at] ?? '') ?? [];
+    const waitForCallsTo = async (index: number): Promise<void> => {
+      const paths = calls.get(target.endpoints[index] ?? '') ?? [];
       const endMs = performance.now() + 15_000;
       for (let inARow = 0; inARow < 5; ) {
-        const before = here.filter((path) => path.endsWith('LeaseLeases')).length;
+        const before = paths.filter((path) => path.endsWith('LeaseLeases')).length;
         await client.leases();
-        inARow = here.filter((path) => path.endsWith('LeaseLeases')).length > before ? inARow + 1 : 0;
+        inARow = paths.filter((path) => path.endsWith('LeaseLeases')).length > before ? inARow + 1 : 0;
         if (inARow === 0) await pause(20);
-        if (performance.now() > endMs) throw new Error(`calls do not go to ${target.endpoints[at]}`);
+        if (performance.now() > endMs) throw new Error(`calls do not go to ${target.endpoints[index]}`);
       }
     };
     const leader = await findLeader();
-    await goesTo(leader);
+    await waitForCallsTo(leader);
     await target.kill(leader);
     try {
-      await goesTo(await findLeader());
+      await waitForCallsTo(await findLeader());
     } finally {
       await target.restart(leader);
     }
     // Polls are rare while nothing fails.
     const statusCalls = (): number => [...calls.values()].flat().filter((path) => path.endsWith('Status')).length;
     const before = statusCalls();
-    for (let more = 0; more < 50; more++) await client.leases();
+    for (let i = 0; i < 50; i++) await client.leases();
     expect(statusCalls() - before).toBeLessThanOrEqual(3);
   }, 90_000);
 
@@ -234,13 +234,13 @@ describe("prefer: 'leader'", () => {
 
 test('discover: one endpoint is enough to reach the others when it is gone', async () => {
   const { connect, calls } = recordingTransport();
-  const [given = ''] = target.endpoints;
-  await using client = new Client({ endpoints: [given], discover: true, connect, timeout: '20s' });
+  const [configured = ''] = target.endpoints;
+  await using client = new Client({ endpoints: [configured], discover: true, connect, timeout: '20s' });
   await client.leases();
   const endMs = performance.now() + 10_000;
   while (calls.size < 3 && performance.now() < endMs) await pause(20);
   expect([...calls.keys()].sort()).toEqual(
-    [given, ...target.endpoints.slice(1).map((endpoint) => `http://${endpoint}`)].sort(),
+    [configured, ...target.endpoints.slice(1).map((endpoint) => `http://${endpoint}`)].sort(),
   );
   await target.kill(0);
   try {
@@ -251,21 +251,21 @@ test('discover: one endpoint is enough to reach the others when it is gone', asy
 }, 60_000);
 
 test('filters advertised addresses', () => {
-  const far = ['https://10.0.0.1:2379'];
-  const near = ['127.0.0.1:2379'];
-  const usable = (url: string, given: readonly string[], tls = false): boolean => isUsable(url, given, tls);
+  const remote = ['https://10.0.0.1:2379'];
+  const local = ['127.0.0.1:2379'];
+  const usable = (url: string, configured: readonly string[], tls = false): boolean => isUsable(url, configured, tls);
   for (const url of ['http://0.0.0.0:2379', 'http://[::]:2379', 'http://[0:0:0:0:0:0:0:0]:2379', 'unix://x:1', '', 'x'])
-    expect(usable(url, near), url).toBe(false);
-  expect(usable('http://127.0.0.1:2379', near)).toBe(false);
-  expect(usable('http://127.0.0.1:2479', near)).toBe(true);
-  expect(usable('http://10.0.0.2:2379', near)).toBe(true);
+    expect(usable(url, local), url).toBe(false);
+  expect(usable('http://127.0.0.1:2379', local)).toBe(false);
+  expect(usable('http://127.0.0.1:2479', local)).toBe(true);
+  expect(usable('http://10.0.0.2:2379', local)).toBe(true);
   // A remote member's loopback address is unusable, and TLS is never downgraded.
-  expect(usable('https://127.0.0.1:2379', far)).toBe(false);
-  expect(usable('https://[::1]:2379', far)).toBe(false);
-  expect(usable('https://localhost:2379', far)).toBe(false);
-  expect(usable('http://10.0.0.2:2379', far)).toBe(false);
+  expect(usable('https://127.0.0.1:2379', remote)).toBe(false);
+  expect(usable('https://[::1]:2379', remote)).toBe(false);
+  expect(usable('https://localhost:2379', remote)).toBe(false);
+  expect(usable('http://10.0.0.2:2379', remote)).toBe(false);
   expect(usable('http://10.0.0.2:2379', ['10.0.0.1:2379'], true)).toBe(false);
-  expect(usable('https://10.0.0.2:2379', far)).toBe(true);
+  expect(usable('https://10.0.0.2:2379', remote)).toBe(true);
 });
 
 describe('avoidance', () => {
@@ -280,10 +280,10 @@ describe('avoidance', () => {
     const clock = { ...systemClock, monotonicMs: () => nowMs, random: () => 0.5 };
     const members = new Balancer(['a', 'b'], connect, clock);
     const first = await members.choose(limit);
-    for (let together = 0; together < 50; together++) members.reportFailure(first, unavailable);
+    for (let i = 0; i < 50; i++) members.reportFailure(first, unavailable);
     const second = await members.choose(limit);
     expect(second.endpoint).not.toBe(first.endpoint);
-    // 100 ms after the first failure, whatever the number of calls.
+    // The member is avoided for 100 ms after the first failure, regardless of the number of calls.
     members.prefer(first);
     expect(await members.choose(limit)).toBe(second);
     nowMs = 101;
@@ -308,10 +308,10 @@ describe('avoidance', () => {
     await expect(members.choose(limit)).rejects.toMatchObject({ code: 'closed' });
   });
 
-  test('no more than 64 endpoints, each once', () => {
+  test('keeps at most 64 distinct endpoints', () => {
     const members = new Balancer(['a', 'a'], connect, systemClock);
     expect(members.channels).toHaveLength(1);
-    for (let more = 0; more < 100; more++) members.add(`b${more}`);
+    for (let i = 0; i < 100; i++) members.add(`b${i}`);
     expect(members.channels).toHaveLength(64);
     members.close();
   });

@@ -13,38 +13,38 @@ import { encode } from '../../../src/client/wire/codec.ts';
 import { until } from '../../api/wire-client.ts';
 import { afterRequest, type OnCall, respond, StubMember } from './stub-member.ts';
 
-const open: { stop(): void }[] = [];
+const resources: { stop(): void }[] = [];
 afterEach(() => {
-  for (const each of open.splice(0)) each.stop();
+  for (const each of resources.splice(0)) each.stop();
 });
 
 async function startMember(onCall: OnCall): Promise<StubMember> {
   const member = await StubMember.start(onCall);
-  open.push(member);
+  resources.push(member);
   return member;
 }
 
 /** Creates a `Calls` for these members that tries the first one first. */
-async function callsTo(...servers: readonly StubMember[]) {
+async function createCalls(...servers: readonly StubMember[]) {
   const channels = grpcConnect({ pingMs: 6_000 });
   const endpoints = servers.map(({ endpoint }) => endpoint);
-  const members = new Balancer(endpoints, channels, systemClock);
-  open.push({ stop: () => members.close() });
-  const [first] = members.channels;
-  if (first !== undefined) members.prefer(first);
-  const calls = new Calls(members, systemClock, undefined, 10_000);
+  const balancer = new Balancer(endpoints, channels, systemClock);
+  resources.push({ stop: () => balancer.close() });
+  const [first] = balancer.channels;
+  if (first !== undefined) balancer.prefer(first);
+  const calls = new Calls(balancer, systemClock, undefined, 10_000);
   const put = (kind: CallKind, settings?: CallSettings) =>
     calls.call('put', { key: Buffer.from('k') }, { kind }, settings);
-  return { members, calls, streams: new Streams(members, calls), put };
+  return { balancer, calls, streams: new Streams(balancer, calls), put };
 }
 
 const ok: OnCall = (stream) => afterRequest(stream, () => respond(stream, encode('PutResponse', {})));
-const status =
+const failWith =
   (code: number, text: string): OnCall =>
   (stream) =>
     afterRequest(stream, () => respond(stream, new Uint8Array(), code, text));
-async function catchError(step: Promise<unknown>): Promise<LeaseError> {
-  const error = await step.then(
+async function catchError(promise: Promise<unknown>): Promise<LeaseError> {
+  const error = await promise.then(
     () => undefined,
     (failure: unknown) => failure,
   );
@@ -60,13 +60,13 @@ describe('requests that were not applied', () => {
     [grpcCodes.unknown, 'raft proposal dropped'],
     [grpcCodes.resourceExhausted, 'etcdserver: too many requests'],
   ])('%d %s', async (code, text) => {
-    const rejecting = await startMember(status(code, text));
+    const rejecting = await startMember(failWith(code, text));
     const other = await startMember(ok);
-    const { put } = await callsTo(rejecting, other);
+    const { put } = await createCalls(rejecting, other);
     for (const kind of ['once', 'repeatable', 'read'] as const) await put(kind);
     expect(rejecting.calls.length).toBeGreaterThanOrEqual(1);
     // A single member is retried until the timeout, and still nothing was applied.
-    const alone = await callsTo(rejecting);
+    const alone = await createCalls(rejecting);
     expect(await catchError(alone.put('once', { timeout: '1s' }))).toMatchObject({
       retryable: true,
       mayHaveApplied: false,
@@ -76,12 +76,12 @@ describe('requests that were not applied', () => {
   });
 
   test('fails over after a refused connection or stream', async () => {
-    const gone = await startMember(ok);
-    gone.stop();
+    const stopped = await startMember(ok);
+    stopped.stop();
     const rejecting = await startMember((stream) => stream.close(7));
     const other = await startMember(ok);
-    const { put } = await callsTo(gone, rejecting, other);
-    for (let more = 0; more < 10; more++) await put('once');
+    const { put } = await createCalls(stopped, rejecting, other);
+    for (let i = 0; i < 10; i++) await put('once');
     expect(other.calls.length).toBeGreaterThanOrEqual(10);
   });
 
@@ -91,8 +91,8 @@ describe('requests that were not applied', () => {
     ['request_too_large', grpcCodes.resourceExhausted, 'grpc: received message larger than max (9 vs. 8)'],
     ['request_too_large', grpcCodes.resourceExhausted, 'grpc: received message after decompression larger than max 8'],
   ])('does not retry a permanent error: %s, %d %s', async (code, grpcCode, text) => {
-    const member = await startMember(status(grpcCode, text));
-    const { put } = await callsTo(member, await startMember(ok));
+    const member = await startMember(failWith(grpcCode, text));
+    const { put } = await createCalls(member, await startMember(ok));
     const expected = { code, retryable: false, mayHaveApplied: false };
     expect(await catchError(put('read'))).toMatchObject(expected);
     expect(await catchError(put('once'))).toMatchObject(expected);
@@ -101,8 +101,8 @@ describe('requests that were not applied', () => {
 
   test('an oversized response fails a read, and leaves a write in doubt', async () => {
     const text = 'leasehold: the answer is too large; ask for less at once';
-    const member = await startMember(status(grpcCodes.resourceExhausted, text));
-    const { put } = await callsTo(member, await startMember(ok));
+    const member = await startMember(failWith(grpcCodes.resourceExhausted, text));
+    const { put } = await createCalls(member, await startMember(ok));
     const ended = { code: 'request_too_large', retryable: false };
     expect(await catchError(put('read'))).toMatchObject({ ...ended, mayHaveApplied: false });
     expect(await catchError(put('repeatable'))).toMatchObject({ ...ended, mayHaveApplied: true });
@@ -115,16 +115,16 @@ describe('requests that may have been applied', () => {
     ['the connection breaks', (stream) => afterRequest(stream, () => stream.session?.destroy())],
     ['the stream is reset', (stream) => afterRequest(stream, () => stream.close(2))],
     ['the stream is cancelled by the server', (stream) => afterRequest(stream, () => stream.close(8))],
-    ['the server stops', status(grpcCodes.unavailable, 'etcdserver: server stopped')],
-    ['the request timed out', status(grpcCodes.unavailable, 'etcdserver: request timed out')],
-    ['the leader changed', status(grpcCodes.unavailable, 'etcdserver: leader changed')],
-    ['a proxy fails', status(grpcCodes.unavailable, 'upstream connect error')],
+    ['the server stops', failWith(grpcCodes.unavailable, 'etcdserver: server stopped')],
+    ['the request timed out', failWith(grpcCodes.unavailable, 'etcdserver: request timed out')],
+    ['the leader changed', failWith(grpcCodes.unavailable, 'etcdserver: leader changed')],
+    ['a proxy fails', failWith(grpcCodes.unavailable, 'upstream connect error')],
   ];
 
   test.each(failureModes)('%s: only idempotent calls are retried', async (_what, onCall) => {
     const member = await startMember(onCall);
     const other = await startMember(ok);
-    const once = await callsTo(member, other);
+    const once = await createCalls(member, other);
     expect(await catchError(once.put('once'))).toMatchObject({
       code: 'unavailable',
       retryable: true,
@@ -134,7 +134,7 @@ describe('requests that may have been applied', () => {
     // The next call avoids that member.
     await once.put('once');
     expect(other.calls).toHaveLength(1);
-    for (const kind of ['repeatable', 'read'] as const) await (await callsTo(member, other)).put(kind);
+    for (const kind of ['repeatable', 'read'] as const) await (await createCalls(member, other)).put(kind);
     expect(other.calls).toHaveLength(3);
   });
 
@@ -143,10 +143,10 @@ describe('requests that may have been applied', () => {
     const member = await startMember((stream, path, headers) => {
       // The first attempt has an unknown outcome, and all later ones are rejected.
       const turn: OnCall =
-        calls++ === 0 ? (failureModes[4]?.[1] as OnCall) : status(grpcCodes.unavailable, 'etcdserver: no leader');
+        calls++ === 0 ? (failureModes[4]?.[1] as OnCall) : failWith(grpcCodes.unavailable, 'etcdserver: no leader');
       turn(stream, path, headers);
     });
-    const { put } = await callsTo(member);
+    const { put } = await createCalls(member);
     expect(await catchError(put('repeatable', { timeout: '1s' }))).toMatchObject({
       code: 'no_leader',
       mayHaveApplied: true,
@@ -162,7 +162,7 @@ describe('an unresponsive member', () => {
   test('idempotent calls fail over after 3 seconds, and later calls follow', async () => {
     const member = await startMember(silent);
     const other = await startMember(ok);
-    const { put } = await callsTo(member, other);
+    const { put } = await createCalls(member, other);
     const fromMs = performance.now();
     await Promise.all([put('read'), put('repeatable')]);
     const tookMs = performance.now() - fromMs;
@@ -179,14 +179,14 @@ describe('an unresponsive member', () => {
       setTimeout(() => stream.end(Buffer.alloc(5)), 3_300);
     });
     const other = await startMember(ok);
-    const { put } = await callsTo(member, other);
+    const { put } = await createCalls(member, other);
     await put('read');
     expect([member.calls.length, other.calls.length]).toEqual([1, 0]);
   });
 
   test('a non-idempotent write waits for its whole timeout and ends in doubt', async () => {
     const member = await startMember(silent);
-    const { put } = await callsTo(member, await startMember(ok));
+    const { put } = await createCalls(member, await startMember(ok));
     expect(await catchError(put('once', { timeout: '300ms' }))).toMatchObject({
       code: 'timeout',
       mayHaveApplied: true,
@@ -201,7 +201,7 @@ describe('an unresponsive member', () => {
 
   test('repeated short timeouts eventually cause a failover', async () => {
     const member = await startMember(silent);
-    const { put } = await callsTo(member, await startMember(ok));
+    const { put } = await createCalls(member, await startMember(ok));
     const failed = async (): Promise<boolean> =>
       await put('read', { timeout: '150ms' }).then(
         () => false,
@@ -216,7 +216,7 @@ describe('an unresponsive member', () => {
   test('cancelling in flight resets the stream and leaves only a write in doubt', async () => {
     let reset = 0;
     const member = await startMember((stream) => stream.on('close', () => reset++));
-    const { put } = await callsTo(member);
+    const { put } = await createCalls(member);
     for (const [kind, mayHaveApplied] of [
       ['once', true],
       ['read', false],
@@ -232,8 +232,8 @@ describe('an unresponsive member', () => {
   });
 
   test('cancelling during the backoff prevents further attempts', async () => {
-    const member = await startMember(status(grpcCodes.unavailable, 'etcdserver: no leader'));
-    const { put } = await callsTo(member);
+    const member = await startMember(failWith(grpcCodes.unavailable, 'etcdserver: no leader'));
+    const { put } = await createCalls(member);
     const abort = new AbortController();
     const failing = catchError(put('once', { signal: abort.signal }));
     await until(() => member.calls.length >= 2, 'two requests have arrived');
@@ -242,7 +242,7 @@ describe('an unresponsive member', () => {
     abort.abort();
     expect(await failing).toMatchObject({ code: 'cancelled', mayHaveApplied: false });
     const callCount = member.calls.length;
-    await (await callsTo(await startMember(ok))).put('read');
+    await (await createCalls(await startMember(ok))).put('read');
     expect(member.calls).toHaveLength(callCount);
   });
 });
@@ -254,12 +254,12 @@ describe('metadata and streams', () => {
       received.push(`${path.replace(/.*\//, '')} ${headers['hasleader']}`);
       afterRequest(stream, () => respond(stream, new Uint8Array()));
     });
-    open.push(member);
-    const { calls, streams, put } = await callsTo(member);
+    resources.push(member);
+    const { calls, streams, put } = await createCalls(member);
     await put('read');
     await calls.call('memberList', {}, { kind: 'read', withoutLeader: true });
     const stream = await streams.open('watch', { message: () => {}, end: () => {} }, { timeoutMs: 1_000 });
-    await until(() => received.length === 3, 'all are there');
+    await until(() => received.length === 3, 'all calls have arrived');
     stream.call.cancel();
     expect(received).toEqual(['Put true', 'MemberList undefined', 'Watch true']);
   });
@@ -267,7 +267,7 @@ describe('metadata and streams', () => {
   test('a stream that failed is opened elsewhere', async () => {
     const first = await startMember(() => {});
     const other = await startMember(() => {});
-    const { streams } = await callsTo(first, other);
+    const { streams } = await createCalls(first, other);
     const ends: string[] = [];
     const sink = { message: () => {}, end: () => ends.push('end') };
     const stream = await streams.open('watch', sink, { timeoutMs: 1_000 });
@@ -285,9 +285,9 @@ test('retries use exponential backoff with jitter', async () => {
   const atMs: number[] = [];
   const member = await startMember((stream, path) => {
     atMs.push(performance.now());
-    status(grpcCodes.unavailable, 'etcdserver: no leader')(stream, path, {});
+    failWith(grpcCodes.unavailable, 'etcdserver: no leader')(stream, path, {});
   });
-  const { put } = await callsTo(member);
+  const { put } = await createCalls(member);
   await catchError(put('read', { timeout: '2s' }));
   // 10 to 30 ms, doubled up to 250 to 750 ms.
   expect(atMs.length).toBeGreaterThanOrEqual(5);

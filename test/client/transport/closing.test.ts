@@ -45,7 +45,7 @@ async function runScript(endpoints: readonly string[], options: string, steps: s
   return output.trim();
 }
 
-const all = `prefer: 'leader', discover: true, timeout: '60s'`;
+const allFeatures = `prefer: 'leader', discover: true, timeout: '60s'`;
 
 test('the process exits after closing a used or unused client', async () => {
   target = await startTarget({ members: 1 });
@@ -55,15 +55,15 @@ test('the process exits after closing a used or unused client', async () => {
     await client.close();
     console.log(await last, await code(client.leases()));
     await client.close();`;
-  expect(await runScript(target.endpoints, all, used)).toMatch(/^done\n(closed false|done) closed false$/);
-  expect(await runScript(target.endpoints, all, 'await client.close(); console.log(await code(client.leases()))')).toBe(
-    'closed false',
-  );
+  expect(await runScript(target.endpoints, allFeatures, used)).toMatch(/^done\n(closed false|done) closed false$/);
+  expect(
+    await runScript(target.endpoints, allFeatures, 'await client.close(); console.log(await code(client.leases()))'),
+  ).toBe('closed false');
 }, 60_000);
 
 test('an idle client does not keep the process alive', async () => {
   target = await startTarget({ members: 1 });
-  expect(await runScript(target.endpoints, all, 'console.log(await code(client.leases()))')).toBe('done');
+  expect(await runScript(target.endpoints, allFeatures, 'console.log(await code(client.leases()))')).toBe('done');
 }, 60_000);
 
 test('closes while connecting to unresponsive or unreachable members', async () => {
@@ -75,9 +75,9 @@ test('closes while connecting to unresponsive or unreachable members', async () 
     await client.close();
     console.log((await Promise.all(calls)).join());`;
   const auth = `auth: { user: 'u', password: 'p' }`;
-  const end = 'closed false,closed false,closed false';
-  expect(await runScript(endpoints, all, steps)).toBe(end);
-  expect(await runScript(endpoints, `${all}, ${auth}`, steps)).toBe(end);
+  const expected = 'closed false,closed false,closed false';
+  expect(await runScript(endpoints, allFeatures, steps)).toBe(expected);
+  expect(await runScript(endpoints, `${allFeatures}, ${auth}`, steps)).toBe(expected);
 }, 60_000);
 
 test('closing with calls in flight sets mayHaveApplied only on writes', async () => {

@@ -1,4 +1,4 @@
-/** The choice of a member when one keeps its connection open but no longer responds. */
+/** Tests member selection when one member keeps its connection open but no longer responds. */
 import { expect, onTestFinished, test } from 'vitest';
 import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { systemClock } from '../../../src/client/clock.ts';
@@ -11,26 +11,26 @@ import { StubMember } from './stub-member.ts';
 async function connect() {
   const server = await StubMember.start(() => {});
   const proxy = new TcpProxy({ host: '127.0.0.1', port: Number(server.endpoint.split(':')[1]) });
-  const members = new Balancer(
+  const balancer = new Balancer(
     [`127.0.0.1:${await proxy.listen()}`, server.endpoint],
     grpcConnect({ pingMs: 60_000 }),
     systemClock,
   );
   onTestFinished(async () => {
-    members.close();
+    balancer.close();
     server.stop();
     await proxy.close();
   });
-  for (const channel of members.channels) await channel.ready(20_000);
+  for (const channel of balancer.channels) await channel.ready(20_000);
   proxy.stall();
-  const [frozen, running] = members.channels;
-  return { members, frozen, running };
+  const [frozen, running] = balancer.channels;
+  return { balancer, frozen, running };
 }
 
 test('a member that has just returned an error is chosen before a frozen one', async () => {
-  const { members, running } = await connect();
-  members.reportFailure(running);
-  expect((await members.choose({ timeoutMs: 20_000 })).endpoint).toBe(running.endpoint);
+  const { balancer, running } = await connect();
+  balancer.reportFailure(running);
+  expect((await balancer.choose({ timeoutMs: 20_000 })).endpoint).toBe(running.endpoint);
 });
 
 test('waiting for a frozen member ends at the timeout or when cancelled', async () => {

@@ -11,57 +11,57 @@ import { grpcConnect, toCallFailure } from '../../../src/client/transport/grpc-c
 import { until } from '../../api/wire-client.ts';
 import { afterRequest, frameMessage, type OnCall, respond, StubMember } from './stub-member.ts';
 
-const open: { stop(): void }[] = [];
+const resources: { stop(): void }[] = [];
 afterEach(() => {
-  for (const each of open.splice(0)) each.stop();
+  for (const each of resources.splice(0)) each.stop();
 });
 
-function channelTo(endpoint: string, pingMs = 60_000): Channel {
+function openChannel(endpoint: string, pingMs = 60_000): Channel {
   const channel = grpcConnect({ pingMs })(endpoint);
-  open.push({ stop: () => channel.close() });
+  resources.push({ stop: () => channel.close() });
   return channel;
 }
 async function startMember(onCall: OnCall, host?: string): Promise<StubMember> {
   const member = await StubMember.start(onCall, host);
-  open.push(member);
+  resources.push(member);
   return member;
 }
 async function startTcpServer(onConnection?: Parameters<typeof StubMember.socket>[0]): Promise<StubMember> {
   const member = await StubMember.socket(onConnection);
-  open.push(member);
+  resources.push(member);
   return member;
 }
 
 const request = Buffer.from('request');
 const call = (channel: Channel, timeoutMs = 10_000, signal?: AbortSignal): Promise<Uint8Array> =>
   channel.unary('/test.Service/Method', request, { metadata: {}, timeoutMs, signal });
-async function catchFailure(step: Promise<unknown>): Promise<{ code: number; sent: boolean; text: string }> {
-  const failure = await step.then(
+async function catchFailure(promise: Promise<unknown>): Promise<{ code: number; sent: boolean; text: string }> {
+  const failure = await promise.then(
     () => undefined,
     (error: unknown) => error,
   );
-  if (!(failure instanceof CallFailure)) throw new Error(`no failure of a call: ${String(failure)}`);
+  if (!(failure instanceof CallFailure)) throw new Error(`expected a CallFailure: ${String(failure)}`);
   return { code: failure.grpcCode, sent: failure.sent, text: failure.message };
 }
 
 describe('failures before sending', () => {
   test('a refused connection', async () => {
-    const gone = await startTcpServer();
-    gone.stop();
-    const failure = await catchFailure(call(channelTo(gone.endpoint)));
+    const stopped = await startTcpServer();
+    stopped.stop();
+    const failure = await catchFailure(call(openChannel(stopped.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
     expect(failure.text).toMatch(/ECONNREFUSED/);
   });
 
   test('an unresolvable host name', async () => {
-    const failure = await catchFailure(call(channelTo('no.such.host.invalid:2379')));
+    const failure = await catchFailure(call(openChannel('no.such.host.invalid:2379')));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
     expect(failure.text).toMatch(/no\.such\.host\.invalid cannot be resolved: E/);
   });
 
   test('a connection reset during the handshake', async () => {
     const member = await startTcpServer((socket) => socket.resetAndDestroy());
-    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(openChannel(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: false,
     });
@@ -69,7 +69,7 @@ describe('failures before sending', () => {
 
   test('a deadline during the handshake', async () => {
     const member = await startTcpServer();
-    const failure = await catchFailure(call(channelTo(member.endpoint), 200));
+    const failure = await catchFailure(call(openChannel(member.endpoint), 200));
     expect(failure).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: false });
     expect(member.connections).toBe(1);
   });
@@ -77,17 +77,17 @@ describe('failures before sending', () => {
   test('a call cancelled before there is a connection, and one cancelled before it began', async () => {
     const member = await startTcpServer();
     const abort = new AbortController();
-    const failing = catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const failing = catchFailure(call(openChannel(member.endpoint), 10_000, abort.signal));
     await until(() => member.connections === 1, 'it connects');
     abort.abort();
     expect(await failing).toMatchObject({ code: grpcCodes.cancelled, sent: false });
-    const late = catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const late = catchFailure(call(openChannel(member.endpoint), 10_000, abort.signal));
     expect(await late).toMatchObject({ code: grpcCodes.cancelled, sent: false });
   });
 
   test('a channel that is closed', async () => {
     const member = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
-    const channel = channelTo(member.endpoint);
+    const channel = openChannel(member.endpoint);
     expect(await call(channel)).toHaveLength(request.length);
     channel.close();
     expect(await catchFailure(call(channel))).toMatchObject({ sent: false });
@@ -104,7 +104,7 @@ describe('failures before sending', () => {
 
   test('REFUSED_STREAM, which HTTP/2 allows only before processing', async () => {
     const member = await startMember((stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM));
-    const failure = await catchFailure(call(channelTo(member.endpoint)));
+    const failure = await catchFailure(call(openChannel(member.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
   });
 });
@@ -112,13 +112,13 @@ describe('failures before sending', () => {
 describe('failures after sending', () => {
   test('a connection reset while the request is in flight', async () => {
     const member = await startMember(() => member.cut());
-    const failure = await catchFailure(call(channelTo(member.endpoint)));
+    const failure = await catchFailure(call(openChannel(member.endpoint)));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: true });
   });
 
   test('a connection reset after the request or during the response', async () => {
     const whole = await startMember((stream) => afterRequest(stream, () => whole.cut()));
-    expect(await catchFailure(call(channelTo(whole.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(openChannel(whole.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
@@ -128,7 +128,7 @@ describe('failures after sending', () => {
         stream.write(frameMessage(request).subarray(0, 7), () => half.cut());
       }),
     );
-    expect(await catchFailure(call(channelTo(half.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(openChannel(half.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
@@ -136,7 +136,7 @@ describe('failures after sending', () => {
 
   test('no response before the deadline', async () => {
     const member = await startMember(() => {});
-    const failure = await catchFailure(call(channelTo(member.endpoint), 300));
+    const failure = await catchFailure(call(openChannel(member.endpoint), 300));
     expect(failure).toMatchObject({ code: grpcCodes.deadlineExceeded, sent: true });
     expect(member.calls).toHaveLength(1);
   });
@@ -144,7 +144,7 @@ describe('failures after sending', () => {
   test('a call cancelled in flight', async () => {
     const abort = new AbortController();
     const member = await startMember(() => abort.abort());
-    const failure = await catchFailure(call(channelTo(member.endpoint), 10_000, abort.signal));
+    const failure = await catchFailure(call(openChannel(member.endpoint), 10_000, abort.signal));
     expect(failure).toMatchObject({ code: grpcCodes.cancelled, sent: true });
   });
 
@@ -154,7 +154,7 @@ describe('failures after sending', () => {
     ['NO_ERROR without a status', constants.NGHTTP2_NO_ERROR],
   ])('a stream that is reset with %s', async (_name, code) => {
     const member = await startMember((stream) => afterRequest(stream, () => stream.close(code)));
-    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(openChannel(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
@@ -163,7 +163,7 @@ describe('failures after sending', () => {
   test('a server status whose message resembles a connection error', async () => {
     for (const text of ['No connection established', 'Channel closed before call started', 'Name resolution failed']) {
       const member = await startMember((stream) => respond(stream, request, grpcCodes.unavailable, text));
-      expect(await catchFailure(call(channelTo(member.endpoint)))).toEqual({
+      expect(await catchFailure(call(openChannel(member.endpoint)))).toEqual({
         code: grpcCodes.unavailable,
         sent: true,
         text,
@@ -175,7 +175,7 @@ describe('failures after sending', () => {
     const member = await startMember((stream) =>
       stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '0' }, { endStream: true }),
     );
-    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({ sent: true });
+    expect(await catchFailure(call(openChannel(member.endpoint)))).toMatchObject({ sent: true });
   });
 
   test('a server that does not speak gRPC', async () => {
@@ -183,7 +183,7 @@ describe('failures after sending', () => {
       stream.respond({ ':status': 503, 'content-type': 'text/html' });
       stream.end('<h1>Service Unavailable</h1>');
     });
-    expect(await catchFailure(call(channelTo(member.endpoint)))).toMatchObject({
+    expect(await catchFailure(call(openChannel(member.endpoint)))).toMatchObject({
       code: grpcCodes.unavailable,
       sent: true,
     });
@@ -202,7 +202,7 @@ test('after GOAWAY, accepted calls complete and the next uses a new connection',
       setImmediate(() => respond(stream, request));
     }),
   );
-  const channel = channelTo(member.endpoint);
+  const channel = openChannel(member.endpoint);
   expect(await call(channel)).toHaveLength(request.length);
   for (let calls = 0; calls < 5; calls++) expect(await call(channel)).toHaveLength(request.length);
   expect(member.calls).toHaveLength(6);
@@ -214,27 +214,27 @@ test('pings detect a dead connection with a pending call', async () => {
   const member = await startMember(() => {});
   const proxy = new TcpProxy({ host: '127.0.0.1', port: Number(member.endpoint.split(':')[1]) });
   await proxy.listen();
-  open.push({ stop: () => void proxy.close() });
-  const channel = channelTo(`127.0.0.1:${proxy.port}`, 200);
+  resources.push({ stop: () => void proxy.close() });
+  const channel = openChannel(`127.0.0.1:${proxy.port}`, 200);
   const failing = catchFailure(call(channel, 30_000));
   await until(() => member.calls.length === 1, 'the request arrives');
   proxy.stall();
   expect(await failing).toMatchObject({ code: grpcCodes.unavailable, sent: true });
 });
 
-test('IPv6, names that grpc-js takes for schemes, and proxies in the environment', async () => {
-  const six = await startMember((stream) => afterRequest(stream, () => respond(stream, request)), '::1');
-  expect(six.endpoint).toMatch(/^\[::1\]:\d+$/);
-  expect(await call(channelTo(six.endpoint))).toHaveLength(request.length);
-  expect(await call(channelTo(`http://${six.endpoint}/`))).toHaveLength(request.length);
+test('supports IPv6 and host names that look like schemes, and ignores http_proxy', async () => {
+  const ipv6 = await startMember((stream) => afterRequest(stream, () => respond(stream, request)), '::1');
+  expect(ipv6.endpoint).toMatch(/^\[::1\]:\d+$/);
+  expect(await call(openChannel(ipv6.endpoint))).toHaveLength(request.length);
+  expect(await call(openChannel(`http://${ipv6.endpoint}/`))).toHaveLength(request.length);
   for (const name of ['unix', 'xds', 'ipv4'])
-    expect(await catchFailure(call(channelTo(`${name}:2379`), 3_000))).toMatchObject({ sent: false });
-  const four = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
-  expect(await call(channelTo(four.endpoint.replace('127.0.0.1', 'localhost')))).toHaveLength(request.length);
+    expect(await catchFailure(call(openChannel(`${name}:2379`), 3_000))).toMatchObject({ sent: false });
+  const ipv4 = await startMember((stream) => afterRequest(stream, () => respond(stream, request)));
+  expect(await call(openChannel(ipv4.endpoint.replace('127.0.0.1', 'localhost')))).toHaveLength(request.length);
   const before = process.env['http_proxy'];
   process.env['http_proxy'] = 'http://127.0.0.1:1';
   try {
-    expect(await call(channelTo(four.endpoint))).toHaveLength(request.length);
+    expect(await call(openChannel(ipv4.endpoint))).toHaveLength(request.length);
   } finally {
     if (before === undefined) delete process.env['http_proxy'];
     else process.env['http_proxy'] = before;
@@ -243,37 +243,37 @@ test('IPv6, names that grpc-js takes for schemes, and proxies in the environment
 
 describe('ready', () => {
   test('reports a connection error without waiting for the timeout', async () => {
-    const gone = await startTcpServer();
-    gone.stop();
-    const failure = await catchFailure(channelTo(gone.endpoint).ready(20_000));
+    const stopped = await startTcpServer();
+    stopped.stop();
+    const failure = await catchFailure(openChannel(stopped.endpoint).ready(20_000));
     expect(failure).toMatchObject({ code: grpcCodes.unavailable, sent: false });
-    expect(failure.text).toBe(`no connection to ${gone.endpoint}: connect ECONNREFUSED ${gone.endpoint}`);
+    expect(failure.text).toBe(`no connection to ${stopped.endpoint}: connect ECONNREFUSED ${stopped.endpoint}`);
   });
 
   test('waits for an unresponsive member until the timeout or cancellation', async () => {
     const member = await startTcpServer();
-    const failure = await catchFailure(channelTo(member.endpoint).ready(200));
+    const failure = await catchFailure(openChannel(member.endpoint).ready(200));
     expect(failure.text).toBe(`no connection to ${member.endpoint} in time`);
     const abort = new AbortController();
-    const failing = catchFailure(channelTo(member.endpoint).ready(20_000, abort.signal));
+    const failing = catchFailure(openChannel(member.endpoint).ready(20_000, abort.signal));
     abort.abort();
     expect(await failing).toMatchObject({ code: grpcCodes.cancelled, sent: false });
-    const channel = channelTo(member.endpoint);
+    const channel = openChannel(member.endpoint);
     const closing = catchFailure(channel.ready(20_000));
     channel.close();
     expect(await closing).toMatchObject({ sent: false });
   });
 
   test('reconnects to a restarted member', async () => {
-    const gone = await startTcpServer();
-    gone.stop();
-    const channel = channelTo(gone.endpoint);
+    const stopped = await startTcpServer();
+    stopped.stop();
+    const channel = openChannel(stopped.endpoint);
     await catchFailure(channel.ready(1_000));
-    const port = Number(gone.endpoint.split(':')[1]);
+    const port = Number(stopped.endpoint.split(':')[1]);
     const { createServer } = await import('node:http2');
     const server = createServer().on('stream', (stream) => respond(stream, new Uint8Array()));
     await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
-    open.push({ stop: () => server.close() });
+    resources.push({ stop: () => server.close() });
     let isReady = false;
     for (let tries = 0; tries < 100 && !isReady; tries++) {
       isReady = await channel.ready(5_000).then(
@@ -295,7 +295,7 @@ describe('streams', () => {
       stream.end();
     });
     const received: (number | string)[] = [];
-    const stream = channelTo(member.endpoint).stream(
+    const stream = openChannel(member.endpoint).stream(
       '/test.Service/Method',
       {},
       {
@@ -316,9 +316,9 @@ describe('streams', () => {
       if (path.endsWith('Status'))
         respond(stream, request, grpcCodes.notFound, 'etcdserver: requested lease not found');
     });
-    const channel = channelTo(member.endpoint);
+    const channel = openChannel(member.endpoint);
     const received: Record<string, (string | undefined)[]> = {};
-    const begin = (name: string) => {
+    const openStream = (name: string) => {
       received[name] = [];
       return channel.stream(
         `/test.Service/${name}`,
@@ -329,18 +329,18 @@ describe('streams', () => {
         },
       );
     };
-    begin('Status');
-    const cancelled = begin('Cancel');
-    begin('Cut');
-    await until(() => member.calls.length === 3, 'all are there');
+    openStream('Status');
+    const cancelled = openStream('Cancel');
+    openStream('Cut');
+    await until(() => member.calls.length === 3, 'all calls have arrived');
     cancelled.cancel();
     cancelled.cancel();
     expect(cancelled.write(request)).toBe(true);
     await until(() => received['Cancel']?.length === 1 && received['Status']?.length === 1, 'two have ended');
     member.cut();
     await until(() => received['Cut']?.length === 1, 'the third has ended');
-    begin('Close');
-    await until(() => member.calls.length === 4, 'the last is there');
+    openStream('Close');
+    await until(() => member.calls.length === 4, 'the last call has arrived');
     channel.close();
     await until(() => received['Close']?.length === 1, 'the last has ended');
     expect(received).toEqual({
@@ -352,22 +352,26 @@ describe('streams', () => {
   });
 
   test('applies backpressure when the server does not read', async () => {
-    let taken = 0;
+    let receivedBytes = 0;
     const member = await startMember((stream) => {
       stream.on('data', (chunk: Buffer) => {
-        taken += chunk.length;
+        receivedBytes += chunk.length;
       });
       stream.pause();
       setTimeout(() => stream.resume(), 300);
     });
-    const stream = channelTo(member.endpoint).stream('/test.Service/Method', {}, { message: () => {}, end: () => {} });
+    const stream = openChannel(member.endpoint).stream(
+      '/test.Service/Method',
+      {},
+      { message: () => {}, end: () => {} },
+    );
     const block = Buffer.alloc(64 * 1024);
     let written = 0;
-    let more = true;
-    for (; more && written < 10_000; written++) more = stream.write(block);
+    let isWritable = true;
+    for (; isWritable && written < 10_000; written++) isWritable = stream.write(block);
     expect(written).toBeLessThan(10_000);
     await stream.whenWritable();
-    await until(() => taken >= written * block.length, 'all is taken');
+    await until(() => receivedBytes >= written * block.length, 'all bytes are received');
     stream.cancel();
     await stream.whenWritable();
   });

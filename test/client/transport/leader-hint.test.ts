@@ -18,9 +18,9 @@ interface StubStatus {
   isLearner?: boolean;
 }
 
-const open: { stop(): void }[] = [];
+const resources: { stop(): void }[] = [];
 afterEach(() => {
-  for (const each of open.splice(0)) each.stop();
+  for (const each of resources.splice(0)) each.stop();
 });
 
 async function startMember(stub: StubStatus): Promise<StubMember> {
@@ -30,26 +30,26 @@ async function startMember(stub: StubStatus): Promise<StubMember> {
     const reply = path.endsWith('Status') ? encode('StatusResponse', status) : encode('PutResponse', {});
     afterRequest(stream, () => respond(stream, reply));
   });
-  open.push(member);
+  resources.push(member);
   return member;
 }
 
 const puts = ({ calls }: StubMember): number => calls.filter((path) => path.endsWith('Put')).length;
 
 /** Sends calls until they reach `expected`, then checks that they stay there. */
-async function expectCallsGoTo(expected: StubMember, ...members: readonly StubMember[]): Promise<void> {
-  const pool = new Balancer(
-    members.map(({ endpoint }) => endpoint),
+async function expectCallsGoTo(expected: StubMember, ...stubs: readonly StubMember[]): Promise<void> {
+  const balancer = new Balancer(
+    stubs.map(({ endpoint }) => endpoint),
     grpcConnect({ pingMs: 6_000 }),
     systemClock,
   );
-  open.push({ stop: () => pool.close() });
-  const calls = new Calls(pool, systemClock, undefined, 10_000);
-  preferLeader(systemClock, pool, calls);
+  resources.push({ stop: () => balancer.close() });
+  const calls = new Calls(balancer, systemClock, undefined, 10_000);
+  preferLeader(systemClock, balancer, calls);
   const put = () => calls.call('put', { key: Buffer.from('k') }, { kind: 'once' });
   for (let tries = 0; tries < 2_000 && puts(expected) < 20; tries++) await put();
   const before = puts(expected);
-  for (let more = 0; more < 20; more++) await put();
+  for (let i = 0; i < 20; i++) await put();
   expect(puts(expected) - before).toBe(20);
 }
 
@@ -57,8 +57,8 @@ describe('leader preference', () => {
   test('chooses the leader of the highest term', async () => {
     const stale = await startMember({ id: 1n, leader: 1n, term: 4n });
     const leader = await startMember({ id: 2n, leader: 2n, term: 5n });
-    const lost = await startMember({ id: 3n, leader: 0n, term: 9n });
-    await expectCallsGoTo(leader, stale, leader, lost);
+    const leaderless = await startMember({ id: 3n, leader: 0n, term: 9n });
+    await expectCallsGoTo(leader, stale, leader, leaderless);
   });
 
   test('a learner is avoided', async () => {
@@ -81,21 +81,21 @@ describe('Poller', () => {
     const clock: Clock = {
       ...systemClock,
       random: () => 0.5,
-      after: (delayMs, step) => {
+      after: (delayMs, callback) => {
         delays.push(delayMs);
-        waiting = step;
+        waiting = callback;
         return {
           cancel: () => {
-            if (waiting === step) waiting = undefined;
+            if (waiting === callback) waiting = undefined;
           },
         };
       },
     };
     const next = async (): Promise<void> => {
-      const step = waiting;
+      const callback = waiting;
       waiting = undefined;
-      if (step === undefined) throw new Error('no timer is pending');
-      step();
+      if (callback === undefined) throw new Error('no timer is pending');
+      callback();
       for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve));
     };
     return { clock, delays, next };
@@ -106,42 +106,42 @@ describe('Poller', () => {
 
   test('polls soon after a change, backs off on failure, and stops on close', async () => {
     const { clock, delays, next } = manualClock();
-    const members = new Balancer(['a'], connect, systemClock);
+    const balancer = new Balancer(['a'], connect, systemClock);
     let found = false;
     let polls = 0;
-    const rounds = new Poller(clock, members, 60_000, async () => {
+    const rounds = new Poller(clock, balancer, 60_000, async () => {
       polls++;
       return found;
     });
     expect(rounds).toBeDefined();
     expect(delays).toEqual([]);
-    const channel = await members.choose({ timeoutMs: 1_000 });
+    const channel = await balancer.choose({ timeoutMs: 1_000 });
     for (let rounds = 0; rounds < 10; rounds++) await next();
     expect(delays).toEqual([25, 250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]);
     found = true;
     await next();
     expect(delays.at(-1)).toBe(60_000);
-    members.reportFailure(channel);
+    balancer.reportFailure(channel);
     expect(delays.at(-1)).toBe(25);
     await next();
     expect(polls).toBe(12);
-    members.close();
+    balancer.close();
     await expect(next()).rejects.toThrow('no timer is pending');
   });
 
   test('polls again soon after a change during a poll', async () => {
     const { clock, delays, next } = manualClock();
-    const members = new Balancer(['a'], connect, systemClock);
+    const balancer = new Balancer(['a'], connect, systemClock);
     let finish: ((found: boolean) => void) | undefined;
     const poll = () => new Promise<boolean>((resolve) => (finish = resolve));
-    expect(new Poller(clock, members, 60_000, poll)).toBeDefined();
-    const channel = await members.choose({ timeoutMs: 1_000 });
+    expect(new Poller(clock, balancer, 60_000, poll)).toBeDefined();
+    const channel = await balancer.choose({ timeoutMs: 1_000 });
     await next();
-    members.reportFailure(channel);
+    balancer.reportFailure(channel);
     expect(delays).toEqual([25]);
     finish?.(true);
     await until(() => delays.length === 2, 'the next poll is scheduled');
     expect(delays[1]).toBe(250);
-    members.close();
+    balancer.close();
   });
 });

@@ -13,41 +13,41 @@ if (!opensslInstalled) process.stderr.write('TLS against etcd is not tested: ope
 const suite = describe.skipIf(!opensslInstalled);
 
 suite('TLS', () => {
-  let ours: Authority;
-  let other: Authority;
+  let trustedCa: Authority;
+  let untrustedCa: Authority;
   /** Presents a certificate for `127.0.0.1`, and requires no client certificate. */
-  let open: RealEtcd;
+  let serverAuthOnly: RealEtcd;
   /** Presents a certificate for `members.example`, and requires a client certificate from the CA. */
   let mutual: RealEtcd;
 
-  const startEtcd = async (certificate: string, more: Record<string, string> = {}): Promise<RealEtcd> => {
+  const startEtcd = async (certificate: string, extraFlags: Record<string, string> = {}): Promise<RealEtcd> => {
     const [port] = await freePorts(1);
     const url = `https://127.0.0.1:${port}`;
     return await RealEtcd.start({
       'listen-client-urls': url,
       'advertise-client-urls': url,
-      'cert-file': ours.path(`${certificate}.crt`),
-      'key-file': ours.path(`${certificate}.key`),
-      ...more,
+      'cert-file': trustedCa.path(`${certificate}.crt`),
+      'key-file': trustedCa.path(`${certificate}.key`),
+      ...extraFlags,
     });
   };
 
   beforeAll(async () => {
-    ours = new Authority();
-    other = new Authority();
-    ours.sign('address', 'IP:127.0.0.1');
-    ours.sign('name', 'DNS:members.example');
-    ours.sign('client', 'DNS:client');
-    other.sign('untrusted', 'DNS:client');
+    trustedCa = new Authority();
+    untrustedCa = new Authority();
+    trustedCa.sign('address', 'IP:127.0.0.1');
+    trustedCa.sign('name', 'DNS:members.example');
+    trustedCa.sign('client', 'DNS:client');
+    untrustedCa.sign('untrusted', 'DNS:client');
     // etcd's gateway is also a client, and presents the server's certificate.
-    const mutualFlags = { 'client-cert-auth': 'true', 'trusted-ca-file': ours.path('ca.crt') };
-    [open, mutual] = await Promise.all([startEtcd('address'), startEtcd('name', mutualFlags)]);
+    const mutualFlags = { 'client-cert-auth': 'true', 'trusted-ca-file': trustedCa.path('ca.crt') };
+    [serverAuthOnly, mutual] = await Promise.all([startEtcd('address'), startEtcd('name', mutualFlags)]);
   }, 60_000);
   afterAll(() => {
-    open?.stop();
+    serverAuthOnly?.stop();
     mutual?.stop();
-    ours?.remove();
-    other?.remove();
+    trustedCa?.remove();
+    untrustedCa?.remove();
   });
 
   const grant = async (etcd: RealEtcd, tls: TlsOptions | undefined, endpoint = etcd.address): Promise<bigint> => {
@@ -58,8 +58,8 @@ suite('TLS', () => {
     });
     return (await client.grant('10s')).ttl;
   };
-  const catchError = async (step: Promise<unknown>): Promise<{ code: string; message: string }> => {
-    const error: unknown = await step.then(
+  const catchError = async (promise: Promise<unknown>): Promise<{ code: string; message: string }> => {
+    const error: unknown = await promise.then(
       () => undefined,
       (failure: unknown) => failure,
     );
@@ -69,15 +69,15 @@ suite('TLS', () => {
   };
 
   test('trusts the given CA, with or without https://', async () => {
-    const tls = { ca: ours.pem('ca.crt') };
-    expect(await grant(open, tls)).toBe(10n);
-    expect(await grant(open, tls, `https://${open.address}`)).toBe(10n);
-    expect(await grant(open, { ca: Buffer.from(tls.ca) })).toBe(10n);
+    const tls = { ca: trustedCa.pem('ca.crt') };
+    expect(await grant(serverAuthOnly, tls)).toBe(10n);
+    expect(await grant(serverAuthOnly, tls, `https://${serverAuthOnly.address}`)).toBe(10n);
+    expect(await grant(serverAuthOnly, { ca: Buffer.from(tls.ca) })).toBe(10n);
   });
 
   test('rejects an untrusted server certificate with the reason', async () => {
-    for (const tls of [{ ca: other.pem('ca.crt') }, {}]) {
-      const { code, message } = await catchError(grant(open, tls));
+    for (const tls of [{ ca: untrustedCa.pem('ca.crt') }, {}]) {
+      const { code, message } = await catchError(grant(serverAuthOnly, tls));
       expect(code).toBe('unavailable');
       expect(message).toMatch(
         /^no member could be reached in time; no connection to 127\.0\.0\.1:\d+: (unable to verify|self.signed certificate|unable to get)/,
@@ -86,42 +86,48 @@ suite('TLS', () => {
   });
 
   test('fails when only one side uses TLS', async () => {
-    expect((await catchError(grant(open, undefined))).message).toMatch(/^no member could be reached in time/);
+    expect((await catchError(grant(serverAuthOnly, undefined))).message).toMatch(/^no member could be reached in time/);
     const plain = await RealEtcd.start();
     try {
-      const { message } = await catchError(grant(plain, { ca: ours.pem('ca.crt') }));
+      const { message } = await catchError(grant(plain, { ca: trustedCa.pem('ca.crt') }));
       // The response is not TLS, but a reset may overtake it, because the server closes with the ClientHello unread.
       expect(message).toMatch(
         /no connection to .*: .*(wrong version number|packet length too long|before secure TLS connection|ECONNRESET)/,
       );
       // An http:// endpoint is plaintext even if `tls` is set.
-      expect(await grant(plain, { ca: ours.pem('ca.crt') }, `http://${plain.address}`)).toBe(10n);
+      expect(await grant(plain, { ca: trustedCa.pem('ca.crt') }, `http://${plain.address}`)).toBe(10n);
     } finally {
       plain.stop();
     }
   });
 
   test('rejects a certificate for another name unless serverName matches', async () => {
-    const mine = { ca: ours.pem('ca.crt'), cert: ours.pem('client.crt'), key: ours.pem('client.key') };
-    const { message } = await catchError(grant(mutual, mine));
+    const clientTls = {
+      ca: trustedCa.pem('ca.crt'),
+      cert: trustedCa.pem('client.crt'),
+      key: trustedCa.pem('client.key'),
+    };
+    const { message } = await catchError(grant(mutual, clientTls));
     expect(message).toMatch(/does not match certificate's altnames/);
-    expect(await grant(mutual, { ...mine, serverName: 'members.example' })).toBe(10n);
-    expect((await catchError(grant(mutual, { ...mine, serverName: 'members.test' }))).message).toMatch(/members\.test/);
+    expect(await grant(mutual, { ...clientTls, serverName: 'members.example' })).toBe(10n);
+    expect((await catchError(grant(mutual, { ...clientTls, serverName: 'members.test' }))).message).toMatch(
+      /members\.test/,
+    );
   });
 
   test('a client with a missing or untrusted certificate is rejected', async () => {
-    const ca = ours.pem('ca.crt');
+    const ca = trustedCa.pem('ca.crt');
     const serverName = 'members.example';
     expect((await catchError(grant(mutual, { ca, serverName }))).code).toBe('unavailable');
-    const untrusted = { cert: other.pem('untrusted.crt'), key: other.pem('untrusted.key') };
+    const untrusted = { cert: untrustedCa.pem('untrusted.crt'), key: untrustedCa.pem('untrusted.key') };
     expect((await catchError(grant(mutual, { ca, serverName, ...untrusted }))).code).toBe('unavailable');
   });
 
   test('rejects invalid certificates before connecting', () => {
     const create = (tls: TlsOptions) => () => new Client({ endpoints: ['127.0.0.1:1'], tls });
-    expect(create({ cert: ours.pem('client.crt') })).toThrow(/tls.cert and tls.key must be set together/);
+    expect(create({ cert: trustedCa.pem('client.crt') })).toThrow(/tls.cert and tls.key must be set together/);
     const garbage = { cert: 'no certificate', key: 'no key' };
     expect(create(garbage)).toThrow(/^tls.cert: no PEM certificate found: /);
-    expect(create({ cert: ours.pem('client.crt'), key: other.pem('untrusted.key') })).toThrow(LeaseError);
+    expect(create({ cert: trustedCa.pem('client.crt'), key: untrustedCa.pem('untrusted.key') })).toThrow(LeaseError);
   });
 });

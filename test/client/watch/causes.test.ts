@@ -41,7 +41,7 @@ test('the registry distinguishes deregistered from expired instances', async () 
     const { id } = await dying.grant('5s');
     await dying.put('users/h:2', '{"Addr":"h:2"}', { lease: id });
     const gone: string[] = [];
-    const lists = registry.watch('users', { gone: ({ addr }, how) => gone.push(`${addr} ${how}`) });
+    const lists = registry.watch('users', { gone: ({ addr }, reason) => gone.push(`${addr} ${reason}`) });
     expect((await lists.next()).value).toHaveLength(2);
     await leaving.close();
     expect((await lists.next()).value).toHaveLength(1);

@@ -87,12 +87,12 @@ test('distinguishes binary keys and sorts them by bytes', async () => {
 test('a failed view keeps its contents, and its change iterators throw', async () => {
   const view = await openView();
   const stop = new AbortController();
-  const quiet = view.changes({ signal: stop.signal }).next();
-  const loud = view.changes().next();
+  const aborted = view.changes({ signal: stop.signal }).next();
+  const failing = view.changes().next();
   stop.abort();
-  expect(await quiet).toMatchObject({ done: true });
+  expect(await aborted).toMatchObject({ done: true });
   members.stream.break(grpcCodes.permissionDenied, 'etcdserver: permission denied');
-  await expect(loud).rejects.toMatchObject({ code: 'permission_denied' });
+  await expect(failing).rejects.toMatchObject({ code: 'permission_denied' });
   expect(view).toMatchObject({ ready: false, size: 2, failure: { code: 'permission_denied' } });
   await expect(view.changes().next()).rejects.toMatchObject({ code: 'permission_denied' });
 });
@@ -126,7 +126,7 @@ test('a failed view removes its abort listeners', async () => {
   const { signal } = new AbortController();
   const changes = view.changes({ signal });
   const waiting = changes.next();
-  members.stream.break(grpcCodes.permissionDenied, 'not you');
+  members.stream.break(grpcCodes.permissionDenied, 'denied');
   await expect(waiting).rejects.toMatchObject({ code: 'permission_denied' });
   expect(getEventListeners(signal, 'abort')).toEqual([]);
 });

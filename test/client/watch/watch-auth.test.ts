@@ -9,10 +9,10 @@ import { Client } from '../../../src/client/client.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
 import { EtcdCluster, type Target } from '../../support/etcd-cluster.ts';
 
-const cheap = ['--bcrypt-cost=4'];
+const fastHashFlags = ['--bcrypt-cost=4'];
 const targets = {
-  leasehold: () => startLeasehold({ members: 1, flags: cheap }),
-  etcd: () => EtcdCluster.start(cheap, 1),
+  leasehold: () => startLeasehold({ members: 1, flags: fastHashFlags }),
+  etcd: () => EtcdCluster.start(fastHashFlags, 1),
 };
 
 describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users', (name) => {
@@ -47,23 +47,23 @@ describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users',
   test('a watch that is not allowed throws; others resume when the member has lost their token', async () => {
     const watch = user.watch({ prefix: 'mine/' });
     await watch.started();
-    const mine = watch[Symbol.asyncIterator]();
+    const events = watch[Symbol.asyncIterator]();
     const { revision: first } = await root.put('mine/a', '1');
     await expect(user.watch('others/a')[Symbol.asyncIterator]().next()).rejects.toMatchObject({
       code: 'permission_denied',
     });
-    const received = await mine.next();
+    const received = await events.next();
     expect(received.value).toMatchObject({ type: 'put', revision: first });
     // A killed etcd still knows its newest tokens: those of the last 100 ms, which it applies again from its log.
     await pause(400);
     await target.kill(0);
     await target.restart(0);
     const { revision } = await root.put('mine/b', '2');
-    expect((await mine.next()).value).toMatchObject({ type: 'put', keyText: 'mine/b', revision });
-    await mine.return();
+    expect((await events.next()).value).toMatchObject({ type: 'put', keyText: 'mine/b', revision });
+    await events.return();
   });
 
-  test('a password that is wrong throws', async () => {
+  test('a watch with a wrong password throws', async () => {
     await using wrong = new Client({ endpoints: target.endpoints, auth: { user: 'some', password: 'x' } });
     await expect(wrong.watch('mine/')[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'auth_failed' });
   });

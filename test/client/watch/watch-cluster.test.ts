@@ -24,7 +24,7 @@ afterAll(async () => {
 });
 
 /** Creates a client that records which member its latest watch stream uses. */
-function tracked(): { readonly client: Client; member(): number } {
+function createTrackedClient(): { readonly client: Client; member(): number } {
   let endpoint = '';
   const connect = (to: string): Channel => {
     const channel = grpcConnect({ pingMs: 5_000 })(to);
@@ -65,7 +65,7 @@ async function retry<T>(call: () => Promise<T>): Promise<T> {
 }
 
 test('delivers 2,000 revisions while members are killed in turn', async () => {
-  const { client, member } = tracked();
+  const { client, member } = createTrackedClient();
   const watch = client.watch({ prefix: 'k' }, { prevKv: true });
   const first = await watch.started();
   const view = await client.view({ prefix: 'k' });
@@ -107,14 +107,14 @@ test('after a compaction during an outage, a watch resyncs and a view yields the
   const nextEvent = async (matches: (event: WatchEvent) => boolean): Promise<WatchEvent> => {
     for (;;) {
       const { value, done } = await events.next();
-      if (done === true) throw new Error('the watch ended in silence');
+      if (done === true) throw new Error('the watch ended without an error');
       if (matches(value)) return value;
     }
   };
   const view = await client.view({ prefix: 'c/' });
   const { revision: seen } = await retry(() => writer.put('c/same', 'now'));
   await nextEvent((event) => event.revision === seen);
-  await until(() => view.revision >= seen, 'the view has it');
+  await until(() => view.revision >= seen, 'the view has caught up');
   const changes = view.changes();
   const change = changes.next();
   await target.kill(0);

@@ -109,9 +109,9 @@ test(`watches converge under faults for ${seeds} seeds`, { timeout: 600_000 }, a
   let resyncs = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     try {
-      const ran = await run(seed);
-      resyncs += ran.resyncs;
-      expect(ran.revisions).toBeGreaterThan(150);
+      const result = await run(seed);
+      resyncs += result.resyncs;
+      expect(result.revisions).toBeGreaterThan(150);
     } catch (error) {
       throw new Error(
         `seed ${seed}: LEASEHOLD_WATCH_SEEDS=${seed} npx vitest run test/client/watch/watch-faults.test.ts`,

@@ -21,7 +21,7 @@ test('1,000 watches closed at various stages leave no watcher on the member', as
   };
   const kept = client.watch('kept');
   await kept.started();
-  const one = async (i: number): Promise<void> => {
+  const openAndClose = async (i: number): Promise<void> => {
     const watch = client.watch(`k${i}`, { signal });
     if (i % 4 === 0) return watch.close();
     await watch.started();
@@ -29,11 +29,11 @@ test('1,000 watches closed at various stages leave no watcher on the member', as
     await client.put(`k${i}`, 'v');
     for await (const _ of watch) break;
   };
-  for (let i = 0; i < 1_000; i += 50) await Promise.all(Array.from({ length: 50 }, (_, j) => one(i + j)));
+  for (let i = 0; i < 1_000; i += 50) await Promise.all(Array.from({ length: 50 }, (_, j) => openAndClose(i + j)));
   expect(getEventListeners(signal, 'abort')).toEqual([]);
-  let left = Number.NaN;
-  for (let tries = 0; tries < 100 && left !== 1; tries++) left = await watchers();
-  expect(left).toBe(1);
+  let watcherCount = Number.NaN;
+  for (let tries = 0; tries < 100 && watcherCount !== 1; tries++) watcherCount = await watchers();
+  expect(watcherCount).toBe(1);
   let ended = false;
   const reading = (async () => {
     for await (const _ of client.watch('last', { signal })) expect.unreachable();
@@ -65,14 +65,14 @@ test('10,000 watches, views and clients leak no memory', async () => {
     members.unaryCalls.length = 0;
     members.ranges.length = 0;
   };
-  const heap = async (cycles: number): Promise<number> => {
+  const measureHeapAfter = async (cycles: number): Promise<number> => {
     for (let i = 0; i < cycles; i++) await cycle(i);
     await flush();
     collectGarbage();
     return process.memoryUsage().heapUsed;
   };
-  const before = await heap(2_000);
-  const after = await heap(10_000);
+  const before = await measureHeapAfter(2_000);
+  const after = await measureHeapAfter(10_000);
   expect(after - before).toBeLessThan(2 * 1024 * 1024);
   expect(clock.timers).toBe(0);
   expect(getEventListeners(signal, 'abort')).toEqual([]);

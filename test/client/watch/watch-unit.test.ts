@@ -22,7 +22,7 @@ beforeEach(() => {
 /** Records the events of a watch and how it ended. */
 class Reader {
   readonly received: string[] = [];
-  end: 'open' | 'quiet' | LeaseError = 'open';
+  end: 'open' | 'ended' | LeaseError = 'open';
 
   constructor(watch: Watch) {
     void this.#read(watch);
@@ -31,7 +31,7 @@ class Reader {
   async #read(watch: Watch): Promise<void> {
     try {
       for await (const event of watch) this.received.push(formatEvent(event));
-      this.end = 'quiet';
+      this.end = 'ended';
     } catch (error) {
       this.end = error as LeaseError;
     }
@@ -258,10 +258,10 @@ test('the signal ends it without an error and drops unread events', async () => 
   members.stream.sendPuts(7n, [['k', 11n]]);
   stop.abort();
   await flush();
-  expect(reader).toMatchObject({ received: [], end: 'quiet' });
+  expect(reader).toMatchObject({ received: [], end: 'ended' });
   const late = new Reader(client.watch('k', { signal: stop.signal }));
   await flush();
-  expect(late.end).toBe('quiet');
+  expect(late.end).toBe('ended');
   expect(members.streams.length).toBe(1);
 });
 
@@ -307,13 +307,13 @@ test('a rejected creation is final after one retry with a new token', async () =
 test('replaces an invalid token immediately, then with backoff', async () => {
   let tokens = 0;
   members.onOther = () => encode('AuthenticateResponse', { token: `t${++tokens}` });
-  await using named = new Client({
+  await using authenticated = new Client({
     endpoints: ['a:1'],
     auth: { user: 'u', password: 'p' },
     clock,
     connect: members.connect,
   });
-  const reader = new Reader(named.watch('k'));
+  const reader = new Reader(authenticated.watch('k'));
   await flush();
   const stale = { watchId: -1n, created: true, canceled: true, cancelReason: 'etcdserver: invalid auth token' };
   members.stream.send(stale);
@@ -346,8 +346,8 @@ test('resumes after an expired token, a lost leader, a broken stream or a malfor
     () => members.stream.sendBytes(Uint8Array.of(0xff)),
   ];
   let revision = 11n;
-  for (const cut of breaks) {
-    cut();
+  for (const breakStream of breaks) {
+    breakStream();
     await waitForReopen();
     members.stream.sendCreated(1n, 10n);
     members.stream.sendPuts(1n, [['k', revision++]]);

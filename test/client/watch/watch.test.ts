@@ -53,10 +53,10 @@ test('each of many watches gets its own events, and a revoke is one revision', a
   await client.revoke(id);
   const revisions = new Set<bigint>();
   for (const [i, watch] of watches.entries()) {
-    const [put, gone] = (await take(watch, 2)) as [WatchEvent, WatchEvent];
+    const [put, deletion] = (await take(watch, 2)) as [WatchEvent, WatchEvent];
     expect(put).toMatchObject({ type: 'put', keyText: `k${i}`, kv: { text: `${i}`, lease: id } });
-    expect(gone).toMatchObject({ type: 'delete', keyText: `k${i}` });
-    revisions.add(gone.revision);
+    expect(deletion).toMatchObject({ type: 'delete', keyText: `k${i}` });
+    revisions.add(deletion.revision);
   }
   expect(revisions.size).toBe(1);
 });
@@ -111,13 +111,13 @@ test('a view mirrors its range and yields changes until it is closed', async () 
   await client.delete('c/a');
   await client.put('c/new', '"1"');
   const { revision } = await client.put('c/new', '"2"');
-  await until(() => view.revision >= revision, 'the view has it');
+  await until(() => view.revision >= revision, 'the view has caught up');
   expect(view.get('c/new')?.value).toBe('2');
   expect((await first).value).toMatchObject({ type: 'delete', keyText: 'c/a', prev: { value: 'c/a' } });
   expect((await changes.next()).value).toMatchObject({ type: 'put', keyText: 'c/new', kv: { version: 2n } });
   const last = changes.next();
   view.close();
   expect(await last).toMatchObject({ done: true });
-  await until(() => !view.ready, 'it follows no longer');
+  await until(() => !view.ready, 'the view is closed');
   expect(view.failure).toBeUndefined();
 });

@@ -34,14 +34,14 @@ const int64Max = 2n ** 63n - 1n;
 let cluster: ProcessCluster;
 let member: MemberProcess;
 let connection: GrpcConnection;
-let caller: TestClient;
+let client: TestClient;
 
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ members: 1, proxied: false });
   member = cluster.members[0] as MemberProcess;
   await cluster.ready(60_000);
   connection = openConnection(member.endpoint);
-  caller = new TestClient(connection.client);
+  client = new TestClient(connection.client);
 });
 afterAll(async () => {
   connection.close();
@@ -51,7 +51,7 @@ afterAll(async () => {
 /** Asserts that the member is running, still the leader, serving, and within its memory limit. */
 async function expectHealthy(): Promise<void> {
   expect(member.exits, member.logTail()).toEqual([]);
-  await insist(() => caller.put('alive'), 10_000);
+  await insist(() => client.put('alive'), 10_000);
   expect(await metric(member, 'etcd_server_leader_changes_seen_total')).toBe(1);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 }
@@ -61,12 +61,12 @@ async function statusOf(path: string, request: Uint8Array): Promise<Status> {
   return 'code' in response ? response : { code: 0, text: '' };
 }
 
-const txnOf = (message: Sparse<TxnRequest>): Uint8Array => wire.TxnRequest.encode(message);
+const encodeTxn = (message: Sparse<TxnRequest>): Uint8Array => wire.TxnRequest.encode(message);
 const putOp = (key: string): Sparse<RequestOp> => ({ requestPut: { key: bytes(key), value: bytes('v') } });
-const encoded = <T>(type: WireType<T>, message: Sparse<T>): Uint8Array => type.encode(message);
+const encode = <T>(type: WireType<T>, message: Sparse<T>): Uint8Array => type.encode(message);
 
 /** Encodes nested transactions from the inside out, to avoid recursion. */
-function nested(depth: number): Uint8Array {
+function encodeNestedTxn(depth: number): Uint8Array {
   let inner: Buffer = Buffer.alloc(0);
   for (let i = 0; i < depth; i++) {
     const op = Buffer.concat([Buffer.of(0x22), varint(inner.length), inner]);
@@ -91,88 +91,94 @@ describe('invalid requests fail with etcd’s code and message', () => {
     [
       'empty key',
       `${kv}/Put`,
-      () => encoded(wire.PutRequest, { value: bytes('v') }),
+      () => encode(wire.PutRequest, { value: bytes('v') }),
       3,
       'etcdserver: key is not provided',
     ],
-    ['empty key in a range', `${kv}/Range`, () => encoded(wire.RangeRequest, {}), 3, 'etcdserver: key is not provided'],
+    ['empty key in a range', `${kv}/Range`, () => encode(wire.RangeRequest, {}), 3, 'etcdserver: key is not provided'],
     [
       'unknown lease',
       `${kv}/Put`,
-      () => encoded(wire.PutRequest, { key: bytes('k'), lease: 77 }),
+      () => encode(wire.PutRequest, { key: bytes('k'), lease: 77 }),
       5,
       'etcdserver: requested lease not found',
     ],
     [
       'revoke of an unknown lease',
       `${lease}/LeaseRevoke`,
-      () => encoded(wire.LeaseRevokeRequest, { ID: 77 }),
+      () => encode(wire.LeaseRevokeRequest, { ID: 77 }),
       5,
       'etcdserver: requested lease not found',
     ],
     [
       'TTL above 9e9',
       `${lease}/LeaseGrant`,
-      () => encoded(wire.LeaseGrantRequest, { TTL: 9_000_000_001 }),
+      () => encode(wire.LeaseGrantRequest, { TTL: 9_000_000_001 }),
       11,
       'etcdserver: too large lease TTL',
     ],
     [
       'the largest int64 as TTL',
       `${lease}/LeaseGrant`,
-      () => encoded(wire.LeaseGrantRequest, { TTL: toInt64(int64Max) }),
+      () => encode(wire.LeaseGrantRequest, { TTL: toInt64(int64Max) }),
       11,
       'etcdserver: too large lease TTL',
     ],
     [
       '129 operations',
       `${kv}/Txn`,
-      () => txnOf({ success: Array.from({ length: 129 }, (_, i) => putOp(`k${i}`)) }),
+      () => encodeTxn({ success: Array.from({ length: 129 }, (_, i) => putOp(`k${i}`)) }),
       3,
       'etcdserver: too many operations in txn request',
     ],
     [
       'a key put twice',
       `${kv}/Txn`,
-      () => txnOf({ success: [putOp('k'), putOp('k')] }),
+      () => encodeTxn({ success: [putOp('k'), putOp('k')] }),
       3,
       'etcdserver: duplicate key given in txn request',
     ],
-    ['txns 130 deep', `${kv}/Txn`, () => nested(130), 3, 'etcdserver: too many operations in txn request'],
-    ['txns 1,000 deep', `${kv}/Txn`, () => nested(1_000), 3, 'etcdserver: too many operations in txn request'],
-    ['txns 20,000 deep', `${kv}/Txn`, () => nested(20_000), 3, 'etcdserver: too many operations in txn request'],
+    ['txns 130 deep', `${kv}/Txn`, () => encodeNestedTxn(130), 3, 'etcdserver: too many operations in txn request'],
+    ['txns 1,000 deep', `${kv}/Txn`, () => encodeNestedTxn(1_000), 3, 'etcdserver: too many operations in txn request'],
+    [
+      'txns 20,000 deep',
+      `${kv}/Txn`,
+      () => encodeNestedTxn(20_000),
+      3,
+      'etcdserver: too many operations in txn request',
+    ],
     [
       'unknown sort',
       `${kv}/Range`,
-      () => encoded(wire.RangeRequest, { key: bytes('k'), sortOrder: -1 }),
+      () => encode(wire.RangeRequest, { key: bytes('k'), sortOrder: -1 }),
       3,
       'etcdserver: invalid sort option',
     ],
     [
       'a future revision',
       `${kv}/Range`,
-      () => encoded(wire.RangeRequest, { key: bytes('k'), revision: 1_000_000 }),
+      () => encode(wire.RangeRequest, { key: bytes('k'), revision: 1_000_000 }),
       11,
       'etcdserver: mvcc: required revision is a future revision',
     ],
     [
-      '1.5 MiB and a little',
+      'just over 1.5 MiB',
       `${kv}/Put`,
-      () => encoded(wire.PutRequest, { key: bytes('k'), value: Buffer.alloc(1_572_865) }),
+      () => encode(wire.PutRequest, { key: bytes('k'), value: Buffer.alloc(1_572_865) }),
       3,
       'etcdserver: request is too large',
     ],
     [
       '8 MiB',
       `${kv}/Put`,
-      () => encoded(wire.PutRequest, { key: bytes('k'), value: Buffer.alloc(8 * mebibyte) }),
+      () => encode(wire.PutRequest, { key: bytes('k'), value: Buffer.alloc(8 * mebibyte) }),
       8,
       /larger than max/,
     ],
     [
       'half a message',
       `${kv}/Put`,
-      () => encoded(wire.PutRequest, { key: bytes('a key of some length') }).subarray(0, 9),
+      () => encode(wire.PutRequest, { key: bytes('a key of some length') }).subarray(0, 9),
       13,
       'grpc: error unmarshalling request',
     ],
@@ -199,7 +205,7 @@ describe('invalid requests fail with etcd’s code and message', () => {
       expect(status.code, status.text).toBe(code);
       if (typeof text === 'string') expect(status.text).toBe(text);
       else expect(status.text).toMatch(text);
-      expect(await caller.count('k', 'l'), 'no partial effect').toBe(0);
+      expect(await client.count('k', 'l'), 'no partial effect').toBe(0);
     });
   }
   test('the member is still healthy afterwards', expectHealthy);
@@ -208,14 +214,14 @@ describe('invalid requests fail with etcd’s code and message', () => {
 describe('unusual requests that are accepted', () => {
   test('zero and negative TTLs are raised to the minimum, and TTLs beyond setTimeout’s range work', async () => {
     for (const ttl of [0, -1, -(2 ** 53) + 1]) {
-      const id = await caller.grant(ttl);
-      const { granted, ttl: left } = await caller.timeToLive(id);
+      const id = await client.grant(ttl);
+      const { granted, ttl: left } = await client.timeToLive(id);
       expect(granted).toBe(2);
       expect(left).toBeGreaterThanOrEqual(0);
     }
     for (const ttl of [2_147_484, 30 * 86_400, 9_000_000_000]) {
-      const id = await caller.grant(ttl);
-      const found = await caller.timeToLive(id);
+      const id = await client.grant(ttl);
+      const found = await client.timeToLive(id);
       expect(found.granted).toBe(ttl);
       expect(found.ttl).toBeGreaterThan(ttl - 100);
       expect(found.ttl).toBeLessThanOrEqual(Math.ceil(ttl * 1.002));
@@ -224,24 +230,21 @@ describe('unusual requests that are accepted', () => {
 
   test('lease IDs at both ends of the int64 range can be granted once', async () => {
     for (const id of [1n, -1n, int64Max, -(2n ** 63n)]) {
-      expect(await caller.grant(60, id)).toBe(id);
-      const again = await statusOf(
-        `${lease}/LeaseGrant`,
-        encoded(wire.LeaseGrantRequest, { TTL: 60, ID: toInt64(id) }),
-      );
+      expect(await client.grant(60, id)).toBe(id);
+      const again = await statusOf(`${lease}/LeaseGrant`, encode(wire.LeaseGrantRequest, { TTL: 60, ID: toInt64(id) }));
       expect(again).toEqual({ code: 9, text: 'etcdserver: lease already exists' });
-      await caller.put(`by/${id}`, 'x', id);
-      expect((await caller.timeToLive(id)).keys).toEqual([`by/${id}`]);
-      await caller.revoke(id);
+      await client.put(`by/${id}`, 'x', id);
+      expect((await client.timeToLive(id)).keys).toEqual([`by/${id}`]);
+      await client.revoke(id);
     }
-    expect(await caller.count('by/', 'by0')).toBe(0);
+    expect(await client.count('by/', 'by0')).toBe(0);
   });
 
   test('a keep-alive of an unknown lease is TTL 0 on a stream that stays open', async () => {
     const stream = connection.client.keepAlive();
     stream.send({ ID: 4711 });
     expect(toNumber((await stream.next()).TTL)).toBe(0);
-    const id = await caller.grant(60);
+    const id = await client.grant(60);
     stream.send({ ID: toInt64(id) });
     expect(toNumber((await stream.next()).TTL)).toBe(60);
     stream.raw.end();
@@ -249,20 +252,17 @@ describe('unusual requests that are accepted', () => {
   });
 
   test('unknown fields, a oneof twice, range_end below key, a negative limit', async () => {
-    const unknown = Buffer.concat([
-      encoded(wire.PutRequest, { key: bytes('u/1') }),
-      Buffer.from([0xfa, 0x3f, 2, 1, 2]),
-    ]);
+    const unknown = Buffer.concat([encode(wire.PutRequest, { key: bytes('u/1') }), Buffer.from([0xfa, 0x3f, 2, 1, 2])]);
     expect((await statusOf(`${kv}/Put`, unknown)).code).toBe(0);
     const twice = Buffer.concat([
       Buffer.from([0x12, 7, 0x0a, 5, 0x0a, 3]),
       bytes('u/9'),
-      txnOf({ success: [putOp('u/2')] }),
+      encodeTxn({ success: [putOp('u/2')] }),
     ]);
     expect((await statusOf(`${kv}/Txn`, twice)).code).toBe(0);
-    expect(await caller.count('u/', 'u0')).toBe(2);
-    expect(await caller.count('u0', 'u/')).toBe(0);
-    const negative = encoded(wire.RangeRequest, { key: bytes('u/'), rangeEnd: bytes('u0'), limit: -5 });
+    expect(await client.count('u/', 'u0')).toBe(2);
+    expect(await client.count('u0', 'u/')).toBe(0);
+    const negative = encode(wire.RangeRequest, { key: bytes('u/'), rangeEnd: bytes('u0'), limit: -5 });
     expect((await statusOf(`${kv}/Range`, negative)).code).toBe(0);
   });
 
@@ -271,7 +271,7 @@ describe('unusual requests that are accepted', () => {
     const keys = [Buffer.from('b/\u{ff61}'), Buffer.from('b/\u{1f600}'), Buffer.from([0x62, 0x2f, 0xff, 0xfe, 0])];
     const long = Buffer.concat([Buffer.from('b/'), Buffer.alloc(mebibyte, 'z')]);
     for (const key of [...keys, long]) {
-      expect((await statusOf(`${kv}/Put`, encoded(wire.PutRequest, { key, value: key.subarray(0, 9) }))).code).toBe(0);
+      expect((await statusOf(`${kv}/Put`, encode(wire.PutRequest, { key, value: key.subarray(0, 9) }))).code).toBe(0);
     }
     const request = { key: bytes('b/'), rangeEnd: bytes('b0'), keysOnly: true };
     const found = await connection.client.call(`${kv}/Range`, wire.RangeRequest, wire.RangeResponse, request);
@@ -294,7 +294,7 @@ describe('unusual requests that are accepted', () => {
         te: 'trailers',
         'grpc-timeout': timeout,
       });
-      const body = encoded(wire.PutRequest, { key: bytes(`d/${timeout}`) });
+      const body = encode(wire.PutRequest, { key: bytes(`d/${timeout}`) });
       request.end(Buffer.concat([Buffer.from([0, 0, 0, 0, body.length]), body]));
       const status = await new Promise((resolve) => {
         for (const event of ['response', 'trailers'] as const)
@@ -306,11 +306,11 @@ describe('unusual requests that are accepted', () => {
       });
       expect(status, timeout).toBe('4');
       session.destroy();
-      expect(await caller.count(`d/${timeout}`)).toBe(0);
+      expect(await client.count(`d/${timeout}`)).toBe(0);
     }
     const noDeadline = await connection.client.raw(
       `${kv}/Put`,
-      encoded(wire.PutRequest, { key: bytes('d/') }),
+      encode(wire.PutRequest, { key: bytes('d/') }),
       {},
       Infinity,
     );
@@ -321,7 +321,7 @@ describe('unusual requests that are accepted', () => {
   test('requests with deadlines of a few milliseconds are applied at most once', async () => {
     await Promise.all(
       Array.from({ length: 300 }, async (_, i) => {
-        await connection.client.raw(`${kv}/Put`, encoded(wire.PutRequest, { key: bytes(`c/${i}`) }), {}, i % 6);
+        await connection.client.raw(`${kv}/Put`, encode(wire.PutRequest, { key: bytes(`c/${i}`) }), {}, i % 6);
       }),
     );
     const response = await connection.client.call(`${kv}/Range`, wire.RangeRequest, wire.RangeResponse, {
@@ -400,9 +400,9 @@ describe('connections that do not speak gRPC', () => {
   const openings: readonly (readonly [string, Uint8Array | string])[] = [
     ['TLS', Buffer.from([22, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3, ...new Array<number>(196).fill(7)])],
     ['garbage', Buffer.alloc(200, 0xee)],
-    ['HTTP/1.1 with a broken head', 'GET / HTTP/1.1\r\nno colon here\r\n\r\n'],
-    ['a head of 64 KiB', `GET / HTTP/1.1\r\nx: ${'y'.repeat(65_536)}\r\n\r\n`],
-    ['a preface with a broken tail', 'PRI * HTTP/2.0\r\n\r\nSX\r\n\r\n'],
+    ['HTTP/1.1 with a malformed header', 'GET / HTTP/1.1\r\nno colon here\r\n\r\n'],
+    ['a header of 64 KiB', `GET / HTTP/1.1\r\nx: ${'y'.repeat(65_536)}\r\n\r\n`],
+    ['a corrupt preface', 'PRI * HTTP/2.0\r\n\r\nSX\r\n\r\n'],
     [
       'a preface, then no settings',
       Buffer.concat([http2Preface.subarray(0, 24), http2Frame(6, 0, 0, Buffer.alloc(8))]),
@@ -410,9 +410,9 @@ describe('connections that do not speak gRPC', () => {
   ];
   for (const [name, opening] of openings) {
     test(`${name}: closed at once`, async () => {
-      const plain = await RawSocket.connected(member.clientPort);
-      plain.send(opening);
-      expect(await plain.closedWithin(10_000)).toBe(true);
+      const socket = await RawSocket.connected(member.clientPort);
+      socket.send(opening);
+      expect(await socket.closedWithin(10_000)).toBe(true);
     });
   }
 
@@ -446,9 +446,9 @@ describe('connections that do not speak gRPC', () => {
       http2Preface,
       Buffer.from([0, 0, 0, 0, 255, 255, 255, 127, 1]),
     ]) {
-      const plain = await RawSocket.connected(member.peerPort);
-      plain.send(opening);
-      expect(await plain.closedWithin(10_000)).toBe(true);
+      const socket = await RawSocket.connected(member.peerPort);
+      socket.send(opening);
+      expect(await socket.closedWithin(10_000)).toBe(true);
     }
     await expectHealthy();
   });
@@ -462,13 +462,13 @@ describe('HTTP/2 frame floods', () => {
       'rapid reset',
       (i) => Buffer.concat([openStream(2 * i + 1), http2Frame(3, 0, 2 * i + 1, Buffer.from([0, 0, 0, 8]))]),
     ],
-    ['CONTINUATION without end', (i) => http2Frame(i === 0 ? 1 : 9, 0, 1, Buffer.alloc(8_000, 0x40))],
+    ['endless CONTINUATION', (i) => http2Frame(i === 0 ? 1 : 9, 0, 1, Buffer.alloc(8_000, 0x40))],
     ['PING', (i) => http2Frame(6, 0, 0, Buffer.alloc(8, i))],
     ['SETTINGS', () => http2Frame(4, 0, 0, Buffer.from([0, 4, 0, 0, 255, 255]))],
     ['WINDOW_UPDATE of 0', (i) => Buffer.concat([openStream(2 * i + 1), http2Frame(8, 0, 2 * i + 1, Buffer.alloc(4))])],
     ['malformed HEADERS', (i) => http2Frame(1, 4, 2 * i + 1, Buffer.from([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]))],
     [
-      'HPACK that grows',
+      'HPACK bomb',
       (i) =>
         http2Frame(
           1,
@@ -483,22 +483,27 @@ describe('HTTP/2 frame floods', () => {
     ],
   ];
   /** Sends frames for `forMs` or until the member disconnects, and checks that another client is still served. */
-  async function flood(port: number, frameOf: (i: number) => Buffer, forMs: number, others: TestClient): Promise<void> {
-    const plain = await RawSocket.connected(port);
-    plain.send(http2PrefaceAndPing);
+  async function flood(
+    port: number,
+    makeFrame: (i: number) => Buffer,
+    forMs: number,
+    otherClient: TestClient,
+  ): Promise<void> {
+    const socket = await RawSocket.connected(port);
+    socket.send(http2PrefaceAndPing);
     const endMs = performance.now() + forMs;
-    for (let i = 0; performance.now() < endMs && !plain.closed && i < 50_000; ) {
-      const burst = Array.from({ length: 100 }, () => frameOf(i++));
-      plain.send(Buffer.concat(burst));
-      if (i % 5_000 === 0) await insist(() => others.put('alive'), 10_000);
+    for (let i = 0; performance.now() < endMs && !socket.closed && i < 50_000; ) {
+      const burst = Array.from({ length: 100 }, () => makeFrame(i++));
+      socket.send(Buffer.concat(burst));
+      if (i % 5_000 === 0) await insist(() => otherClient.put('alive'), 10_000);
       await new Promise((resolve) => setImmediate(resolve));
     }
-    plain.destroy();
+    socket.destroy();
   }
 
-  for (const [name, frameOf] of floods) {
+  for (const [name, makeFrame] of floods) {
     test(name, async () => {
-      await flood(member.clientPort, frameOf, 1_000, caller);
+      await flood(member.clientPort, makeFrame, 1_000, client);
       await expectHealthy();
     });
   }
@@ -511,14 +516,15 @@ describe('HTTP/2 frame floods', () => {
       const elections = (): Promise<unknown[]> =>
         Promise.all(three.members.map((each) => metric(each, 'etcd_server_leader_changes_seen_total')));
       const leaderConnection = openConnection(leader.endpoint);
-      const others = new TestClient(leaderConnection.client);
-      await insist(() => others.put('alive'));
+      const otherClient = new TestClient(leaderConnection.client);
+      await insist(() => otherClient.put('alive'));
       const before = await elections();
       const endMs = performance.now() + 5_000;
-      const again = async (frameOf: (i: number) => Buffer): Promise<void> => {
-        while (performance.now() < endMs) await flood(leader.clientPort, frameOf, endMs - performance.now(), others);
+      const again = async (makeFrame: (i: number) => Buffer): Promise<void> => {
+        while (performance.now() < endMs)
+          await flood(leader.clientPort, makeFrame, endMs - performance.now(), otherClient);
       };
-      await Promise.all(floods.map(([, frameOf]) => again(frameOf)));
+      await Promise.all(floods.map(([, makeFrame]) => again(makeFrame)));
       expect(await elections()).toEqual(before);
       expect(await three.leader()).toBe(leader);
       leaderConnection.close();
@@ -542,7 +548,7 @@ describe('watches', () => {
       if (response.created) created++;
     }
     expect(created).toBe(watchersPerStreamMax);
-    await caller.put('w/17');
+    await client.put('w/17');
     let response = await stream.next();
     while (response.events.length === 0) response = await stream.next();
     expect(Buffer.from(response.events[0]?.kv?.key ?? []).toString()).toBe('w/17');
@@ -558,7 +564,7 @@ describe('watches', () => {
     stream.raw.stream.pause();
     const before = residentBytes(member.pid);
     const value = Buffer.alloc(512 * 1024, 7);
-    for (let i = 0; i < 60; i++) await caller.put('f/1', value);
+    for (let i = 0; i < 60; i++) await client.put('f/1', value);
     // The history itself holds 30 MiB; a second copy of all of it would show.
     expect(residentBytes(member.pid) - before).toBeLessThan(200 * mebibyte);
     stream.raw.cancel();
@@ -571,7 +577,7 @@ test('two SIGTERMs under load: a clean exit', async () => {
   let stopped = false;
   const load = Promise.all(
     Array.from({ length: 8 }, async (_, i) => {
-      while (!stopped) await caller.put(`end/${i}`).catch(() => {});
+      while (!stopped) await client.put(`end/${i}`).catch(() => {});
     }),
   );
   await pause(200);

@@ -23,7 +23,7 @@ afterAll(async () => {
   await cluster.stop();
 });
 
-const callers = (): TestClient[] => connections.map((connection) => new TestClient(connection.client));
+const testClients = (): TestClient[] => connections.map((connection) => new TestClient(connection.client));
 
 /** Renews distinct leases, and returns their TTLs in milliseconds in the order of `ids`. */
 async function renew(client: WireClient, ids: readonly bigint[]): Promise<number[]> {
@@ -40,10 +40,10 @@ async function renew(client: WireClient, ids: readonly bigint[]): Promise<number
 }
 
 test('every member renews live leases, and returns TTL 0 for unknown and revoked ones', async () => {
-  const [caller] = callers() as [TestClient];
-  const live = await Promise.all(Array.from({ length: 500 }, () => caller.grant(60)));
-  const revoked = await caller.grant(60);
-  await caller.revoke(revoked);
+  const [testClient] = testClients() as [TestClient];
+  const live = await Promise.all(Array.from({ length: 500 }, () => testClient.grant(60)));
+  const revoked = await testClient.grant(60);
+  await testClient.revoke(revoked);
   for (const { client } of connections) {
     const ttls = await renew(client, [...live, 99n, revoked]);
     expect(ttls).toEqual([...live.map(() => 60_000), 0, 0]);
@@ -51,33 +51,33 @@ test('every member renews live leases, and returns TTL 0 for unknown and revoked
 });
 
 test('a lease renewed through each member in turn outlives its TTL, and expires when renewals stop', async () => {
-  const [caller] = callers() as [TestClient];
-  const id = await caller.grant(3);
+  const [testClient] = testClients() as [TestClient];
+  const id = await testClient.grant(3);
   const fromMs = performance.now();
   for (let at = 0; performance.now() - fromMs < 5_000; at++) {
     expect(await renew((connections[at % 3] as GrpcConnection).client, [id])).toEqual([3_000]);
     await pause(200);
   }
-  await insist(async () => expect(await caller.leases()).not.toContain(id), 10_000);
+  await insist(async () => expect(await testClient.leases()).not.toContain(id), 10_000);
   for (const { client } of connections) expect(await renew(client, [id])).toEqual([0]);
 }, 60_000);
 
 test('without a quorum, both kinds of stream fail alike and acknowledge no renewal', async () => {
   const [survivor, ...others] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
-  const [caller] = callers() as [TestClient];
+  const [testClient] = testClients() as [TestClient];
   const { client } = connections[0] as GrpcConnection;
-  const id = await caller.grant(600);
-  const guard = { hasleader: 'true' };
-  const guarded = [client.keepAlive(guard), client.keepAliveBatches(guard)] as const;
-  guarded[0].send({ ID: toInt64(id) });
-  guarded[1].send({ ids: [toInt64(id)] });
-  await Promise.all(guarded.map((stream) => stream.next()));
+  const id = await testClient.grant(600);
+  const requireLeader = { hasleader: 'true' };
+  const requiringLeader = [client.keepAlive(requireLeader), client.keepAliveBatches(requireLeader)] as const;
+  requiringLeader[0].send({ ID: toInt64(id) });
+  requiringLeader[1].send({ ids: [toInt64(id)] });
+  await Promise.all(requiringLeader.map((stream) => stream.next()));
   await Promise.all(others.map((member) => member.stop('SIGKILL')));
   const [single, batches] = [client.keepAlive(), client.keepAliveBatches()];
   single.send({ ID: toInt64(id) });
   batches.send({ ids: [toInt64(id)] });
   const noLeader = { code: 14, text: 'etcdserver: no leader' };
-  const statuses = await Promise.all([single, batches, ...guarded].map((stream) => stream.raw.status));
+  const statuses = await Promise.all([single, batches, ...requiringLeader].map((stream) => stream.raw.status));
   expect(statuses).toEqual([noLeader, noLeader, noLeader, noLeader]);
   expect([single, batches].map((stream) => stream.raw.messages.length)).toEqual([0, 0]);
   expect(survivor.running).toBe(true);

@@ -19,7 +19,7 @@ afterEach(async () => {
   await cluster?.stop();
 });
 
-function clientOf(...members: readonly MemberProcess[]): Client {
+function connectTo(...members: readonly MemberProcess[]): Client {
   const client = new Client({ endpoints: members.map(({ endpoint }) => endpoint), timeout: '30s' });
   clients.push(client);
   return client;
@@ -35,18 +35,18 @@ test('12 MB values reach every member, and a 5 s lease stays alive', async () =>
   await cluster.ready(60_000);
   const leader = await cluster.leader();
   const [follower, restarted] = cluster.members.filter((member) => member !== leader) as [MemberProcess, MemberProcess];
-  const lease = await clientOf(follower).lease({ ttl: '5s' });
-  const watch = clientOf(follower).watch({ prefix: 'big/' });
+  const lease = await connectTo(follower).lease({ ttl: '5s' });
+  const watch = connectTo(follower).watch({ prefix: 'big/' });
   await watch.started();
 
   const [one, other] = [Buffer.alloc(12_000_000, 'a'), Buffer.alloc(9_000_000, 'b')];
-  await clientOf(follower).put('big/follower', one);
+  await connectTo(follower).put('big/follower', one);
   for await (const event of watch) {
     if (event.type !== 'put') continue;
     expect([event.keyText, Buffer.compare(event.kv.value, one)]).toEqual(['big/follower', 0]);
     break;
   }
-  const rejection = await clientOf(follower, leader)
+  const rejection = await connectTo(follower, leader)
     .put('big/more', Buffer.alloc(18_000_000))
     .catch((error: unknown) => error);
   expect(rejection).toBeInstanceOf(LeaseError);
@@ -57,7 +57,7 @@ test('12 MB values reach every member, and a 5 s lease stays alive', async () =>
   expect(await putAsJson(leader, 'big/leader', other)).toBe(200);
   restarted.start();
   await cluster.ready(60_000);
-  const { items } = await clientOf(restarted).list({ prefix: 'big/' });
+  const { items } = await connectTo(restarted).list({ prefix: 'big/' });
   expect(items.map(({ keyText, value }) => [keyText, value.length])).toEqual([
     ['big/follower', one.length],
     ['big/leader', other.length],

@@ -27,7 +27,7 @@ afterEach(() => {
   for (const connection of connections.splice(0)) connection.close();
 });
 
-function clientOf(member: MemberProcess | undefined): WireClient {
+function connectTo(member: MemberProcess | undefined): WireClient {
   if (member === undefined) throw new Error('no such member');
   const connection = openConnection(member.endpoint);
   connections.push(connection);
@@ -35,7 +35,7 @@ function clientOf(member: MemberProcess | undefined): WireClient {
 }
 
 /** Returns the response, or throws the status if it is not OK. */
-async function ok(client: WireClient, method: string, fields: Fields, timeoutMs = 30_000): Promise<Plain> {
+async function callOk(client: WireClient, method: string, fields: Fields, timeoutMs = 30_000): Promise<Plain> {
   const response = await plainCall(client, method, fields, timeoutMs);
   if ('code' in response) throw response;
   return response;
@@ -44,13 +44,13 @@ async function ok(client: WireClient, method: string, fields: Fields, timeoutMs 
 let lastLease = 0x1000;
 async function session(client: WireClient, ttlSeconds = 600): Promise<number> {
   const lease = ++lastLease;
-  await insist(() => ok(client, 'Lease/LeaseGrant', { ID: lease, TTL: ttlSeconds }, 5_000));
+  await insist(() => callOk(client, 'Lease/LeaseGrant', { ID: lease, TTL: ttlSeconds }, 5_000));
   return lease;
 }
 
-const keyOf = (name: string, lease: number): string => `${name}/${lease.toString(16)}`;
+const lockKey = (name: string, lease: number): string => `${name}/${lease.toString(16)}`;
 const keysUnder = async (client: WireClient, name: string): Promise<readonly Plain[]> =>
-  (await ok(client, 'KV/Range', { key: `${name}/`, rangeEnd: `${name}0` }))['kvs'] as readonly Plain[];
+  (await callOk(client, 'KV/Range', { key: `${name}/`, rangeEnd: `${name}0` }))['kvs'] as readonly Plain[];
 const countUnder = async (client: WireClient, name: string): Promise<number> => (await keysUnder(client, name)).length;
 const revisionOf = (response: Plain): number => (response['header'] as { revision: number }).revision;
 
@@ -60,17 +60,17 @@ async function waitForQueueLength(client: WireClient, name: string, count: numbe
 
 describe('F1, F3, C70: a queue', () => {
   test(`${waiters} waiters on three members acquire the lock in order, one at a time`, async () => {
-    const clients = cluster.members.map((member) => clientOf(member));
+    const clients = cluster.members.map((member) => connectTo(member));
     const [first] = clients as [WireClient];
     const order: number[] = [];
     const tokens: number[] = [];
-    let inside = 0;
+    let holders = 0;
     const work = async (client: WireClient, position: number, lease: number): Promise<void> => {
-      await ok(client, 'Lock/Lock', { name: 'hall', lease }, 60_000);
-      expect(++inside).toBe(1);
+      await callOk(client, 'Lock/Lock', { name: 'hall', lease }, 60_000);
+      expect(++holders).toBe(1);
       order.push(position);
-      const key = keyOf('hall', lease);
-      const [own] = (await ok(client, 'KV/Range', { key }))['kvs'] as readonly Plain[];
+      const key = lockKey('hall', lease);
+      const [own] = (await callOk(client, 'KV/Range', { key }))['kvs'] as readonly Plain[];
       const token = Number(own?.['createRevision']);
       tokens.push(token);
       // F2, F4: a write with the fencing token succeeds only while the lock is held.
@@ -78,21 +78,21 @@ describe('F1, F3, C70: a queue', () => {
         compare: [{ key, target: 1, result: 0, createRevision: token }],
         success: [{ requestPut: { key: 'guarded', value: String(token) } }],
       };
-      expect((await ok(client, 'KV/Txn', guarded))['succeeded']).toBe(true);
-      inside--;
-      await ok(client, 'Lock/Unlock', { key });
-      expect((await ok(client, 'KV/Txn', guarded))['succeeded']).not.toBe(true);
+      expect((await callOk(client, 'KV/Txn', guarded))['succeeded']).toBe(true);
+      holders--;
+      await callOk(client, 'Lock/Unlock', { key });
+      expect((await callOk(client, 'KV/Txn', guarded))['succeeded']).not.toBe(true);
     };
     const gate = await session(first);
-    await ok(first, 'Lock/Lock', { name: 'hall', lease: gate });
-    const works: Promise<void>[] = [];
+    await callOk(first, 'Lock/Lock', { name: 'hall', lease: gate });
+    const workers: Promise<void>[] = [];
     for (let position = 0; position < waiters; position++) {
       const client = clients[position % clients.length] as WireClient;
-      works.push(work(client, position, await session(client)));
+      workers.push(work(client, position, await session(client)));
       await waitForQueueLength(first, 'hall', position + 2);
     }
-    await ok(first, 'Lock/Unlock', { key: keyOf('hall', gate) });
-    await Promise.all(works);
+    await callOk(first, 'Lock/Unlock', { key: lockKey('hall', gate) });
+    await Promise.all(workers);
     expect(order).toEqual([...order.keys()]);
     expect(tokens).toEqual([...tokens].sort((a, b) => a - b));
     expect(new Set(tokens).size).toBe(waiters);
@@ -100,35 +100,35 @@ describe('F1, F3, C70: a queue', () => {
   }, 120_000);
 
   test('the lock passes to the next waiter when the holder’s lease expires', async () => {
-    const [one, two] = cluster.members.map((member) => clientOf(member)) as [WireClient, WireClient];
+    const [one, two] = cluster.members.map((member) => connectTo(member)) as [WireClient, WireClient];
     const holder = await session(one, 2);
     const waiter = await session(two);
-    await ok(one, 'Lock/Lock', { name: 'room', lease: holder });
-    const response = await ok(two, 'Lock/Lock', { name: 'room', lease: waiter });
-    expect(response['key']).toBe(keyOf('room', waiter));
+    await callOk(one, 'Lock/Lock', { name: 'room', lease: holder });
+    const response = await callOk(two, 'Lock/Lock', { name: 'room', lease: waiter });
+    expect(response['key']).toBe(lockKey('room', waiter));
     expect(await countUnder(two, 'room')).toBe(1);
-    await ok(two, 'Lock/Unlock', { key: keyOf('room', waiter) });
+    await callOk(two, 'Lock/Unlock', { key: lockKey('room', waiter) });
   });
 });
 
 describe('C56, C58: on every member', () => {
   test('a waiter whose lease expires gets an error, and the holder keeps the lock', async () => {
     for (const member of cluster.members) {
-      const client = clientOf(member);
+      const client = connectTo(member);
       const [holder, waiter] = [await session(client), await session(client, 2)];
-      await ok(client, 'Lock/Lock', { name: 'desk', lease: holder });
+      await callOk(client, 'Lock/Lock', { name: 'desk', lease: holder });
       const response = await plainCall(client, 'Lock/Lock', { name: 'desk', lease: waiter }, 30_000);
       expect(response).toEqual({ code: 2, text: 'mutex: session is expired' });
       expect(await countUnder(client, 'desk')).toBe(1);
-      await ok(client, 'Lock/Unlock', { key: keyOf('desk', holder) });
+      await callOk(client, 'Lock/Unlock', { key: lockKey('desk', holder) });
     }
   });
 
   test('a canceled or timed-out request leaves no key', async () => {
     for (const member of cluster.members) {
-      const client = clientOf(member);
+      const client = connectTo(member);
       const [holder, waiter] = [await session(client), await session(client)];
-      await ok(client, 'Lock/Lock', { name: 'seat', lease: holder });
+      await callOk(client, 'Lock/Lock', { name: 'seat', lease: holder });
       const late = await plainCall(client, 'Lock/Lock', { name: 'seat', lease: waiter }, 300);
       expect(late).toMatchObject({ code: 4 });
       await waitForQueueLength(client, 'seat', 1);
@@ -139,22 +139,22 @@ describe('C56, C58: on every member', () => {
       await waitForQueueLength(client, 'seat', 2);
       stream.cancel();
       await waitForQueueLength(client, 'seat', 1);
-      await ok(client, 'Lock/Unlock', { key: keyOf('seat', holder) });
+      await callOk(client, 'Lock/Unlock', { key: lockKey('seat', holder) });
     }
   });
 
   test('F3: a partitioned member does not grant the lock to a session that was revoked meanwhile', async () => {
     const leader = await cluster.leader();
     const partitioned = cluster.members.find((member) => member !== leader) as MemberProcess;
-    const [leaderClient, followerClient] = [clientOf(leader), clientOf(partitioned)];
+    const [leaderClient, followerClient] = [connectTo(leader), connectTo(partitioned)];
     const [holder, waiter] = [await session(leaderClient), await session(leaderClient)];
-    await ok(leaderClient, 'Lock/Lock', { name: 'gate', lease: holder });
+    await callOk(leaderClient, 'Lock/Lock', { name: 'gate', lease: holder });
     const waiting = plainCall(followerClient, 'Lock/Lock', { name: 'gate', lease: waiter }, 60_000);
     await waitForQueueLength(leaderClient, 'gate', 2);
     cluster.cutPeers(partitioned.name, true);
     try {
-      await insist(() => ok(leaderClient, 'Lease/LeaseRevoke', { ID: holder }));
-      await insist(() => ok(leaderClient, 'Lease/LeaseRevoke', { ID: waiter }));
+      await insist(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: holder }));
+      await insist(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: waiter }));
     } finally {
       cluster.heal();
     }
@@ -165,13 +165,13 @@ describe('C56, C58: on every member', () => {
 test('after a graceful shutdown, a waiter retries on another member and keeps its position', async () => {
   const leader = await cluster.leader();
   const leaving = cluster.members.find((member) => member !== leader) as MemberProcess;
-  const [leaderClient, followerClient] = [clientOf(leader), clientOf(leaving)];
+  const [leaderClient, followerClient] = [connectTo(leader), connectTo(leaving)];
   const [holder, first, second] = [
     await session(leaderClient),
     await session(leaderClient),
     await session(leaderClient),
   ];
-  await ok(leaderClient, 'Lock/Lock', { name: 'port', lease: holder });
+  await callOk(leaderClient, 'Lock/Lock', { name: 'port', lease: holder });
   const interrupted = plainCall(followerClient, 'Lock/Lock', { name: 'port', lease: first }, 60_000);
   await waitForQueueLength(leaderClient, 'port', 2);
   const behind = plainCall(leaderClient, 'Lock/Lock', { name: 'port', lease: second }, 60_000);
@@ -184,10 +184,10 @@ test('after a graceful shutdown, a waiter retries on another member and keeps it
   expect(await interrupted).toMatchObject({ code: 14 });
   expect(await watching.raw.status).toMatchObject({ code: 14 });
   const retry = plainCall(leaderClient, 'Lock/Lock', { name: 'port', lease: first }, 60_000);
-  await ok(leaderClient, 'Lock/Unlock', { key: keyOf('port', holder) });
-  expect(await retry).toMatchObject({ key: keyOf('port', first) });
-  await ok(leaderClient, 'Lock/Unlock', { key: keyOf('port', first) });
-  expect(await behind).toMatchObject({ key: keyOf('port', second) });
+  await callOk(leaderClient, 'Lock/Unlock', { key: lockKey('port', holder) });
+  expect(await retry).toMatchObject({ key: lockKey('port', first) });
+  await callOk(leaderClient, 'Lock/Unlock', { key: lockKey('port', first) });
+  expect(await behind).toMatchObject({ key: lockKey('port', second) });
   leaving.start();
   await cluster.ready(60_000);
 }, 90_000);
@@ -196,8 +196,8 @@ describe('F5, C71: a leader dies', () => {
   test('all candidates keep their position, and observers miss no leader', async () => {
     const killed = await cluster.leader();
     const others = cluster.members.filter((member) => member !== killed);
-    const [one, two] = others.map((member) => clientOf(member)) as [WireClient, WireClient];
-    const orphan = clientOf(killed);
+    const [one, two] = others.map((member) => connectTo(member)) as [WireClient, WireClient];
+    const orphan = connectTo(killed);
     const campaign = (client: WireClient, lease: number, value: string): Promise<Plain | Status> =>
       plainCall(client, 'Election/Campaign', { name: 'chair', lease, value }, 60_000);
     const seen: string[] = [];
@@ -207,7 +207,7 @@ describe('F5, C71: a leader dies', () => {
     })();
     const leases = [await session(one), await session(orphan), await session(two)] as const;
     const won = await campaign(one, leases[0], 'A');
-    expect(won).toMatchObject({ leader: { key: keyOf('chair', leases[0]) } });
+    expect(won).toMatchObject({ leader: { key: lockKey('chair', leases[0]) } });
     const interrupted = campaign(orphan, leases[1], 'B');
     await waitForQueueLength(one, 'chair', 2);
     const waiting = campaign(two, leases[2], 'C');
@@ -218,16 +218,16 @@ describe('F5, C71: a leader dies', () => {
     // Its key still exists, so the retry keeps its position in the queue.
     const retry = campaign(two, leases[1], 'B');
     const { leader } = won as { leader: Fields };
-    await insist(() => ok(one, 'Election/Resign', { leader }, 5_000));
-    expect(await retry).toMatchObject({ leader: { key: keyOf('chair', leases[1]) } });
+    await insist(() => callOk(one, 'Election/Resign', { leader }, 5_000));
+    expect(await retry).toMatchObject({ leader: { key: lockKey('chair', leases[1]) } });
     const stale = await plainCall(one, 'Election/Proclaim', { leader, value: 'late' });
     expect(stale).toEqual({ code: 2, text: 'election: not leader' });
-    await insist(() => ok(two, 'Lease/LeaseRevoke', { ID: leases[1] }, 5_000));
+    await insist(() => callOk(two, 'Lease/LeaseRevoke', { ID: leases[1] }, 5_000));
     const last = (await waiting) as Plain;
-    expect(last).toMatchObject({ leader: { key: keyOf('chair', leases[2]) } });
+    expect(last).toMatchObject({ leader: { key: lockKey('chair', leases[2]) } });
     expect(revisionOf(last)).toBeGreaterThan(0);
     await observing;
-    expect(seen).toEqual([leases[0], leases[1], leases[2]].map((lease, i) => `${keyOf('chair', lease)}=${'ABC'[i]}`));
+    expect(seen).toEqual([leases[0], leases[1], leases[2]].map((lease, i) => `${lockKey('chair', lease)}=${'ABC'[i]}`));
 
     killed.start();
     await cluster.ready(60_000);

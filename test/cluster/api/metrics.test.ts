@@ -152,17 +152,17 @@ afterAll(async () => {
 test('all metrics exist and change under load', { timeout: 120_000 }, async () => {
   const leader = await cluster.leader();
   line = openConnection(leader.endpoint);
-  const caller = new TestClient(line.client);
+  const client = new TestClient(line.client);
   const watch = line.client.watch();
   watch.send({ createRequest: { key: bytes('m/'), rangeEnd: bytes('m0') } });
   await watch.next();
-  const lease = await insist(() => caller.grant(60));
-  await caller.grant(1);
-  await caller.put('m/leased', 'x', lease);
-  await caller.put('m/gone');
-  await caller.delete('m/gone');
-  await caller.count('m/', 'm0');
-  await caller.revoke(await caller.grant(60));
+  const lease = await insist(() => client.grant(60));
+  await client.grant(1);
+  await client.put('m/leased', 'x', lease);
+  await client.put('m/gone');
+  await client.delete('m/gone');
+  await client.count('m/', 'm0');
+  await client.revoke(await client.grant(60));
   const success = [{ requestPut: { key: bytes('m/1') } }, { requestPut: { key: bytes('m/2') } }];
   const { header } = await line.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
   const compaction = { revision: header?.revision ?? 0, physical: true };

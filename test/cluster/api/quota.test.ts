@@ -52,17 +52,17 @@ async function outcomeOf(step: Promise<unknown>): Promise<unknown> {
   );
 }
 
-async function keepAlive(caller: TestClient, id: bigint): Promise<number> {
-  const stream = caller.client.keepAlive();
+async function keepAlive(client: TestClient, id: bigint): Promise<number> {
+  const stream = client.client.keepAlive();
   stream.send({ ID: toInt64(id) });
   const { TTL } = await stream.next();
   stream.raw.cancel();
   return toNumber(TTL);
 }
 
-function alarm(caller: TestClient, action: number, memberID: bigint, kind: number): Promise<string[]> {
+function alarm(client: TestClient, action: number, memberID: bigint, kind: number): Promise<string[]> {
   const request = { action, memberID: toInt64(memberID), alarm: kind };
-  return caller.client
+  return client.client
     .call('/etcdserverpb.Maintenance/Alarm', wire.AlarmRequest, wire.AlarmResponse, request)
     .then(({ header, alarms }) => [`header ${header !== null}`, ...alarms.map((one) => `alarm ${one.alarm}`)]);
 }
@@ -76,37 +76,37 @@ function txn(put: boolean) {
 /** Runs the scenario on a cluster whose quota is `quotaBytes`, and returns the outcome of each step. */
 async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
   const outcomes: unknown[] = [];
-  const callers = endpoints.map(connectTo);
-  const [caller] = callers as [TestClient];
+  const clients = endpoints.map(connectTo);
+  const [client] = clients as [TestClient];
   const onAllMembers = async (step: (each: TestClient) => Promise<unknown>): Promise<void> => {
-    const results = await Promise.all(callers.map((each) => outcomeOf(step(each))));
+    const results = await Promise.all(clients.map((each) => outcomeOf(step(each))));
     outcomes.push(results[0]);
     for (const result of results) expect(result).toEqual(results[0]);
   };
-  const short = await insist(() => caller.grant(2));
-  const long = await caller.grant(3_600);
-  const revoked = await caller.grant(3_600);
+  const short = await insist(() => client.grant(2));
+  const long = await client.grant(3_600);
+  const revoked = await client.grant(3_600);
   for (const [key, lease] of [['short', short] as const, ['long', long] as const, ['revoked', revoked] as const])
-    await caller.put(`lease/${key}`, 'x', lease);
+    await client.put(`lease/${key}`, 'x', lease);
 
   // 1. A CORRUPT alarm blocks all writes until it is disarmed. Reads and keep-alives continue.
-  outcomes.push(await alarm(caller, 1, 77n, 2));
+  outcomes.push(await alarm(client, 1, 77n, 2));
   await pause(200);
   await onAllMembers((each) => each.put('small'));
   await onAllMembers((each) => each.delete('small'));
   await onAllMembers((each) => each.grant(60));
   await onAllMembers((each) => each.revoke(long));
   await onAllMembers((each) => each.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, txn(false)));
-  outcomes.push([await caller.count('lease/long'), await keepAlive(caller, long)]);
-  outcomes.push(await alarm(caller, 0, 0n, 2), await alarm(caller, 2, 78n, 2), await alarm(caller, 2, 77n, 2));
-  outcomes.push(await alarm(caller, 2, 77n, 2), await outcomeOf(caller.delete('lease/none')));
+  outcomes.push([await client.count('lease/long'), await keepAlive(client, long)]);
+  outcomes.push(await alarm(client, 0, 0n, 2), await alarm(client, 2, 78n, 2), await alarm(client, 2, 77n, 2));
+  outcomes.push(await alarm(client, 2, 77n, 2), await outcomeOf(client.delete('lease/none')));
 
   // 2. Fill the quota. The alarm is visible as soon as a put is rejected.
   let rejection: unknown = 'OK';
   for (let i = 0; i < 100 && rejection === 'OK'; i++)
-    rejection = await outcomeOf(caller.put(`fill/${i}`, Buffer.alloc(10_000)));
+    rejection = await outcomeOf(client.put(`fill/${i}`, Buffer.alloc(10_000)));
   outcomes.push(rejection);
-  outcomes.push((await caller.alarms()).length);
+  outcomes.push((await client.alarms()).length);
   await pause(200);
   await onAllMembers((each) => each.put('small'));
   await onAllMembers((each) => each.grant(60));
@@ -115,36 +115,36 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
   await onAllMembers((each) => each.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, txn(false)));
 
   // 3. Other requests continue on every member.
-  for (const each of callers) outcomes.push([await each.count('lease/long'), await keepAlive(each, long)]);
-  await caller.revoke(revoked);
-  outcomes.push(await caller.count('lease/revoked'));
-  outcomes.push(await caller.delete('fill/0'));
+  for (const each of clients) outcomes.push([await each.count('lease/long'), await keepAlive(each, long)]);
+  await client.revoke(revoked);
+  outcomes.push(await client.count('lease/revoked'));
+  outcomes.push(await client.delete('fill/0'));
   const endMs = performance.now() + 20_000;
-  while ((await caller.count('lease/short')) > 0 && performance.now() < endMs) await pause(50);
-  outcomes.push((await caller.leases()).length);
+  while ((await client.count('lease/short')) > 0 && performance.now() < endMs) await pause(50);
+  outcomes.push((await client.leases()).length);
 
   // 4. If the alarm is disarmed too early, the next put raises it again.
-  await caller.disarm();
-  outcomes.push(await caller.alarms());
-  outcomes.push(await outcomeOf(caller.put('fill/more', Buffer.alloc(10_000))));
-  outcomes.push((await caller.alarms()).length);
-  await caller.disarm();
+  await client.disarm();
+  outcomes.push(await client.alarms());
+  outcomes.push(await outcomeOf(client.put('fill/more', Buffer.alloc(10_000))));
+  outcomes.push((await client.alarms()).length);
+  await client.disarm();
 
   // 5. After a delete, a compaction, a defragmentation and a disarm, every member accepts puts again.
-  outcomes.push(await outcomeOf(caller.delete('fill/', 'fill0')));
-  const { header } = await caller.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, {
+  outcomes.push(await outcomeOf(client.delete('fill/', 'fill0')));
+  const { header } = await client.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, {
     key: bytes('lease/long'),
   });
   const compaction = { revision: header?.revision ?? 0, physical: true };
-  await caller.client.call('/etcdserverpb.KV/Compact', wire.CompactionRequest, wire.CompactionResponse, compaction);
+  await client.client.call('/etcdserverpb.KV/Compact', wire.CompactionRequest, wire.CompactionResponse, compaction);
   await onAllMembers((each) =>
     each.client.call('/etcdserverpb.Maintenance/Defragment', wire.DefragmentRequest, wire.DefragmentResponse, {}),
   );
   await insist(async () => {
-    await caller.disarm();
-    for (const [i, each] of callers.entries()) await each.put(`again/${i}`, Buffer.alloc(10_000));
+    await client.disarm();
+    for (const [i, each] of clients.entries()) await each.put(`again/${i}`, Buffer.alloc(10_000));
   });
-  outcomes.push(await caller.alarms());
+  outcomes.push(await client.alarms());
   return outcomes;
 }
 
@@ -166,10 +166,10 @@ test('with a full quota, all three members behave like a real etcd', { timeout: 
 test('an alarm survives a restart, and a negative quota means no limit', { timeout: 240_000 }, async () => {
   const cluster = await start(['--quota-backend-bytes=-1']);
   const [member, other] = cluster.members as [MemberProcess, MemberProcess];
-  const caller = connectTo(other.endpoint);
-  await insist(() => caller.put('a', Buffer.alloc(200_000)));
-  expect(await alarm(caller, 1, 5n, 1)).toEqual(['header true', 'alarm 1']);
-  const status = await caller.client.call(
+  const client = connectTo(other.endpoint);
+  await insist(() => client.put('a', Buffer.alloc(200_000)));
+  expect(await alarm(client, 1, 5n, 1)).toEqual(['header true', 'alarm 1']);
+  const status = await client.client.call(
     '/etcdserverpb.Maintenance/Status',
     wire.StatusRequest,
     wire.StatusResponse,
@@ -199,12 +199,12 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
   home = tempDir('leasehold-snapshot-');
   const cluster = await start();
   const follower = cluster.members.find((member) => member.endpoint !== undefined) as MemberProcess;
-  const caller = connectTo(follower.endpoint);
-  const lease = await insist(() => caller.grant(3_600));
-  for (let i = 0; i < 40; i++) await caller.put(`k/${i}`, Buffer.alloc(50_000, i), lease);
+  const client = connectTo(follower.endpoint);
+  const lease = await insist(() => client.grant(3_600));
+  for (let i = 0; i < 40; i++) await client.put(`k/${i}`, Buffer.alloc(50_000, i), lease);
   let writing = true;
   const writer = (async () => {
-    for (let i = 0; writing; i++) await caller.put('busy', `${i}`);
+    for (let i = 0; writing; i++) await client.put('busy', `${i}`);
   })();
   try {
     const file = join(home, 's.db');
@@ -220,7 +220,7 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
     let renewals = 0;
     const renewing = (async () => {
       for (let done = false; !done; renewals++) {
-        expect(await keepAlive(caller, lease)).toBe(3_600);
+        expect(await keepAlive(client, lease)).toBe(3_600);
         done = await Promise.race([defrag.then(() => true), pause(1).then(() => false)]);
       }
     })();
@@ -250,16 +250,16 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
   expect(JSON.parse(pieces.at(-1) ?? '')).toMatchObject({ result: { blob: expect.stringMatching(/^.{43}=$/) } });
   const leader = await cluster.leader();
   const target = cluster.members.find((member) => member !== leader) as MemberProcess;
-  const { leader: before } = await statusOf(leader);
-  const { header } = await statusOf(target);
+  const { leader: before } = await fetchStatus(leader);
+  const { header } = await fetchStatus(target);
   const targetId = toBigInt(header?.memberId ?? 0).toString(16);
   const moved = await runLeasectl(['--endpoints', cluster.endpoints.join(','), 'move-leader', targetId]);
   expect(moved.out).toBe(`Leadership transferred from ${toBigInt(before).toString(16)} to ${targetId}\n`);
-  const after = await insist(async () => (await statusOf(target)).leader);
+  const after = await insist(async () => (await fetchStatus(target)).leader);
   expect(toBigInt(after).toString(16)).toBe(targetId);
 });
 
-function statusOf(member: MemberProcess) {
+function fetchStatus(member: MemberProcess) {
   const path = '/etcdserverpb.Maintenance/Status';
   return connectTo(member.endpoint).client.call(path, wire.StatusRequest, wire.StatusResponse, {});
 }

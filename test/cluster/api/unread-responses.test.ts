@@ -29,8 +29,8 @@ test(`${connections * callsEach} unread responses of 1 MiB`, { timeout: 120_000 
   if (member === undefined) throw new Error('a cluster of one has one member');
   const connection = openConnection(member.endpoint);
   open.push(connection);
-  const caller = new TestClient(connection.client);
-  await insist(() => caller.put('big', Buffer.alloc(mebibyte, 7)));
+  const client = new TestClient(connection.client);
+  await insist(() => client.put('big', Buffer.alloc(mebibyte, 7)));
   const body = wire.RangeRequest.encode({ key: bytes('big') });
   const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, body.length]), body]);
   const outcomes = { whole: 0, broken: 0 };
@@ -53,7 +53,7 @@ test(`${connections * callsEach} unread responses of 1 MiB`, { timeout: 120_000 
     }
   }
   for (let puts = 0; puts < 200; puts++) {
-    await insist(() => caller.put('alive'), 10_000);
+    await insist(() => client.put('alive'), 10_000);
     expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
   }
   expect(outcomes).toEqual({ whole: 0, broken: 0 });

@@ -183,12 +183,12 @@ async function startWithLowLimits() {
     '--no-detect-ineffective-gcs-near-heap-limit',
   ];
   const node = [process.execPath, ...heapFlags, `--import=data:text/javascript,${encodeURIComponent(ballast)}`];
-  const [place] = await freeLayout(1, directory);
-  const child = spawn('prlimit', ['--nofile=4000', ...node, defaultProgram, ...buildMemberFlags(place, [place])], {
+  const [spec] = await freeLayout(1, directory);
+  const child = spawn('prlimit', ['--nofile=4000', ...node, defaultProgram, ...buildMemberFlags(spec, [spec])], {
     stdio: 'ignore',
   });
   onTestFinished(() => child.kill('SIGKILL') && once(child, 'exit'));
-  const member = { ...place, child, endpoint: `127.0.0.1:${place.clientPort}` };
+  const member = { ...spec, child, endpoint: `127.0.0.1:${spec.clientPort}` };
   await insist(() => put(member), 60_000);
   return member;
 }

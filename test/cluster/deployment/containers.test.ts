@@ -10,7 +10,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { findHelm, manifests, renderChart } from '../../../scripts/chart.ts';
 import { root } from '../../../scripts/steps.ts';
 import { effectiveQuota } from '../../../src/ops/memory.ts';
-import { hostsMissing, onEmptyHosts, readCodeBlocks } from './empty-hosts.ts';
+import { hostsMissing, readCodeBlocks, runOnEmptyHosts } from './empty-hosts.ts';
 
 const timeout = 300_000;
 
@@ -41,7 +41,7 @@ ssh root@10.0.0.${i + 1} "
   container variables leasehold >journal 2>&1 </dev/null & echo \\$! >pid"`;
   });
   const script = ['PACKAGE=$(npm pack --silent)', certificates, ...starts, 'echo ---', after].join('\n');
-  return onEmptyHosts(script).stdout.split('---\n')[1] ?? '';
+  return runOnEmptyHosts(script).stdout.split('---\n')[1] ?? '';
 }
 
 test('compose.yaml starts three members', { timeout }, ({ skip }) => {

@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 import { cloneTo, gitMissing } from '../../support/clone.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const machines = fileURLToPath(new URL('../../../cluster/launcher/namespaces.sh', import.meta.url));
-const begin = fileURLToPath(new URL('hosts/begin.sh', import.meta.url));
-const unshareArgs = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc', machines];
+const namespacesScript = fileURLToPath(new URL('../../../cluster/launcher/namespaces.sh', import.meta.url));
+const beginScript = fileURLToPath(new URL('hosts/begin.sh', import.meta.url));
+const unshareArgs = ['--mount', '--net', '--pid', '--fork', '--kill-child', '--mount-proc', namespacesScript];
 
 /** Shorter than the test timeout. */
 const limitMs = 280_000;
@@ -25,13 +25,13 @@ export function hostsMissing(): string | undefined {
 }
 
 /** Runs a bash script in the clone and cleans up. If a command fails, throws with the output and the members' logs. */
-export function onEmptyHosts(script: string): { readonly stdout: string; readonly stderr: string } {
+export function runOnEmptyHosts(script: string): { readonly stdout: string; readonly stderr: string } {
   const folder = mkdtempSync(join(tmpdir(), 'leasehold-hosts-'));
   try {
     const clone = join(folder, 'clone');
     cloneTo(clone);
     writeFileSync(join(folder, 'script'), script);
-    const { status, stdout, stderr } = spawnSync('unshare', [...unshareArgs, begin, join(folder, 'script')], {
+    const { status, stdout, stderr } = spawnSync('unshare', [...unshareArgs, beginScript, join(folder, 'script')], {
       cwd: clone,
       encoding: 'utf8',
       timeout: limitMs,

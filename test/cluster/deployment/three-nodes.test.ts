@@ -10,10 +10,10 @@ import { expect, test } from 'vitest';
 import { readConfig } from '../../../src/ops/config/config.ts';
 import { CertificateFolder } from '../../../src/transport/tls/certificate-folder.ts';
 import { tempDir } from '../../support/temp.ts';
-import { hostsMissing, onEmptyHosts, readCodeBlocks } from './empty-hosts.ts';
+import { hostsMissing, readCodeBlocks, runOnEmptyHosts } from './empty-hosts.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
-const kit = join(root, 'cluster/three-nodes');
+const deploymentDir = join(root, 'cluster/three-nodes');
 const names = ['n1', 'n2', 'n3'];
 
 /** As systemd reads an `EnvironmentFile`. */
@@ -29,7 +29,7 @@ test('the environment files define one three-member cluster without warnings', (
   certificates.write();
   const tls = readEnvironmentFile(join(folder, 'n1/tls.env'));
   const configs = names.map((name) => {
-    const read = readConfig([], { ...readEnvironmentFile(join(kit, `${name}.env`)), ...tls });
+    const read = readConfig([], { ...readEnvironmentFile(join(deploymentDir, `${name}.env`)), ...tls });
     if (read.type !== 'run') throw new Error(JSON.stringify(read));
     return read.config;
   });
@@ -88,17 +88,17 @@ test('the documented commands create a cluster and restore a backup, and a lease
     ssh root@10.0.0.1 'mount -t tmpfs tmpfs /usr/local/sbin
       echo "echo /root/.nvm/bin/node" >/usr/local/sbin/node && chmod +x /usr/local/sbin/node
       ! sh three-nodes/install.sh n1'`;
-  const { stdout, stderr } = onEmptyHosts(
+  const { stdout, stderr } = runOnEmptyHosts(
     [nodeInHome, ...readCodeBlocks('cluster/three-nodes/README.md'), after, restored, leaderLost].join('\n'),
   );
-  const [page = '', rest, back, kept] = stdout.split('---\n');
-  expect(page.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
+  const [readmeOutput = '', checksOutput, restoreOutput, failoverOutput] = stdout.split('---\n');
+  expect(readmeOutput.match(/10\.0\.0\.[123]:2379 is healthy/g)).toHaveLength(3);
   expect(stderr).toContain('the service cannot read /root/.nvm/bin/node');
   const confined = stderr.includes('systemd-analyze') ? '' : 'well confined\n';
-  expect(rest).toBe(
+  expect(checksOutput).toBe(
     `refused without a certificate\nleasehold 700\nroot 640\nLEASEHOLD_INITIAL_CLUSTER_STATE=existing\n${confined}`,
   );
   expect(stderr).not.toMatch(/leasehold(-backup)?\.(service|timer)/);
-  expect(back).toMatch(/\nOK\nkept\nyes\n$/);
-  expect(kept).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
+  expect(restoreOutput).toMatch(/\nOK\nkept\nyes\n$/);
+  expect(failoverOutput).toBe('OK\nkeepalived with TTL(9)\nworker/7\nalive\n');
 });

@@ -63,21 +63,21 @@ function connectTo(member: MemberProcess): TestClient {
 
 /** Puts 256 KiB values under distinct keys, and counts those that are acknowledged. */
 class DiskFiller {
-  readonly #caller: TestClient;
+  readonly #client: TestClient;
   readonly prefix: string;
   readonly #value = Buffer.alloc(mebibyte / 4, 'fill');
   #tries = 0;
   count = 0;
 
-  constructor(caller: TestClient, prefix: string) {
-    this.#caller = caller;
+  constructor(client: TestClient, prefix: string) {
+    this.#client = client;
     this.prefix = prefix;
   }
 
   /** Returns the error, or undefined if the put is acknowledged. */
   async put(): Promise<unknown> {
     const key = `${this.prefix}${this.#tries++}`;
-    const rejection = await this.#caller.put(key, this.#value).then(
+    const rejection = await this.#client.put(key, this.#value).then(
       () => undefined,
       (error: unknown) => error,
     );
@@ -99,8 +99,8 @@ class DiskFiller {
     }
   }
 
-  async expectStored(caller: TestClient, deleted = 0): Promise<void> {
-    const found = await insist(() => caller.count(this.prefix, `${this.prefix}~`));
+  async expectStored(client: TestClient, deleted = 0): Promise<void> {
+    const found = await insist(() => client.count(this.prefix, `${this.prefix}~`));
     expect(found).toBe(this.count - deleted);
   }
 }
@@ -136,40 +136,40 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
   if (mount instanceof Error) return skip(mount.message);
   const cluster = await start({ members: 1, dataDirs: home });
   const member = cluster.members[0] as MemberProcess;
-  const caller = connectTo(member);
+  const client = connectTo(member);
   // 1. Two WAL segments leave less than the reserve, so even the first put is rejected.
-  await expect(caller.put('a')).rejects.toEqual(noSpace);
-  await expect(caller.grant(60)).rejects.toEqual(noSpace);
-  expect(await caller.delete('a')).toBe(0);
+  await expect(client.put('a')).rejects.toEqual(noSpace);
+  await expect(client.grant(60)).rejects.toEqual(noSpace);
+  expect(await client.delete('a')).toBe(0);
 
   // 2. After enlarging the disk and disarming the alarm, the member serves without a restart. Fill the disk.
   resize(mount, 256);
   await until(async () => {
-    await caller.disarm();
+    await client.disarm();
     return (
-      (await caller.put('room').then(
+      (await client.put('room').then(
         () => true,
         () => false,
-      )) && (await caller.delete('room')) === 1
+      )) && (await client.delete('room')) === 1
     );
   }, 'the alarm stays disarmed');
   writeFileSync(join(mount, 'ballast'), Buffer.alloc(64 * mebibyte, 1));
-  const kept = await insist(() => caller.grant(3_600));
-  const revoked = await insist(() => caller.grant(3_600));
-  const short = await insist(() => caller.grant(15));
+  const kept = await insist(() => client.grant(3_600));
+  const revoked = await insist(() => client.grant(3_600));
+  const short = await insist(() => client.grant(15));
   for (const [key, lease] of [['kept', kept] as const, ['revoked', revoked] as const, ['short', short] as const])
-    await insist(() => caller.put(`lease/${key}`, 'x', lease));
-  const fill = new DiskFiller(caller, 'fill/');
+    await insist(() => client.put(`lease/${key}`, 'x', lease));
+  const fill = new DiskFiller(client, 'fill/');
   await fill.untilRejected();
   expect(fill.count).toBeGreaterThan(40);
 
   // 3. Deletes, revokes and expiry use the reserve, even if they total more bytes than it has.
-  expect(await caller.delete('fill/0')).toBe(1);
-  await caller.revoke(revoked);
-  expect(await caller.count('lease/revoked')).toBe(0);
-  for (let i = 0; i < 80; i++) expect(await caller.delete(`${i}`.padEnd(mebibyte, 'x'))).toBe(0);
-  await until(async () => (await caller.count('lease/short')) === 0, 'the short lease ends', 60_000);
-  expect((await caller.leases()).sort()).toEqual([kept]);
+  expect(await client.delete('fill/0')).toBe(1);
+  await client.revoke(revoked);
+  expect(await client.count('lease/revoked')).toBe(0);
+  for (let i = 0; i < 80; i++) expect(await client.delete(`${i}`.padEnd(mebibyte, 'x'))).toBe(0);
+  await until(async () => (await client.count('lease/short')) === 0, 'the short lease expires', 60_000);
+  expect((await client.leases()).sort()).toEqual([kept]);
 
   // 4. The member restarts on the full disk with all its data.
   await fill.untilRejected();
@@ -188,7 +188,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
       await restarted.disarm();
       return (await more.put()) === undefined;
     },
-    'puts are taken again',
+    'puts are accepted again',
     10_000,
   );
 
@@ -218,34 +218,34 @@ test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever
   const full = join(home, 'disk');
   const cluster = await start({ members: 1, faultEnv: { STRANGE_FULL: full } });
   const member = cluster.members[0] as MemberProcess;
-  const caller = connectTo(member);
+  const client = connectTo(member);
   writeFileSync(`${full}.log`, '');
-  const fill = new DiskFiller(caller, 'fill/');
+  const fill = new DiskFiller(client, 'fill/');
   // 64 puts fill a segment. The next one is preallocated, and the one after it cannot be created.
   await fill.untilRejected();
   expect(fill.count).toBeLessThan(100);
-  expect(await caller.delete('fill/0')).toBe(1);
+  expect(await client.delete('fill/0')).toBe(1);
   rmSync(`${full}.log`);
   await until(
     async () => {
-      await caller.disarm();
+      await client.disarm();
       return (await fill.put()) === undefined;
     },
-    'puts are taken again',
+    'puts are accepted again',
     10_000,
   );
   expect(member.exits).toEqual([]);
-  await fill.expectStored(caller, 1);
+  await fill.expectStored(client, 1);
 });
 
 test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged write', async () => {
   const full = join(home, 'disk');
   const cluster = await start({ members: 1, faultEnv: { STRANGE_FULL: full } });
   const member = cluster.members[0] as MemberProcess;
-  const caller = connectTo(member);
+  const client = connectTo(member);
   const acknowledged: string[] = [];
   const put = async (key: string): Promise<boolean> => {
-    const ok = await caller.put(key).then(
+    const ok = await client.put(key).then(
       () => true,
       () => false,
     );
@@ -255,7 +255,7 @@ test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged writ
   for (let i = 0; i < 20; i++) await put(`key/${i}`);
   writeFileSync(`${full}.image`, '');
   for (let i = 20; member.running && i < 10_000; i++) if (!(await put(`key/${i}`))) break;
-  await until(() => !member.running, 'it ends');
+  await until(() => !member.running, 'the member exits');
   expect(member.exits).toEqual(['1']);
   expect(member.logTail()).toMatch(/\nleasehold: .*No space left on device/);
   rmSync(`${full}.image`);
@@ -273,10 +273,10 @@ test('V4: a leader repairs its damaged backend and sends a snapshot to a followe
   const lagging = cluster.members.find((member) => member !== leader) as MemberProcess;
   await lagging.stop('SIGTERM');
   // Write more than the leader's log retains (`logTrailingBytesMax`), so that the follower needs a snapshot.
-  const caller = connectTo(leader);
+  const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
   for (let i = 0; i < 100; i += 4)
-    await Promise.all([0, 1, 2, 3].map((j) => insist(() => caller.put(`large/${i + j}`, value))));
+    await Promise.all([0, 1, 2, 3].map((j) => insist(() => client.put(`large/${i + j}`, value))));
   await pause(1_500);
   expect(damageBackend(storagePaths(leader).backend)).toBeGreaterThan(0);
 

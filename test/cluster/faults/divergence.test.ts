@@ -33,9 +33,9 @@ function connectTo({ endpoint }: MemberProcess): TestClient {
 }
 
 /** The value of `k` in this member's own state. */
-async function localValue(caller: TestClient): Promise<string> {
+async function localValue(client: TestClient): Promise<string> {
   const request = { key: bytes('k'), serializable: true };
-  const { kvs } = await caller.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
+  const { kvs } = await client.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
   return Buffer.from(kvs[0]?.value ?? []).toString();
 }
 

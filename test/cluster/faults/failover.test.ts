@@ -43,8 +43,8 @@ async function connectToFollowers(
 }
 
 /** The first lease that one of the members grants; undefined if they wait for the election timeout. */
-function firstGrant(callers: readonly TestClient[]): Promise<bigint | undefined> {
-  const granted = Promise.any(callers.map((caller) => insist(() => caller.grant(600), electionTimeoutMs)));
+function firstGrant(clients: readonly TestClient[]): Promise<bigint | undefined> {
+  const granted = Promise.any(clients.map((client) => insist(() => client.grant(600), electionTimeoutMs)));
   return Promise.race([granted, pause(0.9 * electionTimeoutMs, undefined)]);
 }
 
@@ -85,7 +85,7 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
       Array.from({ length: 8 }, async () => {
         while (isRunning)
           await leaderClient.grant(60).then(
-            () => outcomes.add('answered'),
+            () => outcomes.add('OK'),
             (error: { code?: number }) => {
               outcomes.add(codes[error.code ?? codes.UNKNOWN] as string);
               isRunning = false;
@@ -99,7 +99,7 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
     await stopped;
     await calling;
     expect(leader.exits.at(-1)).toBe('0');
-    expect([...outcomes].filter((end) => end !== 'answered' && end !== 'UNAVAILABLE')).toEqual([]);
+    expect([...outcomes].filter((end) => end !== 'OK' && end !== 'UNAVAILABLE')).toEqual([]);
     leader.start();
     await cluster.ready(60_000);
     // The transfer was the only election.

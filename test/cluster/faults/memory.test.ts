@@ -31,14 +31,14 @@ function connectTo(member: MemberProcess): TestClient {
 }
 
 /** Puts to the same thirty keys, thirty at a time. */
-async function fill(caller: TestClient): Promise<void> {
+async function fill(client: TestClient): Promise<void> {
   const success = Array.from({ length: 30 }, (_, i) => ({ requestPut: { key: bytes(`k/${i}`), value } }));
-  await caller.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
+  await client.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
 }
 
-async function revisionOf(caller: TestClient): Promise<number> {
+async function readRevision(client: TestClient): Promise<number> {
   const request = { key: bytes('k/0') };
-  const { header } = await caller.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
+  const { header } = await client.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
   return toNumber(header?.revision ?? 0);
 }
 
@@ -54,10 +54,10 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
   const [member] = cluster.members as [MemberProcess];
   expect(await metric(member, 'etcd_server_quota_backend_bytes')).toBe(quotaBytes);
 
-  const caller = connectTo(member);
+  const client = connectTo(member);
   let rejection: unknown;
   for (let i = 0; i < 200 && rejection === undefined; i++)
-    rejection = await fill(caller).then(
+    rejection = await fill(client).then(
       () => undefined,
       (error: unknown) => error,
     );
@@ -74,7 +74,7 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
 
   const restarted = connectTo(member);
   await insist(() => restarted.delete('k/0'));
-  const revision = String(await revisionOf(restarted));
+  const revision = String(await readRevision(restarted));
   const all = ['--endpoints', cluster.endpoints.join(',')];
   // Both commands rewrite the backend, which can be slow.
   const longTimeout = '--command-timeout=1m';

@@ -47,12 +47,12 @@ const overWire = Math.min(100_000, Math.floor(inProcess / 10));
 const seed = Number(process.env['SEED'] ?? 20_261_122);
 const residentBytesMax = 600 * 1024 * 1024;
 const limitMs = 120_000 + inProcess;
-const queues = /^\/v3(lock|election)pb\./;
+const blockingMethods = /^\/v3(lock|election)pb\./;
 
 const open: ProcessCluster[] = [];
-const lines: GrpcConnection[] = [];
+const openConnections: GrpcConnection[] = [];
 afterEach(async () => {
-  for (const line of lines.splice(0)) line.close();
+  for (const connection of openConnections.splice(0)) connection.close();
   for (const cluster of open.splice(0)) await cluster.stop();
 });
 
@@ -63,7 +63,7 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
   await cluster.ready(60_000);
   const [member] = cluster.members;
   if (member === undefined) throw new Error('a cluster of one has one member');
-  lines.push(...Array.from({ length: 4 }, () => openConnection(member.endpoint)));
+  openConnections.push(...Array.from({ length: 4 }, () => openConnection(member.endpoint)));
   const methods = [...declaredMethods()];
   // An alarm would block other requests. test/api/fuzz.test.ts fuzzes alarms and disarms them.
   const unary = methods
@@ -74,7 +74,7 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
   let sent = 0;
   await Promise.all(
     Array.from({ length: 64 }, async (_, lane) => {
-      const { client } = lines[lane % lines.length] as GrpcConnection;
+      const { client } = openConnections[lane % openConnections.length] as GrpcConnection;
       while (sent++ < overWire) {
         if (random.chance(0.02)) {
           const name = random.pick(streams);
@@ -88,23 +88,23 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
         }
         const name = random.pick(unary);
         // Locks and elections may block forever, and all their errors are Unknown, as in etcd.
-        const waits = queues.test(name);
-        const timeoutMs = waits ? 50 : 30_000;
+        const mayBlock = blockingMethods.test(name);
+        const timeoutMs = mayBlock ? 50 : 30_000;
         const response = await client.raw(name, randomRequest(methodTypes(name).request, random), {}, timeoutMs);
         const code = 'code' in response ? response.code : 0;
         counts.set(code, (counts.get(code) ?? 0) + 1);
         // An invalid action returns Unknown, as in etcd.
         if ('text' in response && response.text === errorText('unknownAction')) continue;
         // A bad request must not cause Unknown, Unavailable, DeadlineExceeded or DataLoss.
-        if ([14, 15].includes(code) || (!waits && [2, 4].includes(code)))
+        if ([14, 15].includes(code) || (!mayBlock && [2, 4].includes(code)))
           expect.fail(
             `seed ${seed}: ${name} → ${code} ${'text' in response ? response.text : ''}\n${member.logTail()}`,
           );
       }
     }),
   );
-  for (const code of [0, 3, 5, 11, 13]) expect(counts.get(code) ?? 0, `answers with code ${code}`).toBeGreaterThan(0);
-  await insist(() => new TestClient((lines[0] as GrpcConnection).client).put('after'));
+  for (const code of [0, 3, 5, 11, 13]) expect(counts.get(code) ?? 0, `responses with code ${code}`).toBeGreaterThan(0);
+  await insist(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
   expect(member.exits).toEqual([]);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 });
@@ -133,8 +133,8 @@ test(`${overWire} random HTTP/2 frames on the client port of a live member`, { t
     else plain.destroy();
     expect(member.exits, `seed ${seed}, connection ${connections}: ${member.logTail()}`).toEqual([]);
   }
-  lines.push(openConnection(member.endpoint));
-  await insist(() => new TestClient((lines[0] as GrpcConnection).client).put('after'));
+  openConnections.push(openConnection(member.endpoint));
+  await insist(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
   expect(member.exits, member.logTail()).toEqual([]);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 });
@@ -158,13 +158,13 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   const leaderChanges = async (): Promise<number> =>
     (await metric(first, 'etcd_server_leader_changes_seen_total')) ?? Number.NaN;
   await cluster.leader();
-  lines.push(openConnection(first.endpoint));
-  const caller = new TestClient((lines[0] as GrpcConnection).client);
-  await insist(() => caller.put('before'));
+  openConnections.push(openConnection(first.endpoint));
+  const testClient = new TestClient((openConnections[0] as GrpcConnection).client);
+  await insist(() => testClient.put('before'));
 
   // 1. Unauthenticated peers send corrupt hellos, corrupt frames or another cluster's ID. All are rejected without effect.
   const before = await leaderChanges();
-  const hello = (over: Partial<Hello>): Buffer => {
+  const hello = (overrides: Partial<Hello>): Buffer => {
     const good: Hello = {
       protocol: 2,
       ...localPeerInfo(1, ''),
@@ -175,7 +175,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
       token: 7n,
       purpose: 'messages',
     };
-    return frame('hello', (writer) => writeHello(writer, { ...good, ...over }));
+    return frame('hello', (writer) => writeHello(writer, { ...good, ...overrides }));
   };
   const message = (to: bigint): Buffer => {
     const plain = encodePeerMessage(plausibleMessage(random, idOf('n3'), to, 4, 40));
@@ -194,10 +194,10 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
     ]);
     socket.send(Buffer.concat([opening, message(idOf('n1')), message(idOf('n1'))]));
     if (random.chance(0.2)) socket.socket.end();
-    expect(await socket.closedWithin(15_000), `seed ${seed}: stranger ${attempt}`).toBe(true);
+    expect(await socket.closedWithin(15_000), `seed ${seed}: unauthenticated peer ${attempt}`).toBe(true);
   }
   expect(await leaderChanges()).toBe(before);
-  await insist(() => caller.put('between'));
+  await insist(() => testClient.put('between'));
 
   // 2. A peer with a member's ID and secret sends all kinds of messages, many corrupt, and reconnects when it is dropped.
   const secrets = await PeerSecretsFile.open(memberPaths(dataPaths(third.dataDir).member).secrets, idOf('n3'));
@@ -221,7 +221,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
     expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
   }
   // A leader is elected even if the terms were driven up.
-  await insist(() => caller.put('after'), 60_000);
+  await insist(() => testClient.put('after'), 60_000);
 });
 
 test(`${inProcess} messages and frames, in process`, { timeout: limitMs }, () => {

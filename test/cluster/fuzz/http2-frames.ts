@@ -1,4 +1,4 @@
-/** Random HTTP/2 frames for the fuzzer, most of them such as a gRPC client could send. */
+/** Generates random HTTP/2 frames for the fuzzer. Most of them are valid for a gRPC client. */
 
 import { declaredMethods, methodTypes } from '../../../src/api/wire/codec.ts';
 import type { Prng } from '../../../src/base/prng.ts';

@@ -48,7 +48,7 @@ function member(name: string, ports: readonly (number | undefined)[], ...flags: 
 async function until(what: string, one: MemberProcess, condition: () => boolean | Promise<boolean>): Promise<void> {
   const endMs = performance.now() + 40_000;
   while (!(await condition())) {
-    if (!one.running || performance.now() > endMs) throw new Error(`${what} never came:\n${one.logTail()}`);
+    if (!one.running || performance.now() > endMs) throw new Error(`timed out waiting for ${what}:\n${one.logTail()}`);
     await pause(50);
   }
 }
@@ -82,16 +82,16 @@ test('members find each other by the SRV records of a domain', async () => {
   const ports = await freePorts(4);
   const [, first = 0, , second = 0] = ports;
   const records = [first, second].map((port) => ({ target: 'localhost', port }));
-  const names = new DnsServer({ '_etcd-server._tcp.example.test': records });
+  const dnsServer = new DnsServer({ '_etcd-server._tcp.example.test': records });
   try {
-    const faultEnv = { STRANGE_DNS: await names.listen() };
+    const faultEnv = { STRANGE_DNS: await dnsServer.listen() };
     const members = ['a', 'b'].map((name, i) => member(name, ports.slice(2 * i), '--discovery-srv=example.test'));
     for (const one of members) one.start(faultEnv);
     await Promise.all(members.map(ready));
     await insist(() => connectTo(members[0] as MemberProcess).put('kept'));
     expect(await insist(() => connectTo(members[1] as MemberProcess).count('kept'))).toBe(1);
   } finally {
-    names.close();
+    dnsServer.close();
   }
 });
 
@@ -112,7 +112,7 @@ test('a new member waits while an old cluster still runs at a peer’s address',
 });
 
 /** Requests a page with the given `Host` header. Returns the status and the CORS header. */
-function page(port: number, path: string, host: string): Promise<readonly [number, string | undefined]> {
+function requestPage(port: number, path: string, host: string): Promise<readonly [number, string | undefined]> {
   return new Promise((resolve, reject) => {
     const headers = { host, origin: 'http://elsewhere.test' };
     const outgoing = request({ host: '127.0.0.1', port, path, headers, timeout: 5_000 }, (response) => {
@@ -151,11 +151,11 @@ watch-progress-notify-interval: 5000000000
   const socket = openConnection(`unix:${join(home, 'client.sock')}`);
   connections.push(socket);
   expect(await new TestClient(socket.client).count('kept')).toBe(1);
-  expect(await page(http, '/health', 'member.test:1')).toEqual([200, undefined]);
+  expect(await requestPage(http, '/health', 'member.test:1')).toEqual([200, undefined]);
   // DNS rebinding (CVE-2018-5702).
-  expect(await page(http, '/health', 'elsewhere.test')).toEqual([421, undefined]);
-  expect(await page(http, '/v3/kv/range', 'member.test')).toEqual([404, undefined]);
-  await expect(page(client, '/health', 'member.test')).rejects.toThrow();
+  expect(await requestPage(http, '/health', 'elsewhere.test')).toEqual([421, undefined]);
+  expect(await requestPage(http, '/v3/kv/range', 'member.test')).toEqual([404, undefined]);
+  await expect(requestPage(client, '/health', 'member.test')).rejects.toThrow();
   // No setting in the file is ignored.
   expect(one.logTail(100)).not.toMatch(/has no effect|ignor(ed|ing)/);
 });

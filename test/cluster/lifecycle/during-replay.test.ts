@@ -23,14 +23,14 @@ async function fillAndKill(members: number): Promise<[ProcessCluster, MemberProc
   const cluster = await ProcessCluster.start({ members, proxied: false });
   open.push(cluster);
   await cluster.ready(60_000);
-  const line = openConnection((await cluster.leader()).endpoint);
-  const caller = new TestClient(line.client);
-  await insist(() => caller.put('first'));
+  const connection = openConnection((await cluster.leader()).endpoint);
+  const client = new TestClient(connection.client);
+  await insist(() => client.put('first'));
   for (let i = 1; i < puts; i += 50) {
-    const batch = Array.from({ length: Math.min(50, puts - i) }, (_, j) => caller.put(`k/${i + j}`, 'x'.repeat(500)));
+    const batch = Array.from({ length: Math.min(50, puts - i) }, (_, j) => client.put(`k/${i + j}`, 'x'.repeat(500)));
     await Promise.all(batch);
   }
-  line.close();
+  connection.close();
   await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
   const [first] = cluster.members as [MemberProcess];
   rmSync(storagePaths(first).backend, { recursive: true });

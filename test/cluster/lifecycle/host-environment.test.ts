@@ -95,18 +95,18 @@ test('with a low open file limit, excess connections are refused with a reason a
   expect(member.stderr).toContain('this process may open 256 files');
   const connection = openConnection(member.endpoint);
   connections.push(connection);
-  const caller = new TestClient(connection.client);
-  await insist(() => caller.put('first'));
+  const client = new TestClient(connection.client);
+  await insist(() => client.put('first'));
   const port = Number(member.endpoint.split(':')[1]);
   const idle: RawSocket[] = [];
   for (let i = 0; i < 400; i++) {
     const socket = new RawSocket(port);
     socket.send(http2PrefaceAndPing);
     idle.push(socket);
-    if (i % 20 === 0) await caller.put(`k/${i}`);
+    if (i % 20 === 0) await client.put(`k/${i}`);
   }
   for (let i = 0; i < 40; i++) {
-    await caller.put(`more/${i}`);
+    await client.put(`more/${i}`);
     await pause(50);
   }
   expect(member.running, member.stderr).toBe(true);

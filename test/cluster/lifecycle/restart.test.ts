@@ -79,7 +79,7 @@ async function isHealthy({ endpoint }: MemberProcess): Promise<boolean> {
   }
 }
 
-async function nameOf(member: MemberProcess): Promise<string> {
+async function listNames(member: MemberProcess): Promise<string> {
   const response = await fetch(`http://${member.endpoint}/v3/cluster/member/list`, { method: 'POST', body: '{}' });
   const { members } = (await response.json()) as { members: { name: string }[] };
   return members.map(({ name }) => name).join();
@@ -91,7 +91,7 @@ test('a single member serves its data after its initial flags, name and peer add
   const first = start(data, client, peer, ['--name=a', `--initial-cluster=a=http://127.0.0.1:${peer}`]);
   await waitUntilReady(first);
   await connectTo(first).put('kept');
-  const later: readonly (readonly [number, readonly string[], readonly RegExp[]])[] = [
+  const restarts: readonly (readonly [number, readonly string[], readonly RegExp[]])[] = [
     [peer, ['--name=a'], []],
     // A new address in all flags.
     [moved, ['--name=a', `--initial-cluster=a=http://127.0.0.1:${moved}`], [/^--initial-cluster: ignored/]],
@@ -107,17 +107,17 @@ test('a single member serves its data after its initial flags, name and peer add
     [peer, ['--name=b', '--initial-cluster=nonsense', '--initial-cluster-state=existing'], [/^--initial-cluster: /]],
   ];
   let before = first;
-  for (const [port, flags, warned] of later) {
+  for (const [port, flags, expectedWarnings] of restarts) {
     await before.stop('SIGTERM');
     before = start(data, client, port, flags);
     await waitUntilReady(before);
     expect(await insist(() => connectTo(before).count('kept'))).toBe(1);
     // The rename is logged only after it has been published.
     const endMs = performance.now() + 10_000;
-    while (flagWarnings(before).length < warned.length && performance.now() < endMs) await pause(50);
-    expect(flagWarnings(before), flags.join(' ')).toEqual(warned.map((text) => expect.stringMatching(text)));
+    while (flagWarnings(before).length < expectedWarnings.length && performance.now() < endMs) await pause(50);
+    expect(flagWarnings(before), flags.join(' ')).toEqual(expectedWarnings.map((text) => expect.stringMatching(text)));
   }
-  expect(await nameOf(before)).toBe('b');
+  expect(await listNames(before)).toBe('b');
 });
 
 test('one of three members restarts without initial flags, and then at a new address', async () => {

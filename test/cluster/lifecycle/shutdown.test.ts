@@ -101,8 +101,8 @@ test('SIGTERM while the disk hangs during startup exits with 0, and the next sta
   await member.stop('SIGKILL');
   const identity = readdirSync(join(member.dataDir, 'member')).filter((name) => name.startsWith('IDENTITY'));
   member.start({ STRANGE_BOOT: '1' });
-  const isDraft = (name: string): boolean => name.startsWith('IDENTITY.new');
-  await waitUntil(() => readdirSync(join(member.dataDir, 'member')).some(isDraft), 'it raises its boot');
+  const isTempFile = (name: string): boolean => name.startsWith('IDENTITY.new');
+  await waitUntil(() => readdirSync(join(member.dataDir, 'member')).some(isTempFile), 'it increments its boot counter');
   expect(identity).toEqual(['IDENTITY']);
   expect(await terminate(member)).toBe('0');
   member.start();
@@ -116,10 +116,10 @@ test('S4: a disk failure during shutdown exits with 1', async () => {
   const disk = join(home, 'disk');
   member.start({ STRANGE_DISK: disk });
   await cluster.ready(60_000);
-  const caller = connectTo(member);
-  await insist(() => caller.put('before'));
+  const client = connectTo(member);
+  await insist(() => client.put('before'));
   writeFileSync(`${disk}.hang`, '');
-  const put = caller.put('after').then(
+  const put = client.put('after').then(
     () => 'acknowledged',
     () => 'unknown',
   );
@@ -127,7 +127,7 @@ test('S4: a disk failure during shutdown exits with 1', async () => {
   member.signal('SIGTERM');
   await waitUntil(() => countLogged(member, '"stopping"') === 2, 'it stops');
   writeFileSync(`${disk}.fail`, '');
-  await waitUntil(() => !member.running, 'it ends');
+  await waitUntil(() => !member.running, 'it exits');
   expect(member.exits.at(-1)).toBe('1');
   expect(await put).toBe('unknown');
   expect(member.logTail()).toContain('leasehold: EIO');
@@ -141,11 +141,11 @@ test.each(['hang', 'stuck'])(
     const disk = join(home, `${how}-disk`);
     member.start({ STRANGE_DISK: disk });
     await cluster.ready(60_000);
-    const caller = connectTo(member);
-    await insist(() => caller.put('before'));
+    const client = connectTo(member);
+    await insist(() => client.put('before'));
     if (how === 'hang') writeFileSync(`${disk}.hang`, '');
     else execFileSync('mkfifo', [`${disk}.stuck`]);
-    const put = caller.put('after').catch(() => 'unknown');
+    const put = client.put('after').catch(() => 'unknown');
     await pause(100);
     await member.stop('SIGTERM');
     // With a thread stuck in the kernel, the process must be killed.
@@ -162,8 +162,8 @@ test.each(['hang', 'stuck'])(
 
 test('SIGTERM exits with 0 while many large reads of disconnected clients are queued', async () => {
   const [, member] = await startOne();
-  const caller = connectTo(member);
-  await caller.put('big', new Uint8Array(mebibyte));
+  const client = connectTo(member);
+  await client.put('big', new Uint8Array(mebibyte));
   const body = JSON.stringify({ key: Buffer.from('big').toString('base64') });
   const request = `POST /v3/kv/range HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
   const [host, port] = member.endpoint.split(':');
@@ -185,19 +185,19 @@ test('SIGTERM while sending or receiving a snapshot exits with 0, and the transf
   const lagging = cluster.members.find((member) => member !== leader) as MemberProcess;
   await lagging.stop('SIGTERM');
   // More than the leader's log retains (`logTrailingBytesMax`).
-  const caller = connectTo(leader);
+  const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
   for (let i = 0; i < 100; i += 4)
-    await Promise.all([0, 1, 2, 3].map((j) => insist(() => caller.put(`large/${i + j}`, value))));
+    await Promise.all([0, 1, 2, 3].map((j) => insist(() => client.put(`large/${i + j}`, value))));
 
   const transfersBefore = countLogged(lagging, 'receiving a snapshot');
   lagging.start();
-  await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore, 'the snapshot comes');
+  await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore, 'the transfer starts');
   expect(await terminate(lagging)).toBe('0');
   expect(countLogged(leader, '"sent a snapshot"'), 'the transfer was still in flight').toBe(0);
 
   lagging.start();
-  await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore + 1, 'it comes again');
+  await waitUntil(() => countLogged(lagging, 'receiving a snapshot') > transfersBefore + 1, 'the transfer restarts');
   expect(await terminate(leader)).toBe('0');
   leader.start();
   await cluster.ready(60_000);
@@ -216,25 +216,25 @@ test('leases expire on time with wall clocks that differ by decades and change a
   const kept: bigint[] = [];
   for (let round = 0; round < 2; round++) {
     await startAt(round);
-    const ends = cluster.members.map(async (member) => {
-      const caller = connectTo(member);
-      const long = await insist(() => caller.grant(600));
+    const expiries = cluster.members.map(async (member) => {
+      const client = connectTo(member);
+      const long = await insist(() => client.grant(600));
       kept.push(long);
-      await insist(() => caller.put(`long/${long}`, 'x', long));
+      await insist(() => client.put(`long/${long}`, 'x', long));
       const fromMs = performance.now();
-      const short = await insist(() => caller.grant(2));
-      await insist(() => caller.put(`short/${member.name}`, 'x', short));
-      while ((await insist(() => caller.count(`short/${member.name}`))) > 0) await pause(20);
+      const short = await insist(() => client.grant(2));
+      await insist(() => client.put(`short/${member.name}`, 'x', short));
+      while ((await insist(() => client.count(`short/${member.name}`))) > 0) await pause(20);
       return performance.now() - fromMs;
     });
-    for (const tookMs of await Promise.all(ends)) {
+    for (const tookMs of await Promise.all(expiries)) {
       expect(tookMs).toBeGreaterThan(2_000);
     }
   }
   expect(cluster.members.filter((member) => countLogged(member, '"ts":"1970-01-01T') > 0)).toHaveLength(2);
-  const caller = connectTo(cluster.members[0] as MemberProcess);
+  const client = connectTo(cluster.members[0] as MemberProcess);
   for (const id of kept) {
-    const { ttl, keys } = await insist(() => caller.timeToLive(id));
+    const { ttl, keys } = await insist(() => client.timeToLive(id));
     expect(keys).toEqual([`long/${id}`]);
     expect(ttl).toBeGreaterThan(400);
   }

@@ -43,7 +43,7 @@ afterEach(async () => {
 const anyClient = '--listen-client-urls=http://127.0.0.1:0';
 const somePeer = 'http://127.0.0.1:23801';
 const anyPeer = [`--listen-peer-urls=http://127.0.0.1:0`, `--initial-advertise-peer-urls=${somePeer}`];
-const three = (names: readonly string[]): string =>
+const initialCluster = (names: readonly string[]): string =>
   `--initial-cluster=${names.map((name, i) => `${name}=http://127.0.0.1:${23_801 + i}`).join(',')}`;
 
 /** Asserts a non-zero exit code and a single error line that matches `pattern`. */
@@ -58,22 +58,30 @@ describe('a configuration error is reported in one line, and nothing is created'
   const rows: readonly (readonly [string, () => readonly string[], RegExp, Record<string, string>?])[] = [
     ['unknown flag', () => ['--nmae=x'], /unknown flag --nmae \(did you mean --name\?\)/],
     ['missing value', () => ['--name'], /--name needs a value/],
-    ['a word too many', () => ['start'], /"start" is not a flag/],
+    ['a positional argument', () => ['start'], /"start" is not a flag/],
     [
       'a URL without scheme',
       () => ['--listen-client-urls=localhost:2379'],
       /--listen-client-urls: .*http:\/\/host:port/,
     ],
-    ['TLS', () => ['--listen-client-urls=https://127.0.0.1:2379'], /--cert-file: is needed for https:/],
-    ['a certificate', () => ['--cert-file=/a'], /--key-file: is required with --cert-file/],
-    ['a bad duration', () => ['--request-timeout=7 parsecs'], /--request-timeout: .*write it as 7s or 500ms/],
-    ['a quota that is no number', () => ['--quota-backend-bytes=1k'], /--quota-backend-bytes: .*whole number of bytes/],
     [
-      'election at the heartbeat',
+      'https without a certificate',
+      () => ['--listen-client-urls=https://127.0.0.1:2379'],
+      /--cert-file: is needed for https:/,
+    ],
+    ['a certificate without a key', () => ['--cert-file=/a'], /--key-file: is required with --cert-file/],
+    ['a bad duration', () => ['--request-timeout=7 parsecs'], /--request-timeout: .*write it as 7s or 500ms/],
+    ['a non-numeric quota', () => ['--quota-backend-bytes=1k'], /--quota-backend-bytes: .*whole number of bytes/],
+    [
+      'an election timeout of one heartbeat',
       () => ['--heartbeat-interval=100', '--election-timeout=100'],
       /--election-timeout: 100 ms is less than five heartbeats .*--election-timeout=500/,
     ],
-    ['a tick too small', () => ['--heartbeat-interval=0'], /--heartbeat-interval: "0" is not a whole number from 1 /],
+    [
+      'a heartbeat interval of 0',
+      () => ['--heartbeat-interval=0'],
+      /--heartbeat-interval: "0" is not a whole number from 1 /,
+    ],
     [
       'from the environment',
       () => [],
@@ -81,18 +89,18 @@ describe('a configuration error is reported in one line, and nothing is created'
       { ETCD_ELECTION_TIMEOUT: '7' },
     ],
     [
-      'a name that stands twice in the list, and a member with one address',
-      () => ['--name=n1', ...anyPeer, three(['n1', 'n1', 'n3'])],
+      'a member with two listed URLs that advertises one',
+      () => ['--name=n1', ...anyPeer, initialCluster(['n1', 'n1', 'n3'])],
       /--initial-cluster: says n1 is at .*:23801,.*:23802, but this member advertises .*:23801; make it and/,
     ],
     [
-      'a file of flags that is not there',
+      'a missing configuration file',
       () => ['--config-file=etcd.yml'],
       /--config-file: etcd.yml does not exist; specify a YAML configuration file/,
     ],
-    ['not in the list', () => ['--name=n9', ...anyPeer, three(['n1', 'n2', 'n3'])], /--initial-cluster: .*n9/],
+    ['not in the list', () => ['--name=n9', ...anyPeer, initialCluster(['n1', 'n2', 'n3'])], /--initial-cluster: .*n9/],
     [
-      'to join a cluster with nothing',
+      'joining without other members',
       () => ['--initial-cluster-state=existing', anyClient, ...anyPeer],
       /--initial-cluster: lists no other member to join/,
     ],
@@ -112,7 +120,7 @@ describe('a configuration error is reported in one line, and nothing is created'
       /--listen-metrics-urls: .* is in use/,
     ],
     [
-      'not our address',
+      'a non-local address',
       () => ['--listen-client-urls=http://192.0.2.1:1', '--advertise-client-urls=http://192.0.2.1:1', ...anyPeer],
       /--listen-client-urls: .* is not an address of this machine/,
     ],
@@ -188,18 +196,18 @@ test('a full quota rejects puts and grants with etcd’s error, allows deletes, 
   if (member === undefined) throw new Error('a cluster of one has one member');
   const connection = openConnection(member.endpoint);
   connections.push(connection);
-  const caller = new TestClient(connection.client);
+  const client = new TestClient(connection.client);
   const health = async (): Promise<unknown> => (await fetch(`http://${member.endpoint}/health`)).json();
   expect(await health()).toEqual({ health: 'true', reason: '' });
-  const short = await caller.grant(2);
-  const long = await caller.grant(3_600);
-  await caller.put('short', 'x', short);
-  await caller.put('long', 'x', long);
+  const short = await client.grant(2);
+  const long = await client.grant(3_600);
+  await client.put('short', 'x', short);
+  await client.put('long', 'x', long);
   const value = Buffer.alloc(100_000, 1);
   let puts = 0;
   let rejection: unknown;
   for (; puts < 20 && rejection === undefined; puts++) {
-    rejection = await caller.put(`fill/${puts}`, value).then(
+    rejection = await client.put(`fill/${puts}`, value).then(
       () => undefined,
       (error: unknown) => error,
     );
@@ -209,27 +217,27 @@ test('a full quota rejects puts and grants with etcd’s error, allows deletes, 
   expect(puts).toBeGreaterThan(8);
   expect(await health()).toEqual({ health: 'false', reason: 'ALARM NOSPACE' });
   expect((await fetch(`http://${member.endpoint}/livez`)).status).toBe(200);
-  await expect(caller.grant(60)).rejects.toEqual(noSpace);
+  await expect(client.grant(60)).rejects.toEqual(noSpace);
 
   // Reads, deletes, revokes and expiry continue.
-  expect(await caller.count('fill/', 'fill0')).toBe(puts - 1);
-  expect(await caller.delete('fill/0')).toBe(1);
-  await caller.revoke(long);
-  expect(await caller.count('long')).toBe(0);
+  expect(await client.count('fill/', 'fill0')).toBe(puts - 1);
+  expect(await client.delete('fill/0')).toBe(1);
+  await client.revoke(long);
+  expect(await client.count('long')).toBe(0);
   const endMs = performance.now() + 15_000;
-  while ((await caller.count('short')) > 0 && performance.now() < endMs) await pause(50);
-  expect(await caller.count('short')).toBe(0);
-  expect(await caller.leases()).toEqual([]);
+  while ((await client.count('short')) > 0 && performance.now() < endMs) await pause(50);
+  expect(await client.count('short')).toBe(0);
+  expect(await client.leases()).toEqual([]);
 
   // History counts until it is compacted, so deleting every key frees nothing yet.
-  expect(await caller.delete('fill/', 'fill0')).toBe(puts - 2);
-  await expect(caller.put('again')).rejects.toEqual(noSpace);
+  expect(await client.delete('fill/', 'fill0')).toBe(puts - 2);
+  await expect(client.put('again')).rejects.toEqual(noSpace);
   expect(await health()).toEqual({ health: 'false', reason: 'ALARM NOSPACE' });
   // The alarm survives a restart.
   await member.stop('SIGTERM');
   member.start();
   await cluster.ready(60_000);
-  await expect(insist(() => caller.count('fill/', 'fill0'))).resolves.toBe(0);
-  await expect(caller.put('again')).rejects.toEqual(noSpace);
+  await expect(insist(() => client.count('fill/', 'fill0'))).resolves.toBe(0);
+  await expect(client.put('again')).rejects.toEqual(noSpace);
   expect(residentBytes(member.pid)).toBeLessThan(600 * 1024 * 1024);
 });

@@ -36,8 +36,8 @@ function connectTo(member: MemberProcess): TestClient {
   return new TestClient(connection.client);
 }
 
-const namesAt = async (member: MemberProcess) => (await listMembers(member)).map(({ name }) => name).sort();
-const formatOf = ({ dataDir }: MemberProcess): string =>
+const listNames = async (member: MemberProcess) => (await listMembers(member)).map(({ name }) => name).sort();
+const readFormatLine = ({ dataDir }: MemberProcess): string =>
   readFileSync(join(dataDir, 'member', 'IDENTITY'), 'latin1').split('\n')[0] ?? '';
 
 test('a removed follower and a removed leader stop permanently, and the last member serves', {
@@ -48,10 +48,10 @@ test('a removed follower and a removed leader stop permanently, and the last mem
   const [one, two] = cluster.members.filter((member) => member !== leader) as [MemberProcess, MemberProcess];
   await connectTo(leader).put('before');
   // A new cluster upgrades its data format once all members are connected.
-  await vi.waitFor(() => expect(formatOf(leader)).toBe('leasehold identity format 5'), 5_000);
+  await vi.waitFor(() => expect(readFormatLine(leader)).toBe('leasehold identity format 5'), 5_000);
 
   await cluster.shrink(two, one);
-  expect(await namesAt(two)).toEqual([leader.name, two.name].sort());
+  expect(await listNames(two)).toEqual([leader.name, two.name].sort());
   expect(one.logTail(50)).toContain('this member was removed from its cluster');
   await retryChange(() => connectTo(two).put('between'));
 
@@ -85,7 +85,7 @@ test('a replaced member that restarts at another address exits and keeps its dat
   await waitForExit(old).finally(() => old.stop('SIGKILL'));
   expect(old.exits).toEqual(['0']);
   expect(old.logTail()).toContain(`removed from its cluster; its data remains in ${dead.dataDir}`);
-  expect(formatOf(dead)).toContain('identity format');
+  expect(readFormatLine(dead)).toContain('identity format');
 
   await two.stop('SIGKILL');
   await retryChange(() => connectTo(fresh).put('with two of three'));

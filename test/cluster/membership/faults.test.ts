@@ -137,7 +137,7 @@ test('a promoted voter that lost its disk waits for a leader and is then rejecte
       throw error;
     });
   });
-  await connectTo(leader).put('told by two, of whom one loses its disk');
+  await connectTo(leader).put('stored by two members');
   await Promise.all([leader.stop('SIGKILL'), fresh.stop('SIGKILL')]);
   rmSync(fresh.dataDir, { recursive: true });
   lagging.signal('SIGCONT');

@@ -50,33 +50,33 @@ test('the survivor forms a new cluster and grows; the flag applies once, and the
   const cluster = await DynamicCluster.start();
   open.push(cluster);
   const [one, two, last] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
-  const caller = connectTo(last);
-  await retryChange(() => caller.grant(5_000, 77n));
-  for (let i = 0; i < 50; i++) await caller.put(`k${i}`, 'x', i % 2 === 0 ? 77n : 0n);
+  const client = connectTo(last);
+  await retryChange(() => client.grant(5_000, 77n));
+  for (let i = 0; i < 50; i++) await client.put(`k${i}`, 'x', i % 2 === 0 ? 77n : 0n);
   await post(last, 'auth/user/add', { name: 'ada', password: 'secret' });
   const before = await readHeader(last);
   await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
 
-  const alone = withFlag(last);
-  alone.start();
-  cluster.members = [alone];
-  const after = await readHeader(alone);
+  const survivor = withFlag(last);
+  survivor.start();
+  cluster.members = [survivor];
+  const after = await readHeader(survivor);
   expect(after.revision).toBe(before.revision);
   expect(after.cluster_id).not.toBe(before.cluster_id);
-  expect((await listMembers(alone)).map(({ name }) => name)).toEqual([last.name]);
-  expect(alone.logTail(100)).toMatch(/created a new one-member cluster without n\d, n\d; they must not start/);
-  const { ttl, granted, keys } = await connectTo(alone).timeToLive(77n);
+  expect((await listMembers(survivor)).map(({ name }) => name)).toEqual([last.name]);
+  expect(survivor.logTail(100)).toMatch(/created a new one-member cluster without n\d, n\d; they must not start/);
+  const { ttl, granted, keys } = await connectTo(survivor).timeToLive(77n);
   expect([granted, keys.length, ttl > 4_900]).toEqual([5_000, 25, true]);
-  expect(await post(alone, 'auth/user/list')).toContain('ada');
-  await connectTo(alone).put('k after');
+  expect(await post(survivor, 'auth/user/list')).toContain('ada');
+  await connectTo(survivor).put('k after');
 
   const [clientPort = 0, peerPort = 0] = await freePorts(2);
-  const fresh = await cluster.grow(alone, { clientPort, peerPort });
-  await alone.stop('SIGKILL');
-  alone.start();
-  await retryChange(() => connectTo(alone).put('k again'));
-  expect(alone.logTail(100)).toContain('ignored, because the previous start had it too');
-  expect(await listMembers(alone)).toHaveLength(2);
+  const fresh = await cluster.grow(survivor, { clientPort, peerPort });
+  await survivor.stop('SIGKILL');
+  survivor.start();
+  await retryChange(() => connectTo(survivor).put('k again'));
+  expect(survivor.logTail(100)).toContain('ignored, because the previous start had it too');
+  expect(await listMembers(survivor)).toHaveLength(2);
 
   // The two that were lost are a majority of the old cluster.
   one.start();
@@ -86,5 +86,5 @@ test('the survivor forms a new cluster and grows; the flag applies once, and the
   expect(await connectTo(one).count('k', 'l')).toBe(51);
   expect(await connectTo(fresh).count('k', 'l')).toBe(52);
   expect((await readHeader(fresh)).cluster_id).toBe(after.cluster_id);
-  expect([one, two, alone, fresh].map(({ running }) => running)).toEqual([true, true, true, true]);
+  expect([one, two, survivor, fresh].map(({ running }) => running)).toEqual([true, true, true, true]);
 });

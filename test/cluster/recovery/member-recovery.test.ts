@@ -61,23 +61,23 @@ function connectTo(member: MemberProcess): TestClient {
 }
 
 /** Grants long leases: one without keys, and the rest with two keys each. */
-async function grantLeases(caller: TestClient, count: number): Promise<ReadonlyMap<bigint, readonly string[]>> {
+async function grantLeases(testClient: TestClient, count: number): Promise<ReadonlyMap<bigint, readonly string[]>> {
   const leases = new Map<bigint, readonly string[]>();
   for (let i = 0; i < count; i++) {
-    const id = await insist(() => caller.grant(3_600));
+    const id = await insist(() => testClient.grant(3_600));
     const keys = i === 0 ? [] : [`lease/${i}/a`, `lease/${i}/b`];
-    for (const key of keys) await insist(() => caller.put(key, 'held', id));
+    for (const key of keys) await insist(() => testClient.put(key, 'held', id));
     leases.set(id, keys);
   }
   return leases;
 }
 
 async function expectLeases(member: MemberProcess, leases: ReadonlyMap<bigint, readonly string[]>): Promise<void> {
-  const caller = connectTo(member);
-  const stored = await insist(() => caller.leases());
+  const testClient = connectTo(member);
+  const stored = await insist(() => testClient.leases());
   expect(new Set(stored)).toEqual(new Set(leases.keys()));
   for (const [id, keys] of leases) {
-    const found = await insist(() => caller.timeToLive(id));
+    const found = await insist(() => testClient.timeToLive(id));
     expect(found.keys).toEqual(keys);
     expect(found.granted).toBe(3_600);
     expect(found.ttl).toBeGreaterThan(3_000);
@@ -96,10 +96,10 @@ async function expectPuts(member: MemberProcess, puts: PutStream): Promise<void>
 }
 
 /** Writes more bytes than the leader's log retains, and then `entries` small values. */
-async function writeBeyondLog(caller: TestClient, entries: number): Promise<void> {
+async function writeBeyondLog(testClient: TestClient, entries: number): Promise<void> {
   const large = Buffer.alloc(mebibyte, 'large');
-  await runConcurrently(beyondLogMebibytes, 4, (i) => insist(() => caller.put(`large/${i}`, large)));
-  await runConcurrently(entries, 64, (i) => insist(() => caller.put(`missed/${i}`, 'y')));
+  await runConcurrently(beyondLogMebibytes, 4, (i) => insist(() => testClient.put(`large/${i}`, large)));
+  await runConcurrently(entries, 64, (i) => insist(() => testClient.put(`missed/${i}`, 'y')));
 }
 
 async function runConcurrently(count: number, concurrency: number, step: (i: number) => Promise<void>): Promise<void> {
@@ -198,9 +198,9 @@ test('members with a lost, damaged or outdated backend catch up while the others
     expect((await settledDigests(cluster)).size).toBe(1);
     for (const member of cluster.members) await expectLeases(member, leases);
     await expectPuts(cluster.members[0] as MemberProcess, puts);
-    const caller = connectTo(cluster.members[1] as MemberProcess);
-    expect(await insist(() => caller.count('missed/', 'missed0'))).toBe(missed);
-    expect(await insist(() => caller.count('large/', 'large0'))).toBe(beyondLogMebibytes);
+    const testClient = connectTo(cluster.members[1] as MemberProcess);
+    expect(await insist(() => testClient.count('missed/', 'missed0'))).toBe(missed);
+    expect(await insist(() => testClient.count('large/', 'large0'))).toBe(beyondLogMebibytes);
   } finally {
     await puts.stop();
     client.close();
@@ -209,8 +209,8 @@ test('members with a lost, damaged or outdated backend catch up while the others
 
 test('a member whose whole data directory is gone refuses to start under its old id', async () => {
   const cluster = await startCluster();
-  const caller = connectTo(cluster.members[0] as MemberProcess);
-  await insist(() => caller.put('a'));
+  const testClient = connectTo(cluster.members[0] as MemberProcess);
+  await insist(() => testClient.put('a'));
   const lost = await pickFollower(cluster);
   const length = logLength(lost);
   await lost.stop('SIGTERM');

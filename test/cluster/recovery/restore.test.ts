@@ -12,7 +12,7 @@ import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
-import { fingerprintOf, RestoredCluster, restore } from '../support/restored-cluster.ts';
+import { hashTree, RestoredCluster, restore } from '../support/restored-cluster.ts';
 
 const keys = 300;
 const leaseSeconds = 5_000;
@@ -30,9 +30,9 @@ function connectTo({ endpoint }: { readonly endpoint: string }): TestClient {
 }
 
 /** Every key with its versions and lease. */
-async function readAllKeys(caller: TestClient): Promise<readonly unknown[]> {
+async function readAllKeys(client: TestClient): Promise<readonly unknown[]> {
   const request = { key: bytes('\0'), rangeEnd: bytes('\0') };
-  const { kvs } = await caller.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
+  const { kvs } = await client.client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, request);
   return kvs;
 }
 
@@ -47,13 +47,13 @@ beforeAll(async () => {
   source = await ProcessCluster.start({ members: 3, proxied: false });
   await source.ready(60_000);
   const leader = await source.leader();
-  const caller = connectTo(leader);
-  await insist(() => caller.grant(leaseSeconds, 77n));
+  const client = connectTo(leader);
+  await insist(() => client.grant(leaseSeconds, 77n));
   for (let i = 0; i < keys; i += 50)
-    await Promise.all(Array.from({ length: 50 }, (_, j) => caller.put(`k/${i + j}`, 'x', j % 2 === 0 ? 77n : 0n)));
-  await caller.put('k/1', 'again');
-  await caller.delete('k/2');
-  before = await readAllKeys(caller);
+    await Promise.all(Array.from({ length: 50 }, (_, j) => client.put(`k/${i + j}`, 'x', j % 2 === 0 ? 77n : 0n)));
+  await client.put('k/1', 'again');
+  await client.delete('k/2');
+  before = await readAllKeys(client);
   snapshot = join(source.directory, 'snapshot.db');
   expect(await runLeasectl(['snapshot', 'save', snapshot, `--endpoints=${leader.endpoint}`])).toMatchObject({
     code: 0,
@@ -79,28 +79,28 @@ describe('leasehold restore', () => {
     // Starting with the flags used for the restore causes no warning.
     for (const member of members) expect(member.logTail(100)).not.toContain('ignored after the first start');
     for (const member of members) {
-      const caller = connectTo(member);
-      expect(await readAllKeys(caller)).toEqual(before);
-      const { ttl, granted, keys: attached } = await caller.timeToLive(77n);
+      const client = connectTo(member);
+      expect(await readAllKeys(client)).toEqual(before);
+      const { ttl, granted, keys: attached } = await client.timeToLive(77n);
       expect([granted, attached.length]).toEqual([leaseSeconds, keys / 2 - 1]);
       expect(ttl).toBeGreaterThan(leaseSeconds - 60);
     }
-    const caller = connectTo(members[0] as MemberProcess);
-    const watch = caller.client.watch();
+    const client = connectTo(members[0] as MemberProcess);
+    const watch = client.client.watch();
     watch.send({ createRequest: { key: bytes('k/1'), startRevision: 5 } });
     expect(await watch.next()).toMatchObject({ created: true });
     expect(await watch.next()).toMatchObject({ canceled: true });
-    await caller.put('new');
-    await caller.revoke(77n);
-    expect(await caller.count('k/', 'k0')).toBe(keys / 2);
+    await client.put('new');
+    await client.revoke(77n);
+    expect(await client.count('k/', 'k0')).toBe(keys / 2);
   });
 
   test('restores from a surviving data directory without modifying it', async () => {
-    const fingerprint = fingerprintOf(survivor.dataDir);
+    const fingerprint = hashTree(survivor.dataDir);
     const cluster = await createCluster(1);
     const [layout] = cluster.layouts;
     const { err, out } = cluster.restore(layout as (typeof cluster.layouts)[0], survivor.dataDir);
-    expect([err, fingerprintOf(survivor.dataDir)]).toEqual(['', fingerprint]);
+    expect([err, hashTree(survivor.dataDir)]).toEqual(['', fingerprint]);
     expect(out).toMatch(/a stopped member, up to index \d+ of term \d+/);
     const { members } = await cluster.start();
     expect(await readAllKeys(connectTo(members[0] as MemberProcess))).toEqual(before);
@@ -112,13 +112,13 @@ describe('leasehold restore', () => {
     expect(cluster.restore(one, snapshot).code).toBe(0);
     expect(cluster.restore(two, snapshot, '--bump-revision=5').code).toBe(0);
     const { members } = cluster.spawnMembers();
-    const refused = (): boolean => members.some((member) => member.logTail(200).includes('cluster id mismatch'));
-    for (let i = 0; i < 200 && !refused(); i++) await pause(50);
-    expect([refused(), members.map(({ running }) => running)]).toEqual([true, [true, true]]);
+    const isRejected = (): boolean => members.some((member) => member.logTail(200).includes('cluster id mismatch'));
+    for (let i = 0; i < 200 && !isRejected(); i++) await pause(50);
+    expect([isRejected(), members.map(({ running }) => running)]).toEqual([true, [true, true]]);
   });
 
   test('leaves an existing member unchanged, and reports each error in one line', async () => {
-    const fingerprint = fingerprintOf(survivor.dataDir);
+    const fingerprint = hashTree(survivor.dataDir);
     const empty = join(source.directory, 'new');
     const cases: readonly (readonly [words: readonly string[], line: RegExp])[] = [
       [
@@ -142,7 +142,7 @@ describe('leasehold restore', () => {
       expect([code, out, err.split('\n').length]).toEqual([1, '', 2]);
       expect(err.replace('leasehold restore: ', '')).toMatch(line);
     }
-    expect([fingerprintOf(survivor.dataDir), restore(snapshot, `--data-dir=${empty}`).code]).toEqual([fingerprint, 0]);
+    expect([hashTree(survivor.dataDir), restore(snapshot, `--data-dir=${empty}`).code]).toEqual([fingerprint, 0]);
     rmSync(empty, { recursive: true });
   });
 });

@@ -12,7 +12,7 @@ import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { historyMissing, releaseProgram } from '../../support/build-release.ts';
 import { oldReleases } from '../../support/old-releases.ts';
 import { insist, openConnection } from '../support/helpers.ts';
-import { fingerprintOf, RestoredCluster } from '../support/restored-cluster.ts';
+import { hashTree, RestoredCluster } from '../support/restored-cluster.ts';
 
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
 let source: ProcessCluster;
@@ -51,7 +51,7 @@ async function expectCompacted({ endpoint }, startRevision) {
 }
 
 /** The members of a new cluster, each restored and started on demand. */
-async function slotsOf(size) {
+async function prepareMembers(size) {
   const cluster = await RestoredCluster.create(size);
   const started = [];
   onTestFinished(async () => {
@@ -83,7 +83,7 @@ beforeAll(async () => {
 afterAll(() => source.stop());
 
 test('revisions rise and old watchers resynchronize after each restore of the same or an older backup', async () => {
-  const first = (await slotsOf(1))[0].restore(backup).start();
+  const first = (await prepareMembers(1))[0].restore(backup).start();
   await put(first, 'newer');
   const newer = await save(first, 'newer.db');
   let highest = await put(first, 'lost');
@@ -92,7 +92,7 @@ test('revisions rise and old watchers resynchronize after each restore of the sa
     [newer, 'newer'],
     [backup, 'oldest'],
   ]) {
-    const member = (await slotsOf(1))[0].restore(file).start();
+    const member = (await prepareMembers(1))[0].restore(file).start();
     const found = await get(member);
     expect(found.value).toBe(value);
     expect(found.revision).toBeGreaterThan(highest);
@@ -102,8 +102,8 @@ test('revisions rise and old watchers resynchronize after each restore of the sa
 });
 
 test('a member that is restored late joins, and when it lags it can be forced without reusing revisions', async () => {
-  const [a, b, c] = await slotsOf(3);
-  const early = [a, b].map((slot) => slot.restore(backup).start());
+  const [a, b, c] = await prepareMembers(3);
+  const early = [a, b].map((member) => member.restore(backup).start());
   await get(early[0]);
   await put(early[0], 'shared');
   const shared = await get(early[1]);
@@ -130,14 +130,14 @@ test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks 
 }, async ({ skip }) => {
   if (historyMissing !== undefined) skip(historyMissing);
   const oldProgram = releaseProgram(oldReleases.find(({ release }) => release === '0.2.0'));
-  const alone = (await slotsOf(1))[0].restore(backup);
-  const fingerprint = fingerprintOf(join(alone.dataDir, 'member'));
+  const alone = (await prepareMembers(1))[0].restore(backup);
+  const fingerprint = hashTree(join(alone.dataDir, 'member'));
   const refused = alone.start([], oldProgram);
   await refused.exited;
   expect(refused.logTail()).toContain('written in data format 6');
-  expect(fingerprintOf(join(alone.dataDir, 'member'))).toBe(fingerprint);
+  expect(hashTree(join(alone.dataDir, 'member'))).toBe(fingerprint);
 
-  const [a, b] = (await slotsOf(2)).map((slot) => slot.restore(backup, '--bump-revision=5'));
+  const [a, b] = (await prepareMembers(2)).map((member) => member.restore(backup, '--bump-revision=5'));
   const old = a.start([], oldProgram);
   const current = b.start(['--bump-revision-on-start']);
   expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });

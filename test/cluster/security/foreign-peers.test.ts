@@ -27,7 +27,7 @@ afterEach(async () => {
 });
 
 /** Three members without proxies, and their ids. */
-async function threeMembers() {
+async function startCluster() {
   const cluster = await ProcessCluster.start({ proxied: false });
   open.push(cluster);
   await cluster.ready(60_000);
@@ -47,7 +47,7 @@ async function threeMembers() {
 }
 
 /** A member of another cluster on the ports of `third`, which is down. */
-function foreignMember(dataDir: string, third: MemberProcess, initialCluster: string): MemberProcess {
+function startForeignMember(dataDir: string, third: MemberProcess, initialCluster: string): MemberProcess {
   const peer = `http://127.0.0.1:${third.peerPort}`;
   const client = `http://127.0.0.1:${third.clientPort}`;
   const member = new MemberProcess(createMemberSpec('n3', third.clientPort, third.peerPort, dataDir), [
@@ -68,10 +68,17 @@ function foreignMember(dataDir: string, third: MemberProcess, initialCluster: st
 test('a member of another cluster at a dead member’s address does not disturb the cluster', {
   timeout: 180_000,
 }, async () => {
-  const { cluster, first, second, third, clusterId, connectTo } = await threeMembers();
+  const { cluster, first, second, third, clusterId, connectTo } = await startCluster();
   await third.stop('SIGKILL');
-  const foreign = foreignMember(join(cluster.directory, 'foreign'), third, `n3=http://127.0.0.1:${third.peerPort}`);
-  await until(() => [first, second].every((member) => /cluster id mismatch/.test(member.logTail(200))), 'both met it');
+  const foreign = startForeignMember(
+    join(cluster.directory, 'foreign'),
+    third,
+    `n3=http://127.0.0.1:${third.peerPort}`,
+  );
+  await until(
+    () => [first, second].every((member) => /cluster id mismatch/.test(member.logTail(200))),
+    'both members log the mismatch',
+  );
   // Long enough for many attempts.
   await pause(3_000);
   await insist(() => connectTo(first).put('after'));
@@ -91,10 +98,10 @@ test('a member of another cluster at a dead member’s address does not disturb 
 
   // A new member with the wrong token logs a warning and waits without creating any data.
   const list = cluster.members.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
-  const misconfigured = foreignMember(join(cluster.directory, 'mistaken'), third, list);
+  const misconfigured = startForeignMember(join(cluster.directory, 'mistaken'), third, list);
   const rejection =
     /"warn".*another --initial-cluster or --initial-cluster-token \(cluster id mismatch: .*\); give all/;
-  await until(() => rejection.test(misconfigured.logTail(50)), 'it is told');
+  await until(() => rejection.test(misconfigured.logTail(50)), 'it logs the rejection');
   await misconfigured.stop('SIGTERM');
   expect(misconfigured.exits).toEqual(['0']);
   expect(existsSync(misconfigured.dataDir)).toBe(false);
@@ -105,7 +112,7 @@ test('a member of another cluster at a dead member’s address does not disturb 
 });
 
 test('impersonating a running member has no effect on it', { timeout: 180_000 }, async () => {
-  const { cluster, first, third, ids, clusterId, connectTo } = await threeMembers();
+  const { cluster, first, third, ids, clusterId, connectTo } = await startCluster();
   const [target, , member] = ids;
   const hello = { protocol: 2, clusterId, member, target, boot: 1_000_000, token: 7n, purpose: 'messages' } as const;
   const impostor = await RawSocket.connected(first.peerPort);
@@ -124,7 +131,7 @@ test('impersonating a running member has no effect on it', { timeout: 180_000 },
 test('impersonating a stopped member affects neither that member nor its peers', {
   timeout: 180_000,
 }, async () => {
-  const { cluster, first, third, ids, clusterId, connectTo } = await threeMembers();
+  const { cluster, first, third, ids, clusterId, connectTo } = await startCluster();
   const [target, , member] = ids;
   await third.stop('SIGKILL');
   // Tells every peer that it was removed. The impostor announces this address for the stopped member.

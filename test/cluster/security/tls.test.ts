@@ -27,7 +27,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
     code: 0,
   });
   const file = (name: string): string => join(home, 'certs', name);
-  const flagsOf = ({ name, clientPort, peerPort, dataDir }: MemberSpec, schemes: Schemes): readonly string[] => {
+  const buildFlags = ({ name, clientPort, peerPort, dataDir }: MemberSpec, schemes: Schemes): readonly string[] => {
     const urls = (port: number): string =>
       (schemes === 'both' ? ['https', 'http'] : [schemes]).map((scheme) => `${scheme}://127.0.0.1:${port}`).join(',');
     const files = [
@@ -51,7 +51,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
   };
   const running = new Map<string, MemberProcess>();
   const start = (layout: MemberSpec, schemes: Schemes): void => {
-    const member = new MemberProcess(layout, flagsOf(layout, schemes));
+    const member = new MemberProcess(layout, buildFlags(layout, schemes));
     member.start();
     running.set(layout.name, member);
   };
@@ -61,7 +61,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
   });
   const pem = (name: string): string => readFileSync(file(`client/${name}`), 'utf8');
   const tls = { ca: pem('ca.crt'), cert: pem('client.crt'), key: pem('client.key') };
-  const clientOf = (endpoints: readonly string[]): Client => {
+  const createClient = (endpoints: readonly string[]): Client => {
     const client = new Client({ endpoints, timeout: '60s', tls, auth: { user: 'svc', password } });
     onTestFinished(() => client.close());
     return client;
@@ -75,7 +75,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
       await member?.exited;
       start(layout, schemes);
       // It serves again, with a quorum, before the next one stops.
-      await clientOf(endpointsOf(scheme, [layout])).put(`app/restarted/${layout.name}`, schemes);
+      await createClient(endpointsOf(scheme, [layout])).put(`app/restarted/${layout.name}`, schemes);
     }
   };
   const leasectl = async (scheme: 'http' | 'https', ...args: readonly string[]): Promise<string> => {
@@ -93,7 +93,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
 
   for (const layout of layouts) start(layout, 'http');
   // The client has both URLs of each member, and its password, from the start.
-  const load = await Load.start(clientOf([...endpointsOf('http'), ...endpointsOf('https')]));
+  const load = await Load.start(createClient([...endpointsOf('http'), ...endpointsOf('https')]));
   await restartAll('both', 'http');
   for (const line of (await leasectl('http', 'member', 'list')).trim().split('\n')) {
     const [id = '', , name] = line.split(', ');
@@ -122,8 +122,8 @@ const password = 'everybody';
 /** The manual's commands that create users and enable authentication. */
 function documentedAuthCommands(): readonly string[] {
   const page = readFileSync(new URL('../../../docs/operate/authentication.md', import.meta.url), 'utf8');
-  const [, typed = ''] = /```\n(leasectl user add root [^`]*auth enable)/.exec(page) ?? [];
-  const commands = typed.split(/\n|&&/).map((line) => line.replace(/#.*/, '').trim());
+  const [, block = ''] = /```\n(leasectl user add root [^`]*auth enable)/.exec(page) ?? [];
+  const commands = block.split(/\n|&&/).map((line) => line.replace(/#.*/, '').trim());
   return commands.filter((line) => line !== '').map((line) => line.replace(/^leasectl /, ''));
 }
 
@@ -161,7 +161,7 @@ class Load {
   /** Stops the load, and asserts that no acknowledged write or lease was lost. */
   async end(): Promise<void> {
     const enough = this.#acknowledged.length + 20;
-    await until(() => this.#acknowledged.length > enough, 'puts go on', 60_000);
+    await until(() => this.#acknowledged.length > enough, 'puts continue', 60_000);
     this.#isStopping = true;
     await this.#puts;
     const keys = new Set((await this.#client.list({ prefix: 'app/' })).items.map(({ keyText }) => keyText));
@@ -175,9 +175,9 @@ test('npm start --tls prints commands that work', { timeout: 60_000 }, async () 
   const [port = 0] = await freePorts(1);
   const output: string[] = [];
   const stop = new AbortController();
-  let serves = (): void => undefined;
+  let onServing = (): void => undefined;
   const served = new Promise<void>((resolve) => {
-    serves = resolve;
+    onServing = resolve;
   });
   const plain = (text: string): string => text;
   const argv = ['--tls', '--members=1', `--base-port=${port}`, `--data-dir=${home}/data`];
@@ -186,7 +186,7 @@ test('npm start --tls prints commands that work', { timeout: 60_000 }, async () 
     toolCommand: 'leasectl',
     log: (line) => {
       output.push(line);
-      if (line.startsWith('Ctrl-C')) serves();
+      if (line.startsWith('Ctrl-C')) onServing();
     },
     logError: (line) => void output.push(line),
     colors: { bold: plain, dim: plain, green: plain, red: plain },

@@ -129,12 +129,12 @@ export class RawSocket {
   }
 
   static async connected(port: number): Promise<RawSocket> {
-    const plain = new RawSocket(port);
+    const raw = new RawSocket(port);
     await new Promise<void>((resolve, reject) => {
-      plain.socket.once('connect', resolve);
-      plain.socket.once('error', reject);
+      raw.socket.once('connect', resolve);
+      raw.socket.once('error', reject);
     });
-    return plain;
+    return raw;
   }
 
   send(raw: Uint8Array | string): void {
@@ -227,7 +227,7 @@ export function residentBytes(pid: number): number {
 export function storagePaths(member: MemberProcess): { readonly backend: string; readonly wal: string } {
   const home = join(member.dataDir, 'member');
   const generation = readdirSync(home).find((name) => name.startsWith('gen-'));
-  if (generation === undefined) throw new Error(`${home} holds no generation`);
+  if (generation === undefined) throw new Error(`${home} has no generation directory`);
   return { backend: join(home, generation, 'image'), wal: join(home, generation, 'log') };
 }
 

@@ -66,7 +66,7 @@ export class RestoredCluster {
 }
 
 /** Hashes the names, contents and modification times of everything under `path`. */
-export function fingerprintOf(path: string): string {
+export function hashTree(path: string): string {
   const hash = createHash('sha256');
   const add = (entry: string): void => {
     const found = statSync(entry);

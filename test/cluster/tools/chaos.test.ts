@@ -15,13 +15,13 @@ const seed = BigInt(process.env['SEED'] ?? 20261122);
 test('killing and partitioning the leader loses no acknowledged write, and no lease expires early or late', async () => {
   const report = await runChaos({
     faults: ['kill', 'drop'],
-    lasts: { rounds: 1 },
+    duration: { rounds: 1 },
     seed,
-    keptLeases: 100,
-    silentLeases: 100,
-    keptTtlSeconds: 15,
-    silentTtlSecondsMin: 5,
-    silentTtlSecondsMax: 12,
+    renewedLeases: 100,
+    expiringLeases: 100,
+    renewedTtlSeconds: 15,
+    expiringTtlSecondsMin: 5,
+    expiringTtlSecondsMax: 12,
     log: () => undefined,
   });
   expect(report.violations).toEqual([]);

@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const child of running.splice(0)) await terminate(child);
 });
 
-async function freeBase(): Promise<number> {
+async function freeBasePort(): Promise<number> {
   for (;;) {
     const [base = 0] = await freePorts(1);
     if (base < 65_000 && (await checkPortsFree(layout({ members: 3, basePort: base, dataDir: home }))) === undefined)
@@ -59,7 +59,7 @@ async function stop(): Promise<void> {
   await terminate(running.pop() as ChildProcess);
 }
 
-async function withClient<T>(port: number, action: (caller: TestClient) => Promise<T>): Promise<T> {
+async function withClient<T>(port: number, action: (client: TestClient) => Promise<T>): Promise<T> {
   const connection = openConnection(`127.0.0.1:${port}`);
   try {
     return await insist(() => action(new TestClient(connection.client)));
@@ -69,9 +69,9 @@ async function withClient<T>(port: number, action: (caller: TestClient) => Promi
 }
 
 test('the launcher reuses its data on any ports', async () => {
-  const [first, other] = [await freeBase(), await freeBase()];
+  const [first, other] = [await freeBasePort(), await freeBasePort()];
   expect(await start(`--base-port=${first}`)).toContain('3 members serve');
-  await withClient(first, (caller) => caller.put('kept'));
+  await withClient(first, (client) => client.put('kept'));
   await stop();
 
   expect(await start('--members=1')).toBe(
@@ -82,12 +82,12 @@ test('the launcher reuses its data on any ports', async () => {
   for (const list of ['kept', 'gone']) {
     if (list === 'gone') for (const name of ['n1', 'n2', 'n3']) rmSync(join(home, name, 'member', 'MEMBERS'));
     expect(await start(`--base-port=${other}`)).toContain(`n3  http://127.0.0.1:${other + 20}`);
-    expect(await withClient(other + 20, (caller) => caller.count('kept'))).toBe(1);
+    expect(await withClient(other + 20, (client) => client.count('kept'))).toBe(1);
     await stop();
   }
 
   // Without --base-port, the original ports are used.
   expect(await start()).toContain(`n3  http://127.0.0.1:${first + 20}`);
-  expect(await withClient(first, (caller) => caller.count('kept'))).toBe(1);
+  expect(await withClient(first, (client) => client.count('kept'))).toBe(1);
   await stop();
 }, 300_000);

@@ -61,8 +61,8 @@ class LauncherRun {
   }
 }
 
-/** Three pairs of ports that are free now. */
-async function freeBase(): Promise<number> {
+/** Returns a base port whose three pairs of ports are free. */
+async function freeBasePort(): Promise<number> {
   for (;;) {
     const server = createServer();
     const base = await listen(server, 0);
@@ -79,7 +79,7 @@ function listen(server: Server, port: number): Promise<number> {
     }),
   );
 }
-const pidOf = (name: string): number => Number(readFileSync(join(dir, name, 'pid'), 'utf8'));
+const readPid = (name: string): number => Number(readFileSync(join(dir, name, 'pid'), 'utf8'));
 function isAlive(pid: number): boolean {
   try {
     return process.kill(pid, 0);
@@ -142,7 +142,7 @@ describe('start', () => {
   it('prints the leader and sample commands, stops on Ctrl-C, and reuses the data', {
     tags: ['slow'],
   }, async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const argv = [`--base-port=${base}`, `--data-dir=${dir}`];
     for (const round of ['first', 'second']) {
       const started = new LauncherRun(argv);
@@ -153,7 +153,7 @@ describe('start', () => {
       expect(text).toContain(
         `etcdctl --endpoints=127.0.0.1:${base},127.0.0.1:${base + 10},127.0.0.1:${base + 20} lease grant 60`,
       );
-      const pids = ['n1', 'n2', 'n3'].map(pidOf);
+      const pids = ['n1', 'n2', 'n3'].map(readPid);
       expect(pids.map(isAlive)).toEqual([true, true, true]);
       expect(text.match(/(?<= pid )\d+/g)).toEqual(pids.map(String));
       started.interrupt();
@@ -166,15 +166,15 @@ describe('start', () => {
   it('reports a dead member with its log and a restart command, and exits when none is left', {
     tags: ['posix'],
   }, async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`]);
     await started.waitForOutput('Ctrl-C stops everything.');
-    process.kill(pidOf('n1'), 'SIGKILL');
+    process.kill(readPid('n1'), 'SIGKILL');
     await started.waitForOutput('restart it with');
     expect(started.lines.slice(-4)[0]).toBe('! n1 ended: signal SIGKILL; 2 of 3 members left');
     expect(started.lines.slice(-4)[2]).toBe('!     member n1 starts fresh');
-    process.kill(pidOf('n2'), 'SIGKILL');
-    process.kill(pidOf('n3'), 'SIGKILL');
+    process.kill(readPid('n2'), 'SIGKILL');
+    process.kill(readPid('n3'), 'SIGKILL');
     expect(await started.ended).toBe(1);
     expect(started.lines.at(-1)).toBe('! leasehold: no member is left');
   });
@@ -182,7 +182,7 @@ describe('start', () => {
   it('the restart command is quoted for the shell', {
     tags: ['posix'],
   }, async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const data = join(dir, "it's mine");
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${data}`]);
     await started.waitForOutput('Ctrl-C stops everything.');
@@ -196,7 +196,7 @@ describe('start', () => {
   });
 
   it('exits if a member dies during startup', async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`], 'die');
     expect(await started.ended).toBe(1);
     const text = started.lines.join('\n');
@@ -206,18 +206,18 @@ describe('start', () => {
   });
 
   it('a second Ctrl-C kills members that do not stop', async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${dir}`], 'stubborn');
     await started.waitForOutput('Ctrl-C stops everything.');
     started.interrupt();
     await started.waitForOutput('stopping');
     started.interrupt();
     await started.ended;
-    expect(['n1', 'n2', 'n3'].map(pidOf).map(isAlive)).toEqual([false, false, false]);
+    expect(['n1', 'n2', 'n3'].map(readPid).map(isAlive)).toEqual([false, false, false]);
   });
 
   it('a port conflict is reported in one line, and nothing is started', async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     const other = createServer();
     await listen(other, base + 11);
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${join(dir, 'd')}`]);
@@ -242,7 +242,7 @@ describe('start', () => {
   });
 
   it('fails if the data directory or one of its parents is a file', async () => {
-    const base = await freeBase();
+    const base = await freeBasePort();
     writeFileSync(join(dir, 'file'), '');
     const started = new LauncherRun([`--base-port=${base}`, `--data-dir=${join(dir, 'file')}`]);
     expect(await started.ended).toBe(1);

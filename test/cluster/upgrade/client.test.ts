@@ -47,7 +47,7 @@ const servers = [
     : [{ name: 'etcd 3.7', reportsCause: false, start: () => EtcdCluster.start([], 1) }]),
 ];
 
-if (!thorough) test('the client with other servers', ({ skip }) => skip('`npm run upgrades` waits for their leases'));
+if (!thorough) test('the client with other servers', ({ skip }) => skip('runs only in `npm run upgrades`'));
 
 describe.each(thorough ? servers : [])('the library on $name', ({ reportsCause, start }) => {
   let cluster: Awaited<ReturnType<typeof start>>;

@@ -53,8 +53,8 @@ async function bumpRevision(cluster: ProcessCluster): Promise<void> {
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
-  const theirs = thorough ? known : oldReleases.filter(({ supportsRollingUpgrade }) => !supportsRollingUpgrade);
-  test.each(theirs)(
+  const tested = thorough ? known : oldReleases.filter(({ supportsRollingUpgrade }) => !supportsRollingUpgrade);
+  test.each(tested)(
     'data of $release in format $data with a truncated WAL is intact after two starts of this release',
     { timeout },
     async (old) => {
@@ -100,7 +100,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
         expect(hashFiles(home), older.release).toEqual(stored);
       }
       await restart(cluster, defaultProgram);
-      expect(await readContents(cluster.endpoints), 'after the refusals').toEqual(before);
+      expect(await readContents(cluster.endpoints), 'after the failed starts').toEqual(before);
     },
   );
 

@@ -16,7 +16,7 @@ export const newerFormats: Readonly<Record<string, (member: MemberProcess) => Pr
   PEERS: (member) => raiseTextFile(join(member.dataDir, 'member', 'PEERS')),
   'the OWNER of the backend': (member) => raiseTextFile(join(storagePaths(member).backend, 'OWNER')),
   'the backend': (member) => raiseBackend(storagePaths(member).backend),
-  'a log': (member) => raiseWal(storagePaths(member).wal),
+  'the WAL': (member) => raiseWal(storagePaths(member).wal),
 };
 
 /** A MEMBERS file in a newer format is ignored and rewritten from the state. */

@@ -19,8 +19,8 @@ import { settledDigests } from '../support/helpers.ts';
 export interface RollingUpgradeOptions {
   /** The `leasehold.js` of each stage. All members start with the first, and switch to each later one in turn. */
   readonly programs: readonly string[];
-  readonly keptLeases: number;
-  readonly silentLeases: number;
+  readonly renewedLeases: number;
+  readonly abandonedLeases: number;
 }
 
 export interface RollingUpgradeReport {
@@ -30,7 +30,7 @@ export interface RollingUpgradeReport {
   readonly pausesMs: readonly number[];
   readonly putsAcknowledged: number;
   readonly renewals: number;
-  readonly silentEnded: number;
+  readonly abandonedExpired: number;
   readonly violations: readonly string[];
 }
 
@@ -47,14 +47,14 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     releases.push(await reportedRelease(cluster));
     const watch = new WatchChecker(watcher, 'put/', violations);
     await watch.started;
-    const kept = new RenewedLeases();
-    await kept.start(load, options.keptLeases, 10);
-    const silent = new ExpiringLeases(load, options.silentLeases, () => 5);
-    await silent.start();
+    const renewed = new RenewedLeases();
+    await renewed.start(load, options.renewedLeases, 10);
+    const abandoned = new ExpiringLeases(load, options.abandonedLeases, () => 5);
+    await abandoned.start();
     const reads = new KeyPoller(load, 'leased/', (keys, sentMs, receivedMs) => {
-      for (const key of kept.keys)
+      for (const key of renewed.keys)
         if (!keys.has(key)) violations.push(`${key} is gone, though its lease is kept alive`);
-      for (const lease of silent.open) {
+      for (const lease of abandoned.live) {
         if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
         lease.expiredMs = receivedMs;
         const early = lease.earliestExpiryMs - receivedMs;
@@ -69,23 +69,23 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
       }
       releases.push(await reportedRelease(cluster));
     }
-    await silent.stop();
+    await abandoned.stop();
     await puts.stop();
     await reads.stop();
-    for (const loss of kept.losses) violations.push(`a kept lease is lost: ${loss}`);
+    for (const loss of renewed.losses) violations.push(`a renewed lease was lost: ${loss}`);
     const stored = new Set(await load.getAll().prefix('put/').keys());
     for (const key of puts.acknowledged) if (!stored.has(key)) violations.push(`${key} was acknowledged and is lost`);
     await watch.waitForKeys(stored);
     watch.close();
-    kept.release();
+    renewed.release();
     const digests = await settledDigests(cluster);
     if (digests.size !== 1) violations.push(`the members' states differ: ${[...digests].join(', ')}`);
     return {
       releases,
       pausesMs,
       putsAcknowledged: puts.acknowledged.length,
-      renewals: kept.renewals,
-      silentEnded: silent.leases.length - silent.open.length,
+      renewals: renewed.renewals,
+      abandonedExpired: abandoned.leases.length - abandoned.live.length,
       violations,
     };
   } catch (error) {

@@ -19,17 +19,17 @@ const load = thorough ? 500 : 50;
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const compatible = oldReleases.filter(({ supportsRollingUpgrade }) => supportsRollingUpgrade);
   test.each(compatible)('rolling upgrade from $release and back, under load', { timeout: 300_000 }, async (old) => {
-    const theirs = releaseProgram(old);
+    const oldProgram = releaseProgram(old);
     const report = await rollingUpgrade({
-      programs: [theirs, defaultProgram, theirs],
-      keptLeases: load,
-      silentLeases: load,
+      programs: [oldProgram, defaultProgram, oldProgram],
+      renewedLeases: load,
+      abandonedLeases: load,
     });
     expect(report.violations).toEqual([]);
     expect(report.releases).toEqual([old.release, ourRelease, old.release]);
     expect(report.putsAcknowledged).toBeGreaterThan(100);
     expect(report.renewals).toBeGreaterThan(50);
-    expect(report.silentEnded).toBeGreaterThan(10);
+    expect(report.abandonedExpired).toBeGreaterThan(10);
     process.stdout.write(`${old.release}: writes paused for ${report.pausesMs.map(Math.round).join(', ')} ms\n`);
   });
 
@@ -39,8 +39,8 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
     async (old) => {
       const report = await rollingUpgrade({
         programs: [releaseProgram(old), defaultProgram],
-        keptLeases: load,
-        silentLeases: load,
+        renewedLeases: load,
+        abandonedLeases: load,
       });
       expect(report.violations).toEqual([]);
       expect(report.putsAcknowledged).toBeGreaterThan(100);

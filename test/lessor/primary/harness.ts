@@ -28,9 +28,9 @@ export class PrimaryHarness {
   }
 
   /** Promotes the primary in a new term. */
-  lead(slices = true): this {
+  lead(finishPromotion = true): this {
     this.primary.promote(++this.term, { index: this.index, term: this.term - 1 }, this.nowMs);
-    while (slices && !this.primary.continuePromotion(this.nowMs));
+    while (finishPromotion && !this.primary.continuePromotion(this.nowMs));
     this.primary.appliedTo(++this.index, this.nowMs);
     return this;
   }

@@ -303,7 +303,7 @@ test('during a sliced promotion nothing expires, but renewals and grants take ef
   expect(harness.primary.stats().promoting).toBe(true);
   expect(harness.primary.continuePromotion(harness.nowMs)).toBe(true);
   harness.limits = { ...harness.limits, leasesPerCommandMax: 1e6, expireCommandsInFlightMax: 1e6 };
-  // Two turns, as one moves a bounded number of slots in the wheel.
+  // This takes two turns, because each moves a bounded number of slots in the timer wheel.
   const first = [...expiredIds(harness.decide()), ...expiredIds(harness.decide())];
   expect(first).toHaveLength(promotionSliceLeasesMax + 1);
   expect(first).not.toContain(last);
@@ -483,7 +483,7 @@ test('a renewal moves the next checkpoint to half the TTL, even if that is earli
   expect(checkpoints(harness)).toHaveLength(2);
 });
 
-test('a healthy lease costs no entry', () => {
+test('a lease that is renewed on time adds no log entry', () => {
   const harness = new PrimaryHarness().lead().grant(1n, 60_000).grant(2n, 5_000);
   for (let i = 0; i < 60; i++) {
     harness.query('a', 1n).query('b', 2n).confirm();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { PrimarySimulation } from './simulation.ts';
 
-/** More seeds, or one: `PRIMARY_SEEDS=100000`, `PRIMARY_SEED=17`. */
+/** `PRIMARY_SEEDS=100000` runs more seeds, and `PRIMARY_SEED=17` runs a single one. */
 const seeds = Number(process.env['PRIMARY_SEEDS'] ?? 4_000);
 const only = process.env['PRIMARY_SEED'];
 

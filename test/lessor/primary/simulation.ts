@@ -12,7 +12,7 @@ import { FakeLeaseTable } from './fake-table.ts';
 
 interface SimEntry {
   readonly term: number;
-  /** Undefined: the empty entry that opens a term. */
+  /** Undefined for the empty entry that opens a term. */
   readonly command: Command | undefined;
   /** For a grant, when its client sent it. */
   readonly sentMs: number;
@@ -22,9 +22,9 @@ interface SentQuery {
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly sentMs: number;
   /** The incarnation that was live when the query was sent. */
-  readonly livingAtSend: number | undefined;
+  readonly liveAtSend: number | undefined;
   /** The number of revocations before the query was sent. */
-  readonly endedAtSend: number;
+  readonly revokedAtSend: number;
 }
 interface Round {
   readonly term: number;
@@ -80,11 +80,11 @@ export class PrimarySimulation {
   readonly #members: Member[];
   readonly #electionRate: number;
   #nowMs = 0;
-  /** The chosen entries. `#truth` is the result of applying them. */
+  /** The chosen entries. `#chosenTable` is the result of applying them. */
   #chosen: SimEntry[] = [];
-  readonly #truth = new FakeLeaseTable();
+  readonly #chosenTable = new FakeLeaseTable();
   /** The earliest legal expiry time of each incarnation. */
-  readonly #floorMs = new Map<number, number>();
+  readonly #earliestExpiryMs = new Map<number, number>();
   readonly #revoked: number[] = [];
   /** The index of each incarnation's grant. */
   readonly #grantedAt = new Map<number, number>();
@@ -170,7 +170,7 @@ export class PrimarySimulation {
     member.term = term;
     this.#demote(member);
   }
-  /** The one with the older term learns the newer one. */
+  /** Raises both members to the newer of their terms. */
   #exchangeTerms(one: Member, other: Member): void {
     this.#observeTerm(one, other.term);
     this.#observeTerm(other, one.term);
@@ -215,41 +215,44 @@ export class PrimarySimulation {
 
   /** Marks entries as stored on a quorum, and checks their effects. */
   #choose(log: SimEntry[]): void {
-    const both = Math.min(log.length, this.#chosen.length);
-    if (log[both - 1] !== this.#chosen[both - 1])
+    const commonLength = Math.min(log.length, this.#chosen.length);
+    if (log[commonLength - 1] !== this.#chosen[commonLength - 1])
       throw new InvariantViolation('the toy Raft chose two entries for one index');
     for (const entry of log.slice(this.#chosen.length)) {
       this.#chosen.push(entry);
       const { command } = entry;
       if (command === undefined) continue;
       if (command.type === 'checkpoint') this.#checkCheckpoints(command);
-      const ended = this.#truth.apply(command, entry.term, noopObserver);
-      for (const incarnation of ended) {
-        const floorMs = this.#floorMs.get(incarnation) ?? 0;
-        if (command.type === 'expire' && this.#nowMs < floorMs) {
-          throw new InvariantViolation(`L1: incarnation ${incarnation} expired ${floorMs - this.#nowMs} ms early`);
+      const revoked = this.#chosenTable.apply(command, entry.term, noopObserver);
+      for (const incarnation of revoked) {
+        const earliestMs = this.#earliestExpiryMs.get(incarnation) ?? 0;
+        if (command.type === 'expire' && this.#nowMs < earliestMs) {
+          throw new InvariantViolation(`L1: incarnation ${incarnation} expired ${earliestMs - this.#nowMs} ms early`);
         }
         this.#revoked.push(incarnation);
       }
       if (command.type === 'expire') {
-        this.coverage.expired += ended.length;
-        this.coverage.dropped += command.leases.length - ended.length;
+        this.coverage.expired += revoked.length;
+        this.coverage.dropped += command.leases.length - revoked.length;
       }
       if (command.type === 'clear') this.coverage.clears++;
       if (command.type === 'grant') {
-        const incarnation = this.#truth.incarnationAt(this.#truth.slotOf(command.id));
+        const incarnation = this.#chosenTable.incarnationAt(this.#chosenTable.slotOf(command.id));
         if (this.#grantedAt.has(incarnation)) continue;
         this.#grantedAt.set(incarnation, this.#chosen.length);
-        this.#floorMs.set(incarnation, Math.max(this.#floorMs.get(incarnation) ?? 0, entry.sentMs + command.ttlMs));
+        this.#earliestExpiryMs.set(
+          incarnation,
+          Math.max(this.#earliestExpiryMs.get(incarnation) ?? 0, entry.sentMs + command.ttlMs),
+        );
       }
     }
   }
   #checkCheckpoints(command: Extract<Command, { type: 'checkpoint' }>): void {
     for (const { id, stamp, remainingMs } of command.leases) {
-      const slot = this.#truth.slotOf(id);
-      if (slot < 0 || this.#truth.stampAt(slot) !== stamp) continue;
+      const slot = this.#chosenTable.slotOf(id);
+      if (slot < 0 || this.#chosenTable.stampAt(slot) !== stamp) continue;
       this.coverage.checkpoints++;
-      if (remainingMs < 1 || remainingMs > this.#truth.grantedMsAt(slot))
+      if (remainingMs < 1 || remainingMs > this.#chosenTable.grantedMsAt(slot))
         throw new InvariantViolation('L6: 1 <= R <= granted');
       if (remainingMs > (this.#checkpoints.get(stamp) ?? Number.POSITIVE_INFINITY))
         throw new InvariantViolation('L6: a checkpoint increased');
@@ -262,7 +265,7 @@ export class PrimarySimulation {
     if (!leader.isPrimary) return;
     const end = { index: leader.log.length, term: leader.log.at(-1)?.term ?? 0 };
     const ttls = [...leader.primary.exportTtls(leader.clock.leaseMs)];
-    const known = ttls.map(({ slot, ...of }) => ({ ...of, slot: follower.table.slotOf(leader.table.idAt(slot)) }));
+    const known = ttls.map(({ slot, ...ttl }) => ({ ...ttl, slot: follower.table.slotOf(leader.table.idAt(slot)) }));
     leader.ttlsSentAt = leader.log.length;
     this.coverage.transfers++;
     if (this.#prng.chance(0.9)) this.#append(leader, follower, true, leader.log.length);
@@ -314,13 +317,13 @@ export class PrimarySimulation {
   }
   #query(leader: Member): void {
     const id = this.#id();
-    const slot = this.#truth.slotOf(id);
+    const slot = this.#chosenTable.slotOf(id);
     const kind = this.#prng.chance(0.9) ? 'keepAlive' : 'timeToLive';
     // A client can know of the grant only once some member knows that it is committed.
-    const incarnation = slot < 0 ? 0 : this.#truth.incarnationAt(slot);
+    const incarnation = slot < 0 ? 0 : this.#chosenTable.incarnationAt(slot);
     const known = Math.max(...this.#members.map(({ commit }) => commit));
-    const livingAtSend = slot >= 0 && (this.#grantedAt.get(incarnation) ?? 0) <= known ? incarnation : undefined;
-    const key: SentQuery = { id, kind, sentMs: this.#nowMs, livingAtSend, endedAtSend: this.#revoked.length };
+    const liveAtSend = slot >= 0 && (this.#grantedAt.get(incarnation) ?? 0) <= known ? incarnation : undefined;
+    const key: SentQuery = { id, kind, sentMs: this.#nowMs, liveAtSend, revokedAtSend: this.#revoked.length };
     this.#queryCount++;
     leader.primary.submit({ key, kind, id, ticket: ++leader.ticket, receiptMs: leader.clock.leaseMs });
   }
@@ -339,10 +342,10 @@ export class PrimarySimulation {
     leader.primary.commitTo(leader.commit);
     for (const { key, response } of leader.primary.takeResponses(leader.clock.leaseMs)) {
       this.#responseCount++;
-      const living = this.#truth.slotOf(key.id);
+      const liveSlot = this.#chosenTable.slotOf(key.id);
       if (response.type === 'gone') {
         this.coverage.gone++;
-        if (living >= 0 && this.#truth.incarnationAt(living) === key.livingAtSend) {
+        if (liveSlot >= 0 && this.#chosenTable.incarnationAt(liveSlot) === key.liveAtSend) {
           throw new InvariantViolation('L2-mirror: "gone" for a lease that was live throughout');
         }
         continue;
@@ -350,10 +353,13 @@ export class PrimarySimulation {
       if (key.kind === 'timeToLive') continue;
       this.coverage.alive++;
       const incarnation = leader.table.incarnationAt(leader.table.slotOf(key.id));
-      if (this.#revoked.indexOf(incarnation) >= 0 && this.#revoked.indexOf(incarnation) < key.endedAtSend) {
-        throw new InvariantViolation('L2: a renewal of a lease that had ended before it was sent');
+      if (this.#revoked.indexOf(incarnation) >= 0 && this.#revoked.indexOf(incarnation) < key.revokedAtSend) {
+        throw new InvariantViolation('L2: a renewal of a lease that was revoked before it was sent');
       }
-      this.#floorMs.set(incarnation, Math.max(this.#floorMs.get(incarnation) ?? 0, key.sentMs + response.remainingMs));
+      this.#earliestExpiryMs.set(
+        incarnation,
+        Math.max(this.#earliestExpiryMs.get(incarnation) ?? 0, key.sentMs + response.remainingMs),
+      );
       if (this.#revoked.includes(incarnation) && this.#nowMs < key.sentMs + response.remainingMs)
         this.#checkLate(incarnation);
     }
@@ -365,11 +371,11 @@ export class PrimarySimulation {
       throw new InvariantViolation(`L1: incarnation ${incarnation} was acknowledged after its expire was chosen`);
   }
   get #expiredIncarnations(): Set<number> {
-    const truth = new FakeLeaseTable();
+    const table = new FakeLeaseTable();
     const incarnations = new Set<number>();
     for (const { command, term } of this.#chosen) {
       if (command === undefined) continue;
-      for (const incarnation of truth.apply(command, term, noopObserver))
+      for (const incarnation of table.apply(command, term, noopObserver))
         if (command.type === 'expire') incarnations.add(incarnation);
     }
     return incarnations;
@@ -393,9 +399,11 @@ export class PrimarySimulation {
     const prng = this.#prng;
     let ms = prng.pick([1, 20, 300, 2_000, 7_000]) * (0.5 + prng.unit());
     // Often stop just before a deadline, where the guarantees have the least margin.
-    const tight = prng.pick(this.#members);
-    const waits = [...this.#floorMs.values()].map((floorMs) => floorMs - this.#nowMs).filter((wait) => wait > 0);
-    if (prng.chance(0.4) && waits.length > 0 && tight.rate > 0)
+    const member = prng.pick(this.#members);
+    const waits = [...this.#earliestExpiryMs.values()]
+      .map((earliestMs) => earliestMs - this.#nowMs)
+      .filter((wait) => wait > 0);
+    if (prng.chance(0.4) && waits.length > 0 && member.rate > 0)
       ms = Math.min(20_000, prng.pick(waits) - prng.unit() * 3);
     if (ms > 0) this.#advance(ms);
   }
@@ -426,9 +434,9 @@ export class PrimarySimulation {
       leader = this.#prng.pick(this.#members);
       this.#elect(leader);
     }
-    const ids = this.#truth.ids;
+    const ids = this.#chosenTable.ids;
     for (const id of ids) {
-      const query = { id, kind: 'keepAlive' as const, sentMs: this.#nowMs, livingAtSend: undefined, endedAtSend: 0 };
+      const query = { id, kind: 'keepAlive' as const, sentMs: this.#nowMs, liveAtSend: undefined, revokedAtSend: 0 };
       this.#queryCount++;
       leader.primary.submit({
         key: query,
@@ -454,8 +462,8 @@ export class PrimarySimulation {
       }
       this.#advance(turn < 10 ? 1 : 240);
     }
-    if (this.#truth.count > 0)
-      throw new InvariantViolation(`L4: ${this.#truth.count} leases outlived their TTL by seconds`);
+    if (this.#chosenTable.count > 0)
+      throw new InvariantViolation(`L4: ${this.#chosenTable.count} leases outlived their TTL by seconds`);
     const { backlog, expiresInFlight, clearsInFlight, blockedLeases } = leader.primary.stats();
     if (backlog + expiresInFlight + clearsInFlight + blockedLeases > 0)
       throw new InvariantViolation('L7: something is still pending');

@@ -1,7 +1,7 @@
 /** Planted bugs in user authorization and peer authentication. */
 import { edit, type Mutant } from '../mutant.ts';
 
-const permits = 'src/state/auth/authorizer.ts';
+const authorizer = 'src/state/auth/authorizer.ts';
 
 export const authMutants: readonly Mutant[] = [
   {
@@ -9,7 +9,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'the failure branch of a txn is not authorized',
     edits: [
       edit(
-        permits,
+        authorizer,
         'for (const branch of [op.success, op.failure])\n          for',
         'for (const branch of [op.success])\n          for',
       ),
@@ -20,7 +20,7 @@ export const authMutants: readonly Mutant[] = [
   {
     id: 'U2',
     what: 'a delete returns previous values without read permission',
-    edits: [edit(permits, ' && (!op.prevKv || this.#mayRead(user, op));', ';')],
+    edits: [edit(authorizer, ' && (!op.prevKv || this.#mayRead(user, op));', ';')],
     caughtBy: ['A1'],
     searches: ['scenario:ruled', 'sim:users'],
   },
@@ -29,8 +29,8 @@ export const authMutants: readonly Mutant[] = [
     what: 'a key may be attached to a lease with keys of others',
     edits: [
       edit(
-        permits,
-        'return lease === NO_LEASE || (yield* this.#coversLease(this.#users.allowed(user).write, lease));',
+        authorizer,
+        'return lease === NO_LEASE || (yield* this.#coversLease(this.#users.effectivePermissions(user).write, lease));',
         'return lease >= NO_LEASE || lease < NO_LEASE;',
       ),
     ],
@@ -42,7 +42,7 @@ export const authMutants: readonly Mutant[] = [
     what: 'credentials stay valid after a password change',
     edits: [
       edit(
-        permits,
+        authorizer,
         "return user?.since === caller.since ? user : 'authOldRevision';",
         "return user !== undefined && user.since >= caller.since ? user : 'authOldRevision';",
       ),
@@ -63,7 +63,7 @@ export const authMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/auth/store.ts',
-        '    this.#roles.set(role.name, role);\n    this.#allowed.clear();',
+        '    this.#roles.set(role.name, role);\n    this.#permissionCache.clear();',
         '    this.#roles.set(role.name, role);',
       ),
     ],

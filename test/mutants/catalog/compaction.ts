@@ -34,8 +34,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       edit(
         compaction,
-        'return Math.min(last.version === 0 ? visited : visited - 1, old);',
-        'return Math.min(visited, old);',
+        'return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);',
+        'return Math.min(visited, countBelowCompacted);',
       ),
     ],
     caughtBy: ['D1', 'K6', 'K1', 'L5', 'L9', 'K2'],

@@ -2,7 +2,7 @@
 import { edit } from '../mutant.ts';
 
 const primary = 'src/lessor/primary/primary.ts';
-const lease = 'src/lessor/apply.ts';
+const leaseApply = 'src/lessor/apply.ts';
 const leaderTasks = 'src/node/leader/leader-tasks.ts';
 const forwards = 'src/node/leader/forward-queue.ts';
 
@@ -30,7 +30,7 @@ export const acceptAllForwards = [
 /** Applies an `expire` without comparing stamps. */
 export const unstampedExpire = [
   edit(
-    lease,
+    leaseApply,
     '    const slot = findStampedSlot(lessor, lease);\n    if (slot === NO_SLOT) continue;\n',
     '    const slot = lessor.slotOf(lease.id);\n    if (slot === NO_SLOT) continue;\n',
   ),

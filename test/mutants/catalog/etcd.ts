@@ -149,12 +149,12 @@ export const etcdMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '    const waiting = this.primary.demote().map((query) => query.key);\n',
-        `    const late = this.primary.blockedRenewals();
+        `    const tookSeveralTurns = this.primary.blockedRenewals();
     const waiting = this.primary
       .demote()
       .map((query) => query.key)
-      .filter((key) => !late.some((one) => one.key === key));
-    this.#late.push(...late);
+      .filter((key) => !tookSeveralTurns.some((one) => one.key === key));
+    this.#late.push(...tookSeveralTurns);
 `,
       ),
       edit(
@@ -164,8 +164,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#isPaused',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#isPaused',
+        '    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#areResponsesPaused',
+        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#areResponsesPaused',
       ),
       edit(
         primary,

@@ -11,7 +11,7 @@ export const healthMutants: readonly Mutant[] = [
     'a member that is cut off keeps renewals waiting',
     'sim:degraded',
     'src/node/requests/client-requests.ts',
-    'this.leaseQueries.abandon(cutOffMs, nowMs);',
+    'this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);',
     '',
   ),
   mutant(
@@ -48,7 +48,7 @@ export const healthMutants: readonly Mutant[] = [
   ),
   mutant(
     'P6',
-    'a slow leader hands over to equally slow followers',
+    'a slow leader transfers leadership to equally slow followers',
     'scenario:all-slow',
     'src/node/health/slow-leader.ts',
     'isOutperformed ? latencyMs : 0',
@@ -56,7 +56,7 @@ export const healthMutants: readonly Mutant[] = [
   ),
   mutant(
     'P7',
-    'a leader with a stuck write hands over to equally slow followers',
+    'a leader with a stuck write transfers leadership to equally slow followers',
     'scenario:all-slow',
     'src/raft/transfer.ts',
     ' && hasFastSuccessor(core, leadership)',

@@ -2,9 +2,9 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const checkpoints = 'src/lessor/primary/checkpoints.ts';
-const lease = 'src/lessor/apply.ts';
+const leaseApply = 'src/lessor/apply.ts';
 /** A checkpoint that is skipped is not scheduled again. */
-const skippedForEver = [
+const noRescheduleAfterSkip = [
   edit(
     checkpoints,
     '      this.#wheel.set(slot, nowMs + checkpointIntervalMs(grantedMs));\n',
@@ -23,7 +23,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a revoke deletes its keys one revision each',
     edits: [
       edit(
-        lease,
+        leaseApply,
         '  for (const key of keys) kv.delete(key, deleteCauses[cause], id);',
         '  for (const key of keys) {\n    kv.delete(key);\n    kv.revisions.commit();\n  }',
       ),
@@ -33,15 +33,15 @@ export const leaseStateMutants: readonly Mutant[] = [
   },
   {
     id: 'M28b',
-    what: 'as M28, and the assert on it is gone',
+    what: 'as M28, with its assertion removed',
     edits: [
       edit(
-        lease,
+        leaseApply,
         '  for (const key of keys) kv.delete(key, deleteCauses[cause], id);',
         '  for (const key of keys) {\n    kv.delete(key);\n    kv.revisions.commit();\n  }',
       ),
       edit(
-        lease,
+        leaseApply,
         "  assert(kv.revisions.current === revision, 'L5: one revoke is one revision, or none');\n",
         "  assert(kv.revisions.current >= revision, 'K2: revisions grow');\n",
       ),
@@ -57,7 +57,7 @@ export const leaseStateMutants: readonly Mutant[] = [
       edit(
         'src/state/mvcc/kv-store.ts',
         '    this.#lessor.attach(version.slot, slot);\n    this.#queueWrite(version);',
-        '    if (before?.hasLease !== true) this.#lessor.attach(version.slot, slot);\n    this.#queueWrite(version);',
+        '    if (previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);\n    this.#queueWrite(version);',
       ),
     ],
     caughtBy: ['L9', 'L5', 'D1', 'K1'],
@@ -81,7 +81,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a checkpoint is not stored',
     edits: [
       edit(
-        lease,
+        leaseApply,
         '    lessor.checkpoint(slot, remainingMs);\n    observer?.onCheckpointed(slot);\n',
         '    if (observer === undefined) return true;\n',
       ),
@@ -92,7 +92,7 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M38',
     what: 'a checkpoint that is skipped once is never scheduled again',
-    edits: skippedForEver,
+    edits: noRescheduleAfterSkip,
     caughtBy: ['L7'],
     searches: ['primary', 'sim:leases'],
     equivalent: {
@@ -105,7 +105,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     id: 'M38b',
     what: 'as M38, checkpoints are compared in whole seconds (as in etcd), and a renewal does not reschedule them',
     edits: [
-      ...skippedForEver,
+      ...noRescheduleAfterSkip,
       edit(
         checkpoints,
         'if (remainingMs >= knownMs) continue;',
@@ -131,7 +131,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a checkpoint is applied without comparing the stamp',
     edits: [
       edit(
-        lease,
+        leaseApply,
         '    const slot = findStampedSlot(lessor, lease);\n    if (slot !== NO_SLOT && update',
         "    const slot = 'remainingMs' in lease ? lessor.slotOf(lease.id) : findStampedSlot(lessor, lease);\n    if (slot !== NO_SLOT && update",
       ),

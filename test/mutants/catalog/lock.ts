@@ -2,7 +2,7 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const queue = 'src/state/lock/queue.ts';
-const locks = ['F3', 'F1', 'F2', 'F4'];
+const lockInvariants = ['F3', 'F1', 'F2', 'F4'];
 
 export const lockMutants: readonly Mutant[] = [
   {
@@ -15,7 +15,7 @@ export const lockMutants: readonly Mutant[] = [
         '',
       ),
     ],
-    caughtBy: locks,
+    caughtBy: lockInvariants,
     searches: ['sim:usual'],
   },
   {
@@ -28,7 +28,7 @@ export const lockMutants: readonly Mutant[] = [
         'first: own === undefined || oldest.kvs[0]?.createRevision === createRevision,',
       ),
     ],
-    caughtBy: locks,
+    caughtBy: lockInvariants,
     searches: ['sim:usual'],
   },
   {

@@ -2,10 +2,10 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const leader = 'src/raft/leader.ts';
-const joining = 'src/node/join.ts';
+const join = 'src/node/join.ts';
 const quorum = 'src/raft/quorum.ts';
 
-export const memberMutants: readonly Mutant[] = [
+export const membershipMutants: readonly Mutant[] = [
   {
     id: 'M13',
     what: 'a leader changes the members before an entry of its own term is committed',
@@ -66,7 +66,7 @@ export const memberMutants: readonly Mutant[] = [
     ],
     caughtBy: ['V1', 'V12', 'R7'],
     searches: ['changes'],
-    without: 'the assert that followers and configuration belong together',
+    without: 'the assertion that the followers match the configuration',
   },
   {
     id: 'M50',
@@ -92,7 +92,7 @@ export const memberMutants: readonly Mutant[] = [
     what: 'a voter restarts with an empty directory',
     edits: [
       edit(
-        joining,
+        join,
         'mayStartEmpty: !membership.configuration.voters.includes(self.id)',
         'mayStartEmpty: self.id !== undefined',
       ),
@@ -105,7 +105,7 @@ export const memberMutants: readonly Mutant[] = [
     what: 'a joining member trusts a member list read without a quorum',
     edits: [
       edit(
-        joining,
+        join,
         "type === 'reached' ? node.machine.configuration : undefined",
         "type === 'reached' ? node.machine.configuration : node.machine.configuration",
       ),

@@ -5,7 +5,7 @@ const core = 'src/raft/core.ts';
 const leader = 'src/raft/leader.ts';
 const follower = 'src/raft/follower.ts';
 const election = 'src/raft/election.ts';
-const rounds = 'src/raft/read-index.ts';
+const readIndex = 'src/raft/read-index.ts';
 const durabilityCheck =
   'if (pending.hardVersion > this.#hardDurable || pending.requiredIndex > this.log.persisted) waiting.push(pending);';
 
@@ -62,7 +62,7 @@ export const raftMutants: readonly Mutant[] = [
   },
   {
     id: 'M04',
-    what: 'the up-to-date check of a vote wants a longer log, not an equal one',
+    what: 'the up-to-date check of a vote rejects an equal log',
     edits: [edit('src/raft/log.ts', '&& lastIndex >= this.lastIndex);', '&& lastIndex > this.lastIndex);')],
     caughtBy: ['V1'],
     searches: ['raft', 'sim:usual'],
@@ -125,7 +125,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M10',
     what: 'a new leader serves reads before an entry of its term is committed',
-    edits: [edit(rounds, '  if (!core.ownTermCommitted) return;\n', '')],
+    edits: [edit(readIndex, '  if (!core.ownTermCommitted) return;\n', '')],
     caughtBy: ['R12', 'K1'],
     searches: ['raft', 'sim:usual'],
   },
@@ -133,7 +133,7 @@ export const raftMutants: readonly Mutant[] = [
     id: 'M10b',
     what: 'a new leader appends no empty entry and serves reads immediately',
     edits: [
-      edit(rounds, '  if (!core.ownTermCommitted) return;\n', ''),
+      edit(readIndex, '  if (!core.ownTermCommitted) return;\n', ''),
       edit(leader, '  core.appendEmpty();\n', ''),
       edit(
         'src/raft/invariants.ts',
@@ -150,7 +150,7 @@ export const raftMutants: readonly Mutant[] = [
     what: 'a response to an earlier quorum round counts for the current one',
     edits: [
       edit(
-        rounds,
+        readIndex,
         'if (current === undefined || round < current.number ||',
         'if (current === undefined || round < 0 ||',
       ),

@@ -68,7 +68,7 @@ export const rareMutants: readonly Mutant[] = [
       edit(
         'src/node/requests/client-requests.ts',
         '    if (message.boot !== this.#boot) return;\n',
-        "    if (message.boot !== this.#boot && message.type === 'forwardRefused') return;\n",
+        "    if (message.boot !== this.#boot && message.type === 'forwardRejection') return;\n",
       ),
     ],
     caughtBy: ['L2-mirror', 'L2', 'L1', 'L11'],
@@ -98,7 +98,7 @@ export const rareMutants: readonly Mutant[] = [
   },
   {
     id: 'X9',
-    what: 'a sweep that was proposed in a term that is lost blocks the next one of the same leader',
+    what: 'a sweep that was lost in an earlier term blocks the next sweep of the same leader',
     edits: [edit('src/node/leader/sweep-scheduler.ts', '    if (term !== this.#term) this.reset();\n', '')],
     caughtBy: ['V6'],
     searches: ['scenario:sweep-of-a-lost-term'],

@@ -5,10 +5,10 @@ import { ignorePendingCheckpoint, noRound } from './edits.ts';
 
 const primary = 'src/lessor/primary/primary.ts';
 const expiry = 'src/lessor/primary/expiry.ts';
-const renewals = 'src/lessor/primary/query-queue.ts';
+const queryQueue = 'src/lessor/primary/query-queue.ts';
 const proposer = 'src/node/proposer.ts';
 /** Allows a deadline to decrease. */
-const noMax = [
+const decreasingDeadline = [
   edit(
     expiry,
     'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, Math.max(deadlineMs, this.#wheel.dueAt(slot)));',
@@ -63,7 +63,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M40',
     what: 'a deadline can decrease',
-    edits: noMax,
+    edits: decreasingDeadline,
     caughtBy: ['L1', 'L3', 'L11'],
     searches: ['primary', 'sim:leases', 'sim:usual'],
   },
@@ -71,9 +71,9 @@ export const renewalMutants: readonly Mutant[] = [
     id: 'M40b',
     what: 'two keep-alives are acknowledged out of order, and the older one shortens the deadline',
     edits: [
-      ...noMax,
+      ...decreasingDeadline,
       edit(
-        renewals,
+        queryQueue,
         'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));',
         'const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end)).reverse();',
       ),

@@ -33,11 +33,11 @@ export const storageMutants: readonly Mutant[] = [
     id: 'M18',
     what: 'an error of a sync is ignored: the write counts as done',
     edits: [
-      edit(memoryWal, '    this.#failed = error;\n    done(error);', '    done();'),
+      edit(memoryWal, '    this.#failure = error;\n    done(error);', '    done();'),
       edit(
         fsWal,
         '      if (error) this.#fail(done, error);\n',
-        '      if (error) this.#runSteps(steps, at + 1, done);\n',
+        '      if (error) this.#runSteps(steps, index + 1, done);\n',
       ),
     ],
     caughtBy: ['S4', 'S1', 'R6', 'R7', 'R13'],

@@ -1,6 +1,6 @@
 /** Tests corruption detection and repair on one node with scripted peers. */
 import { expect, test } from 'vitest';
-import { compareEveryMs } from '../../../src/base/limits.ts';
+import { digestCompareEveryMs } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import type { Command } from '../../../src/state/commands/command.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
@@ -14,9 +14,15 @@ import { commandEntry, NodeHarness } from '../harness.ts';
 const otherDigest = 'f'.repeat(32);
 const grant: Command = { type: 'grant', id: 7n, ttlMs: 60_000 };
 const empty = (index: number, term: number): Entry => ({ index, term, kind: 'empty', payload: new Uint8Array(0) });
-const digestRequest = (index: number, term = 2): PeerMessage => ({ type: 'askDigest', from: 2n, to: 1n, term, index });
+const digestRequest = (index: number, term = 2): PeerMessage => ({
+  type: 'digestRequest',
+  from: 2n,
+  to: 1n,
+  term,
+  index,
+});
 const mismatch = (index: number, digest = otherDigest, term = 2): PeerMessage => ({
-  type: 'otherDigest',
+  type: 'digestMismatch',
   from: 2n,
   to: 1n,
   term,
@@ -31,18 +37,18 @@ const follower = (): NodeHarness => new NodeHarness().follow(2, [empty(2, 2), co
 /** Returns the leader of term 2, which has requested digests for its applied entry 2. */
 function leader(): { harness: NodeHarness; reportDigest: (from: bigint, digest: string) => void; own: string } {
   const harness = new NodeHarness().lead().ack().tick();
-  const request = harness.last('askDigest');
+  const request = harness.last('digestRequest');
   if (request === undefined) throw new Error('no digest was requested');
   const { index, term } = request;
   const reportDigest = (from: bigint, digest: string): void => {
-    harness.receive({ type: 'tellDigest', from, to: 1n, term, index, entryTerm: 2, digest }).tick();
+    harness.receive({ type: 'digestResponse', from, to: 1n, term, index, entryTerm: 2, digest }).tick();
   };
   return { harness, reportDigest, own: harness.node.machine.digest() };
 }
 
 test('D6: a member reports its digest only at exactly the requested index', () => {
   const harness = follower();
-  expect(harness.receive(digestRequest(3)).last('tellDigest')).toMatchObject({
+  expect(harness.receive(digestRequest(3)).last('digestResponse')).toMatchObject({
     to: 2n,
     term: 2,
     index: 3,
@@ -50,10 +56,10 @@ test('D6: a member reports its digest only at exactly the requested index', () =
     digest: harness.node.machine.digest(),
   });
   harness.sent.length = 0;
-  expect(harness.receive(digestRequest(2)).last('tellDigest')).toBeUndefined();
-  expect(harness.receive(digestRequest(4, 1)).last('tellDigest')).toBeUndefined();
+  expect(harness.receive(digestRequest(2)).last('digestResponse')).toBeUndefined();
+  expect(harness.receive(digestRequest(4, 1)).last('digestResponse')).toBeUndefined();
   harness.receive(digestRequest(4)).follow(2, [empty(4, 2), commandEntry(5, 2, { type: 'revoke', id: 7n }, 3n, 2)], 5);
-  const report = harness.last('tellDigest');
+  const report = harness.last('digestResponse');
   expect(report).toMatchObject({ index: 4 });
   expect(report?.digest).not.toBe(harness.node.machine.digest());
 });
@@ -85,7 +91,7 @@ test('D6: a corrupt member rejects clients, stops applying and requests a snapsh
   expect(harness.node.machine.appliedIndex).toBe(3);
   expect(harness.last('appendReply')).toMatchObject({ accepted: true, match: 4, needsSnapshot: true });
   harness.sent.length = 0;
-  expect(harness.receive(digestRequest(3)).last('tellDigest')).toBeUndefined();
+  expect(harness.receive(digestRequest(3)).last('digestResponse')).toBeUndefined();
   expect(harness.diagnostics).toMatchObject([{ type: 'localMismatch', member: 1n, index: 3, majority: otherDigest }]);
 });
 
@@ -95,17 +101,17 @@ test('D6: the leader notifies a member that differs from the majority and raises
   expect(harness.diagnostics).toEqual([]);
   reportDigest(2n, own);
   expect(harness.diagnostics).toMatchObject([{ type: 'peerMismatch', member: 3n, digest: otherDigest, majority: own }]);
-  expect(harness.last('otherDigest')).toMatchObject({ to: 3n, digest: own });
+  expect(harness.last('digestMismatch')).toMatchObject({ to: 3n, digest: own });
   harness.tick().ack();
   expect(harness.node.machine.alarms.list()).toEqual([{ member: 3n, kind: 'corrupt' }]);
 });
 
 test('D6: every dispute triggers memory checks, but only one per minute is logged', () => {
   const { harness, reportDigest } = leader();
-  const disputes = (): number => harness.sent.filter(({ type }) => type === 'otherDigest').length;
+  const disputes = (): number => harness.sent.filter(({ type }) => type === 'digestMismatch').length;
   for (const round of [1, 2]) {
     reportDigest(2n, otherDigest);
-    const untilMs = harness.nowMs + compareEveryMs;
+    const untilMs = harness.nowMs + digestCompareEveryMs;
     while (harness.nowMs <= untilMs) harness.ack().tick();
     expect(disputes()).toBe(round);
   }

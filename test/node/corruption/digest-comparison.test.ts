@@ -1,6 +1,6 @@
 /** Tests when the leader compares digests and which members it declares corrupt. */
 import { expect, test } from 'vitest';
-import { compareEveryMs, compareIdleMs, unverifiedSnapshotDelayMs } from '../../../src/base/limits.ts';
+import { digestCompareEveryMs, digestCompareIdleMs, unverifiedSnapshotDelayMs } from '../../../src/base/limits.ts';
 import { compareRetryMs, DigestComparison } from '../../../src/node/corruption/digest-comparison.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import type { FollowerStatus } from '../../../src/raft/status.ts';
@@ -54,7 +54,7 @@ test('D6: a mismatch requires a majority of voters, to which learners and non-me
   // The learner is checked but has no vote. 9 is not a member.
   expect([report(1n, a), report(4n, b), report(9n, b)]).toEqual([[], [], []]);
   expect(report(2n, a)).toEqual([4n]);
-  expect(comparison.takeDispute(compareEveryMs)).toBeUndefined();
+  expect(comparison.takeDispute(digestCompareEveryMs)).toBeUndefined();
 });
 
 test('D6: reports for another index, entry term or leader term are ignored', () => {
@@ -78,14 +78,14 @@ test('digests are compared at the start of a term, often after new entries or mi
   report(1n, a);
   report(2n, a);
   // Member 3 has not reported.
-  expect([comparison.maybeBeginRound(99 + compareEveryMs), comparison.maybeBeginRound(100 + compareEveryMs)]).toEqual([
-    undefined,
-    10,
-  ]);
+  expect([
+    comparison.maybeBeginRound(99 + digestCompareEveryMs),
+    comparison.maybeBeginRound(100 + digestCompareEveryMs),
+  ]).toEqual([undefined, 10]);
   for (const member of [1n, 2n, 3n]) report(member, a);
-  expect(comparison.maybeBeginRound(99 + compareEveryMs + compareIdleMs)).toBeUndefined();
+  expect(comparison.maybeBeginRound(99 + digestCompareEveryMs + digestCompareIdleMs)).toBeUndefined();
   raft.lastIndex = 11;
-  expect(comparison.maybeBeginRound(99 + compareEveryMs + compareIdleMs)).toBe(11);
+  expect(comparison.maybeBeginRound(99 + digestCompareEveryMs + digestCompareIdleMs)).toBe(11);
   expect(setup(1).comparison.maybeBeginRound(0)).toBeUndefined();
 });
 
@@ -94,25 +94,25 @@ test('D6: a slow voter can settle a dispute, and a mismatch is soon followed by 
   comparison.maybeBeginRound(0);
   expect([report(1n, a), report(2n, b)]).toEqual([[], []]);
   expect(comparison.takeDispute(compareRetryMs)).toBeDefined();
-  expect(comparison.maybeBeginRound(compareEveryMs - 1)).toBeUndefined();
+  expect(comparison.maybeBeginRound(digestCompareEveryMs - 1)).toBeUndefined();
   expect(report(3n, a)).toEqual([2n]);
-  expect(comparison.maybeBeginRound(compareEveryMs)).toBe(10);
+  expect(comparison.maybeBeginRound(digestCompareEveryMs)).toBe(10);
   expect([report(1n, a), report(2n, b), report(3n, a)]).toEqual([[], [], [2n]]);
-  const retryMs = compareEveryMs + compareRetryMs;
+  const retryMs = digestCompareEveryMs + compareRetryMs;
   expect([comparison.maybeBeginRound(retryMs - 1), comparison.maybeBeginRound(retryMs)]).toEqual([undefined, 10]);
 });
 
 const discarded = { needsSnapshot: true, isHealthy: false, stream: 'wanted' } as const;
 const behind = { stream: 'settling' } as const;
-const gone = { isHealthy: false } as const;
+const down = { isHealthy: false } as const;
 
 test.each([
-  ['the dissenter discarded its state and the others cannot report', true, discarded, behind, gone],
+  ['the dissenter discarded its state and the others cannot report', true, discarded, behind, down],
   ['a voter may still report', false, discarded, behind, {}],
-  ['a voter has not been heard yet', false, discarded, behind, { isHealthy: false, isHealthUnknown: true }],
-  ['the dissenter keeps its state', false, {}, behind, gone],
-  ['the dissenter is only unreachable', false, gone, behind, gone],
-  ['the dissenter has only fallen behind', false, behind, behind, gone],
+  ['a voter has not responded yet', false, discarded, behind, { isHealthy: false, isHealthUnknown: true }],
+  ['the dissenter keeps its state', false, {}, behind, down],
+  ['the dissenter is only unreachable', false, down, behind, down],
+  ['the dissenter has only fallen behind', false, behind, behind, down],
 ])('D6: in a dispute where %s, a snapshot may be sent: %s', (_, maySend, ...[second, fourth, fifth]) => {
   const { raft, comparison, report } = setup(5);
   comparison.maybeBeginRound(0);
@@ -125,13 +125,13 @@ test('D6: a dissenter is remembered if it is late in the next round', () => {
   const { raft, comparison, report } = setup(3);
   comparison.maybeBeginRound(0);
   expect([report(1n, a), report(2n, b)]).toEqual([[], []]);
-  comparison.maybeBeginRound(compareEveryMs);
+  comparison.maybeBeginRound(digestCompareEveryMs);
   expect([report(1n, a), report(3n, c)]).toEqual([[], []]);
   raft.followers = [
-    { member: 2n, ...healthy, ...gone },
+    { member: 2n, ...healthy, ...down },
     { member: 3n, ...discarded },
   ];
-  expect(comparison.maySendSnapshot(compareEveryMs)).toBe(false);
+  expect(comparison.maySendSnapshot(digestCompareEveryMs)).toBe(false);
 });
 
 test('D6: snapshots are allowed after a majority agrees or a timeout without reports, but not while digests differ', () => {

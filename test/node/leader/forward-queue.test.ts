@@ -8,7 +8,7 @@ import type { Command } from '../../../src/state/commands/command.ts';
 const self = 1n;
 const from = 2n;
 const revoke: Command = { type: 'revoke', id: 9n };
-const never = (): boolean => false;
+const neverFull = (): boolean => false;
 
 function batch(
   number: number,
@@ -22,29 +22,29 @@ function batch(
 
 test('each batch is accepted once, and only by the leader of its term', () => {
   const forwards = new ForwardQueue();
-  expect(forwards.accept(batch(1), self, undefined, never)).toEqual([]);
-  expect(forwards.accept(batch(1), self, 6, never)).toEqual([]);
+  expect(forwards.accept(batch(1), self, undefined, neverFull)).toEqual([]);
+  expect(forwards.accept(batch(1), self, 6, neverFull)).toEqual([]);
   expect(forwards.queued()).toHaveLength(0);
-  forwards.accept(batch(1), self, 5, never);
-  forwards.accept(batch(1), self, 5, never);
+  forwards.accept(batch(1), self, 5, neverFull);
+  forwards.accept(batch(1), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(1);
-  forwards.accept(batch(3), self, 5, never);
-  forwards.accept(batch(2), self, 5, never);
-  forwards.accept(batch(2), self, 5, never);
+  forwards.accept(batch(3), self, 5, neverFull);
+  forwards.accept(batch(2), self, 5, neverFull);
+  forwards.accept(batch(2), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(3);
-  forwards.accept(batch(1, { boot: 2 }), self, 5, never);
+  forwards.accept(batch(1, { boot: 2 }), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(4);
-  forwards.accept(batch(9, { boot: 1 }), self, 5, never);
+  forwards.accept(batch(9, { boot: 1 }), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(4);
 });
 
 test('a duplicate older than the window of remembered batches is ignored', () => {
   const forwards = new ForwardQueue();
   for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++)
-    forwards.accept(batch(number), self, 5, never);
+    forwards.accept(batch(number), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
   for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++)
-    forwards.accept(batch(number), self, 5, never);
+    forwards.accept(batch(number), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
 });
 
@@ -58,17 +58,17 @@ test('commands of another origin, leader-only commands and garbage are ignored',
   });
   const garbage = Uint8Array.of(1, 2, 3);
   const good = encodeCommand({ origin: { member: from, boot: 1, seq: 4 }, command: revoke });
-  forwards.accept(batch(1, { commands: [foreign, otherBoot, leaderOnly, garbage, good] }), self, 5, never);
+  forwards.accept(batch(1, { commands: [foreign, otherBoot, leaderOnly, garbage, good] }), self, 5, neverFull);
   expect(forwards.queued().map(({ command }) => command)).toEqual([revoke]);
 });
 
 test('commands beyond the count limit are rejected by sequence number', () => {
   const forwards = new ForwardQueue();
   const seqs = Array.from({ length: forwardedCommandsMax + 2 }, (_, i) => i + 1);
-  const rejections = forwards.accept(batch(1, {}, seqs), self, 5, never);
+  const rejections = forwards.accept(batch(1, {}, seqs), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(forwardedCommandsMax);
   expect(rejections).toMatchObject([
-    { type: 'forwardRefused', to: from, term: 5, reason: 'overloaded', seqs: seqs.slice(-2) },
+    { type: 'forwardRejection', to: from, term: 5, reason: 'overloaded', seqs: seqs.slice(-2) },
   ]);
   forwards.dequeue(forwardedCommandsMax);
   expect(forwards.queued()).toHaveLength(0);
@@ -84,15 +84,15 @@ test('commands beyond the byte limit are rejected until others are proposed', ()
     return batch(seq, { commands: [encodeCommand({ origin, command })] });
   };
   const capacity = Math.ceil(forwardedBytesMax / (1024 * 1024));
-  for (let seq = 1; seq <= capacity; seq++) expect(forwards.accept(large(seq), self, 5, never)).toEqual([]);
-  expect(forwards.accept(large(capacity + 1), self, 5, never)).toMatchObject([
+  for (let seq = 1; seq <= capacity; seq++) expect(forwards.accept(large(seq), self, 5, neverFull)).toEqual([]);
+  expect(forwards.accept(large(capacity + 1), self, 5, neverFull)).toMatchObject([
     { reason: 'overloaded', seqs: [capacity + 1] },
   ]);
   forwards.dequeue(1);
-  expect(forwards.accept(large(capacity + 2), self, 5, never)).toEqual([]);
-  expect(forwards.accept(large(capacity + 3), self, 5, never)).toMatchObject([{ seqs: [capacity + 3] }]);
+  expect(forwards.accept(large(capacity + 2), self, 5, neverFull)).toEqual([]);
+  expect(forwards.accept(large(capacity + 3), self, 5, neverFull)).toMatchObject([{ seqs: [capacity + 3] }]);
   forwards.clear();
-  expect(forwards.accept(large(capacity + 4), self, 5, never)).toEqual([]);
+  expect(forwards.accept(large(capacity + 4), self, 5, neverFull)).toEqual([]);
 });
 
 test('S5: commands that lack space are rejected, and the rest of the batch is accepted', () => {

@@ -9,28 +9,28 @@ import { MachineDriver, put, txn } from '../../state/support/commands.ts';
 import { commandEntry, NodeHarness } from '../harness.ts';
 
 /** Returns a compacted state that needs `sweeps` sweeps. */
-function compactedState(sweeps: number): { machine: StateMachine; feeder: MachineDriver; last: number } {
+function compactedState(sweeps: number): { machine: StateMachine; driver: MachineDriver; last: number } {
   const machine = new StateMachine();
-  const feeder = new MachineDriver(machine);
+  const driver = new MachineDriver(machine);
   const puts = Array.from({ length: 100 }, (_, i) => put(`k${i}`, 'v'));
-  for (let i = 0; i < (sweeps * sweepChangesMax) / 100; i++) feeder.do(txn([], puts));
+  for (let i = 0; i < (sweeps * sweepChangesMax) / 100; i++) driver.do(txn([], puts));
   const last = machine.revision;
-  feeder.do({ type: 'compact', revision: last });
-  return { machine, feeder, last };
+  driver.do({ type: 'compact', revision: last });
+  return { machine, driver, last };
 }
 
 test('sweeps are proposed one at a time, with pauses', () => {
-  const { machine, feeder } = compactedState(3);
+  const { machine, driver } = compactedState(3);
   const sweeps = new SweepScheduler(machine);
   const first = sweeps.decide(5, 0);
   expect(first?.type).toBe('sweep');
   expect(sweeps.decide(5, 10 * sweepEveryMs)).toBeUndefined();
-  if (first !== undefined) feeder.do(first);
+  if (first !== undefined) driver.do(first);
   const second = sweeps.decide(5, 10 * sweepEveryMs);
-  if (second !== undefined) feeder.do(second);
+  if (second !== undefined) driver.do(second);
   expect(sweeps.decide(5, 11 * sweepEveryMs - 1)).toBeUndefined();
   const third = sweeps.decide(5, 11 * sweepEveryMs);
-  if (third !== undefined) feeder.do(third);
+  if (third !== undefined) driver.do(third);
   expect(machine.compaction.position).toBeUndefined();
   expect(sweeps.decide(5, 99 * sweepEveryMs)).toBeUndefined();
 });

@@ -45,7 +45,7 @@ test('TTLs that arrive between the election and the promotion are used', () => {
   leases.writeBigInt64BE(7n, 0);
   leases.writeUIntBE(1, 8, 6);
   leases.writeUIntBE(5_000, 14, 6);
-  harness.receive({ type: 'handOver', from: 2n, to: 1n, term: 2, index: 3, entryTerm: 2, leases }).ack().turn();
+  harness.receive({ type: 'ttlTransfer', from: 2n, to: 1n, term: 2, index: 3, entryTerm: 2, leases }).ack().turn();
   for (let ms = 0; ms < 4_900; ms += 20) harness.tick().ack();
   expect(harness.node.machine.leases()).toEqual([7n]);
   for (let ms = 0; ms < 400; ms += 20) harness.tick().ack();
@@ -67,6 +67,6 @@ test('a renewal that reaches the old leader in time survives a leadership transf
     sim.run(5);
     const record = sim.clients.call(0, far, renewal(7n), 4_000);
     sim.run(4_000);
-    expect(record.result, `seed ${seed}`).toMatchObject({ answer: { type: 'alive' } });
+    expect(record.result, `seed ${seed}`).toMatchObject({ response: { type: 'alive' } });
   }
 });

@@ -4,7 +4,7 @@ import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../../../src/node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../../src/node/requests/response.ts';
 
-const holdTimeoutMs = 1_000;
+const electionTimeoutMs = 1_000;
 
 function submit(queries: LeaseQueries, id: bigint, timeoutMs = 5_000, nowMs = 0): ClientLeaseResponse[] {
   const responses: ClientLeaseResponse[] = [];
@@ -15,7 +15,7 @@ const takeUnsentIds = (queries: LeaseQueries, term: number, nowMs = 0): bigint[]
   queries.takeUnsent(term, nowMs).map(({ id }) => id);
 
 test('V3: a query fails at its deadline or after an election timeout without a leader, and the others keep their order', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   const early = submit(queries, 1n, 100);
   const late = submit(queries, 2n, 5_000, 500);
   const later = submit(queries, 3n, 5_000, 600);
@@ -30,7 +30,7 @@ test('V3: a query fails at its deadline or after an election timeout without a l
 });
 
 test('a forwarded query without a response is resent after a quarter of an election timeout, in its original order', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   submit(queries, 1n);
   expect(takeUnsentIds(queries, 5)).toEqual([1n]);
   submit(queries, 2n, 5_000, 200);
@@ -43,7 +43,7 @@ test('a forwarded query without a response is resent after a quarter of an elect
 });
 
 test('under load, queries are resent only after a whole election timeout', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   for (let id = 1n; id <= 1_000n; id++) submit(queries, id);
   takeUnsentIds(queries, 5);
   queries.expire(999, true, true);
@@ -53,7 +53,7 @@ test('under load, queries are resent only after a whole election timeout', () =>
 });
 
 test('duplicate responses are ignored, and a rejected query goes to the next leader immediately', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   const responses = submit(queries, 1n);
   takeUnsentIds(queries, 5);
   queries.onResponse({ seq: 1, type: 'unavailable' }, 10);
@@ -66,13 +66,13 @@ test('duplicate responses are ignored, and a rejected query goes to the next lea
 });
 
 test('queries beyond the limit are rejected immediately', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   for (let i = 0; i < waitingRequestsMax; i++) submit(queries, 1n);
   expect(submit(queries, 2n)).toEqual([{ type: 'unavailable', reason: 'overloaded' }]);
 });
 
 test('a rejected query is retried once per tick, however many rejections arrive', () => {
-  const queries = new LeaseQueries(holdTimeoutMs);
+  const queries = new LeaseQueries(electionTimeoutMs);
   const responses = submit(queries, 7n);
   for (let tick = 0; tick < 5; tick++) {
     expect(queries.takeUnsent(4, tick * 100)).toHaveLength(1);
@@ -88,13 +88,13 @@ test('a rejected query is retried once per tick, however many rejections arrive'
 });
 
 test('V3: rejected queries also fail at their deadline and at shutdown', () => {
-  const late = new LeaseQueries(holdTimeoutMs);
+  const late = new LeaseQueries(electionTimeoutMs);
   const lateResponses = submit(late, 7n);
   late.takeUnsent(4, 0);
   late.onResponse({ seq: 1, type: 'unavailable' }, 1);
   late.expire(5_000, true, true);
   expect(lateResponses).toEqual([{ type: 'unavailable', reason: 'timedOut' }]);
-  const stopped = new LeaseQueries(holdTimeoutMs);
+  const stopped = new LeaseQueries(electionTimeoutMs);
   const stoppedResponses = submit(stopped, 7n);
   stopped.takeUnsent(4, 0);
   stopped.onResponse({ seq: 1, type: 'unavailable' }, 1);
@@ -109,15 +109,15 @@ test('the queries of a batch are queued in order and complete individually', () 
     onResponse: ({ id }: ClientLeaseQuery, response: ClientLeaseResponse) => void responses.push([id, response]),
   };
   const createBatch = (ids: readonly bigint[]): LeaseQueryBatch => {
-    const leaseQueries = new LeaseQueryBatch(5_000);
-    for (const id of ids) leaseQueries.add(new ClientLeaseQuery('keepAlive', id, source));
-    return leaseQueries;
+    const batch = new LeaseQueryBatch(5_000);
+    for (const id of ids) batch.add(new ClientLeaseQuery('keepAlive', id, source));
+    return batch;
   };
-  const queries = new LeaseQueries(holdTimeoutMs);
-  const leaseQueries = createBatch([5n, 6n, 7n]);
-  expect(leaseQueries.taken).toBe(false);
-  queries.submitBatch(leaseQueries, undefined, 0);
-  expect(leaseQueries.taken).toBe(true);
+  const queries = new LeaseQueries(electionTimeoutMs);
+  const batch = createBatch([5n, 6n, 7n]);
+  expect(batch.taken).toBe(false);
+  queries.submitBatch(batch, undefined, 0);
+  expect(batch.taken).toBe(true);
   expect(takeUnsentIds(queries, 4)).toEqual([5n, 6n, 7n]);
   queries.resolve(2, { type: 'gone' });
   queries.resolve(2, { type: 'gone' });

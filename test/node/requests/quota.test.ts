@@ -18,16 +18,22 @@ function startCluster(members: number, quotaBytes?: number): Simulation {
 
 function propose(sim: Simulation, member: SimMember, command: Command): string {
   let response: ProposalResponse | undefined;
-  member.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: (a) => (response = a) });
+  member.enqueue({ type: 'propose', command, timeoutMs: 5_000, reply: (received) => (response = received) });
   expect(sim.runUntil(() => response !== undefined, 6_000)).toBe(true);
   const result = response as ProposalResponse;
   if (result.type === 'unavailable') return result.reason;
-  return result.outcome.ok ? 'ok' : `refused: ${result.outcome.reason}`;
+  return result.outcome.ok ? 'ok' : `rejected: ${result.outcome.reason}`;
 }
 
 function keepAlive(sim: Simulation, member: SimMember, id: bigint): ClientLeaseResponse {
   let response: ClientLeaseResponse | undefined;
-  member.enqueue({ type: 'leaseQuery', kind: 'keepAlive', id, timeoutMs: 5_000, reply: (a) => (response = a) });
+  member.enqueue({
+    type: 'leaseQuery',
+    kind: 'keepAlive',
+    id,
+    timeoutMs: 5_000,
+    reply: (received) => (response = received),
+  });
   expect(sim.runUntil(() => response !== undefined, 6_000)).toBe(true);
   return response as ClientLeaseResponse;
 }
@@ -42,7 +48,7 @@ const disarm = (member: SimMember, kind: AlarmKind = 'noSpace'): Command => {
 const followersOf = (sim: Simulation): readonly SimMember[] => sim.members.filter((member) => member !== sim.leader);
 
 const low = { type: 'diskSpace', freeBytes: 10, reserveBytes: 11 } as const;
-const lower = { ...low, freeBytes: 5 };
+const veryLow = { ...low, freeBytes: 5 };
 const enough = { ...low, freeBytes: 11 };
 
 describe('the quota', () => {
@@ -70,13 +76,13 @@ describe('the quota', () => {
     const sim = startCluster(3, 4_000);
     const [follower] = followersOf(sim) as [SimMember];
     expect(propose(sim, follower, put('k', 'v'.repeat(1_500)))).toBe('ok');
-    const again = put('k', '', { ignoreValue: true });
-    expect(propose(sim, follower, again)).toBe('ok');
-    const inner: Command = { type: 'txn', compares: [], success: [], failure: [again] };
+    const rewrite = put('k', '', { ignoreValue: true });
+    expect(propose(sim, follower, rewrite)).toBe('ok');
+    const inner: Command = { type: 'txn', compares: [], success: [], failure: [rewrite] };
     expect(propose(sim, follower, { ...inner, failure: [], success: [inner] })).toBe('noSpace');
     expect(propose(sim, follower, disarm(follower))).toBe('ok');
     expect(propose(sim, follower, put('small', ''))).toBe('ok');
-    expect(propose(sim, follower, again)).toBe('noSpace');
+    expect(propose(sim, follower, rewrite)).toBe('noSpace');
   });
 
   test('raises the alarm at apply if concurrent commands exceed it together', () => {
@@ -125,7 +131,7 @@ describe('a disk down to its reserve', () => {
     const leader = sim.leader as SimMember;
     const [follower, other] = followersOf(sim) as [SimMember, SimMember];
     expect(propose(sim, other, { type: 'grant', id: 1n, ttlMs: 60_000 })).toBe('ok');
-    follower.enqueue(lower);
+    follower.enqueue(veryLow);
     expect(propose(sim, follower, put('b', ''))).toBe('noSpace');
     sim.run(500);
     const entries = leader.node?.raft.lastIndex;
@@ -142,11 +148,11 @@ describe('a disk down to its reserve', () => {
   test('raises a disarmed alarm again until space is freed', () => {
     const sim = startCluster(3);
     const [follower] = followersOf(sim) as [SimMember];
-    follower.enqueue(lower);
+    follower.enqueue(veryLow);
     sim.run(500);
     expect(propose(sim, sim.leader as SimMember, disarm(follower))).toBe('ok');
     expect(alarms(sim.leader as SimMember)).toEqual([]);
-    follower.enqueue(lower);
+    follower.enqueue(veryLow);
     sim.run(500);
     expect(alarms(sim.leader as SimMember)).toEqual([`${follower.id}/noSpace`]);
     follower.enqueue(enough);
@@ -209,8 +215,8 @@ test('C50: no expiry is proposed during a CORRUPT alarm, and overdue leases expi
   sim.run(10_000);
   expect(leader.node?.machine.leases()).toEqual([1n, 2n]);
   expect((leader.node?.raft.lastIndex as number) - (entries as number)).toBeLessThan(5);
-  expect(propose(sim, leader, put('b', ''))).toBe('refused: corrupt');
-  expect(propose(sim, leader, { type: 'revoke', id: 2n })).toBe('refused: corrupt');
+  expect(propose(sim, leader, put('b', ''))).toBe('rejected: corrupt');
+  expect(propose(sim, leader, { type: 'revoke', id: 2n })).toBe('rejected: corrupt');
   expect(keepAlive(sim, leader, 2n)).toMatchObject({ type: 'alive' });
   expect(propose(sim, leader, disarm(leader, 'corrupt'))).toBe('ok');
   sim.run(200);

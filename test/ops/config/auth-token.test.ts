@@ -27,5 +27,5 @@ test.each([
   ['jwt,ttl', '"ttl" is not an option of the form name=value, such as ttl=5m'],
 ])('--auth-token=%s is rejected', (text, message) => {
   const line = expect.stringContaining(`leasehold: --auth-token (from ETCD_AUTH_TOKEN): ${message}`);
-  expect(readConfig([], { ETCD_AUTH_TOKEN: text })).toEqual({ type: 'refused', exitCode: 1, line });
+  expect(readConfig([], { ETCD_AUTH_TOKEN: text })).toEqual({ type: 'error', exitCode: 1, line });
 });

@@ -14,7 +14,7 @@ function config(argv: readonly string[], env: Record<string, string> = {}): Memb
 }
 function errorFor(argv: readonly string[], env: Record<string, string> = {}): string {
   const result = readConfig(argv, env);
-  if (result.type !== 'refused') throw new Error(`not refused: ${argv.join(' ')}`);
+  if (result.type !== 'error') throw new Error(`not rejected: ${argv.join(' ')}`);
   expect(result.line).not.toContain('\n');
   expect(result.exitCode).toBeGreaterThan(0);
   return result.line;
@@ -55,7 +55,7 @@ describe('valid configurations', () => {
       requestTimeoutMs: 7_000,
       watchProgressMs: 600_000,
       slowTurnMs: 100,
-      slowCallMs: 300,
+      slowRequestMs: 300,
       scrubIntervalMs: 86_400_000,
       jsonGateway: true,
       console: true,
@@ -213,7 +213,7 @@ describe('valid configurations', () => {
     ],
   ])('invalid auto-compaction: %s', (flags, message) => {
     const result = readConfig(flags.split(' '), {});
-    expect(result.type === 'refused' ? result.line : result.type).toContain(message);
+    expect(result.type === 'error' ? result.line : result.type).toContain(message);
   });
 
   it('warns about ignored settings and unauthenticated client ports', () => {

@@ -25,7 +25,7 @@ function read(text: string | Uint8Array, argv: readonly string[] = [], env: Reco
 }
 function errorFor(text: string): string {
   const result = readConfig(['--config-file', writeConfig(text)], {});
-  if (result.type !== 'refused') throw new Error(`not refused: ${text}`);
+  if (result.type !== 'error') throw new Error(`not rejected: ${text}`);
   expect(result.line).not.toContain('\n');
   return result.line.replaceAll(home + sep, '/');
 }
@@ -82,16 +82,16 @@ listen-client-urls: [http://127.0.0.1:1, http://127.0.0.1:2]
 
   it.each<[string, (text: string) => string | Uint8Array]>([
     ['a byte-order mark', (text) => `\uFEFF${text}`],
-    ['line ends of Windows', (text) => text.replaceAll('\n', '\r\n')],
-    ['line ends of old Macs', (text) => text.replaceAll('\n', '\r')],
+    ['CRLF line endings', (text) => text.replaceAll('\n', '\r\n')],
+    ['CR line endings', (text) => text.replaceAll('\n', '\r')],
     ['UTF-16', (text) => Buffer.from(`\uFEFF${text}`, 'utf16le')],
-    ['blanks of a web page', (text) => text.replace(': ', ':\u00a0').replaceAll('  ', '\u00a0\u00a0')],
+    ['non-breaking spaces', (text) => text.replace(': ', ':\u00a0').replaceAll('  ', '\u00a0\u00a0')],
     ['a document marker', (text) => `---\n${text}`],
     ['everything in quotes', (text) => text.replaceAll(/: (\S+)$/gm, ': "$1"')],
     ['comments', (text) => text.replaceAll('\n', ' # so\n')],
-  ])('the same with %s', (_what, saved) => {
+  ])('the same with %s', (_what, transform) => {
     const text = 'name: n1\nheartbeat-interval: 50\npeer-transport-security:\n  auto-tls: false\nlog-level: warn\n';
-    expect(read(saved(text))).toEqual(read(text));
+    expect(read(transform(text))).toEqual(read(text));
     expect(read(text)).toMatchObject({ name: 'n1', heartbeatMs: 50, logLevel: 'warn', warnings: [] });
   });
 

@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
-import { openFiles } from '../../../src/platform/proc.ts';
+import { countOpenFiles } from '../../../src/platform/proc.ts';
 
 vi.mock('node:fs', { spy: true });
 
@@ -14,7 +14,7 @@ test.each([
   vi.mocked(readdirSync)
     .mockClear()
     .mockReturnValue(['0', '1', '2', '3'] as never);
-  expect(openFiles()).toBe(count);
+  expect(countOpenFiles()).toBe(count);
   expect(readdirSync).toHaveBeenCalledTimes(lists);
 });
 

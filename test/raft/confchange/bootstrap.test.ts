@@ -77,7 +77,7 @@ describe('membership', () => {
     expect(validateInitialMembers(three)).toBeUndefined();
     expect(validateInitialMembers([])).toContain('no member');
     expect(validateInitialMembers([first, { ...second, id: first.id }])).toContain('the id');
-    expect(validateInitialMembers([first, { ...second, name: 'n1' }])).toContain('called n1');
+    expect(validateInitialMembers([first, { ...second, name: 'n1' }])).toContain('named n1');
     expect(validateInitialMembers([first, { ...second, peerUrls: first.peerUrls }])).toContain('twice');
     expect(validateInitialMembers([{ ...first, peerUrls: [] }])).toContain('no peer URL');
   });

@@ -6,7 +6,7 @@ import { parsePeerUrl } from '../../../src/transport/peer/address.ts';
 import { membership } from '../support/harness.ts';
 
 const origin = { member: 2n, boot: 3, seq: 4 };
-const first = (count: number): Membership => membership(count).membership;
+const initialMembers = (count: number): Membership => membership(count).membership;
 const context = (overrides: Partial<ChangeContext> = {}): ChangeContext => ({
   leader: 1n,
   isHealthy: () => true,
@@ -34,7 +34,7 @@ function membersAfter(count: number, ...changes: readonly MemberChange[]): Membe
     const next = applyConfChange(before, change, context({ learnersMax: 9 }), origin);
     if (typeof next === 'string') throw new Error(`${change.action}: ${next}`);
     return next;
-  }, first(count));
+  }, initialMembers(count));
 }
 
 describe('membership changes', () => {
@@ -71,11 +71,17 @@ describe('membership changes', () => {
     ['bad URLs before an unknown id', 3, update(9n, []), 'badMemberUrls'],
     ['an unknown id', 3, remove(9n), 'memberNotFound'],
     ['an existing id', 3, add(3n, false, 'http://x:1'), 'memberExists'],
-    ['a voter to promote', 3, promote(3n), 'memberNotLearner'],
-    ['the last voter', 1, remove(1n), 'notEnoughStarted'],
-    ['a live voter beside a dead one', 3, remove(2n), 'unhealthy', { isHealthy: only(2n) }],
-    ['a live voter beside one that came back just now', 3, remove(2n), 'unhealthy', { isStable: only(2n) }],
-    ['the leader beside one that came back just now', 3, remove(1n), 'unhealthy', { isStable: only(2n) }],
+    ['promoting a voter', 3, promote(3n), 'memberNotLearner'],
+    ['removing the last voter', 1, remove(1n), 'notEnoughStarted'],
+    ['removing a live voter while another is dead', 3, remove(2n), 'unhealthy', { isHealthy: only(2n) }],
+    [
+      'removing a live voter while another has only just reconnected',
+      3,
+      remove(2n),
+      'unhealthy',
+      { isStable: only(2n) },
+    ],
+    ['removing the leader while a voter has only just reconnected', 3, remove(1n), 'unhealthy', { isStable: only(2n) }],
   ];
   test('every accepted URL can be dialed', () => {
     const urls = [
@@ -88,20 +94,20 @@ describe('membership changes', () => {
       'unix://',
       'http://a',
     ];
-    const passes = urls.filter(
-      (url) => applyConfChange(first(1), add(9n, false, url), context(), origin) !== 'badMemberUrls',
+    const accepted = urls.filter(
+      (url) => applyConfChange(initialMembers(1), add(9n, false, url), context(), origin) !== 'badMemberUrls',
     );
-    expect(passes).toEqual(urls.slice(0, 3));
-    for (const url of passes) parsePeerUrl(url);
+    expect(accepted).toEqual(urls.slice(0, 3));
+    for (const url of accepted) parsePeerUrl(url);
   });
 
   test.each(rejections)('rejects %s', (_, count, change, reason, overrides) => {
-    expect(applyConfChange(first(count), change, context(overrides), origin)).toBe(reason);
+    expect(applyConfChange(initialMembers(count), change, context(overrides), origin)).toBe(reason);
   });
 
   test('a dead voter can be removed even if the others have only just reconnected', () => {
     const { configuration } = applyConfChange(
-      first(3),
+      initialMembers(3),
       remove(2n),
       context({ isHealthy: only(3n), isStable: only() }),
       origin,
@@ -123,7 +129,7 @@ describe('membership changes', () => {
 
   test('a dead member can be removed, and replaced at its address in either order', () => {
     const dead = { isHealthy: only(2n), isInSync: only(2n) };
-    expect(applyConfChange(first(3), remove(3n), context(dead), origin)).toBeTypeOf('object');
+    expect(applyConfChange(initialMembers(3), remove(3n), context(dead), origin)).toBeTypeOf('object');
     const two = membersAfter(3, remove(3n));
     expect(applyConfChange(two, add(9n, false, 'http://n3:2380'), context(dead), origin)).toBeTypeOf('object');
   });
@@ -142,7 +148,7 @@ describe('membership changes', () => {
     }
   });
 
-  test('the bytes of a changed membership are frozen', () => {
+  test('the encoding of a changed membership is stable', () => {
     const payload = encodeMembership(membersAfter(1, add(2n, false, 'http://b:1')));
     expect(Buffer.from(payload).toString('hex')).toMatchInlineSnapshot(
       `"0201000100000000000000010002000000000000000200010000000000000002006e31010900687474703a2f2f6e3102000000000000000000010a00687474703a2f2f623a31020000000000010002000000000000000200000000000000030000000000040000000000"`,

@@ -22,7 +22,7 @@ const change = (index: number, term: number, voters: readonly MemberId[]): Entry
   payload: members(voters),
 });
 
-/** Leads `count` members, and has committed the first entry of its term, number 2. */
+/** Returns the leader of `count` members, which has committed the first entry of its term at index 2. */
 function leader(count: number): RaftHarness {
   const member = new RaftHarness(initialState(count));
   const peers = Array.from({ length: count - 1 }, (_, i) => BigInt(i + 2));
@@ -38,7 +38,7 @@ const propose = (member: RaftHarness, voters: readonly MemberId[], learners?: re
 const followerIds = (member: RaftHarness) => member.raft.status().followers.map(({ member: id }) => id);
 
 describe('a change of configuration', () => {
-  test('R15: waits for an entry of the own term (M13), and for the change before it (M48)', () => {
+  test('R15: waits for an entry of the current term (M13), and for the previous change (M57)', () => {
     const member = new RaftHarness(initialState(3));
     member.lead([2n, 3n]);
     expect(propose(member, [1n, 2n])).toBe('busy');
@@ -94,7 +94,7 @@ describe('a change of configuration', () => {
     expect(member.raft.commit).toBe(3);
   });
 
-  test('R10: is reverted when its entry is truncated (M49)', () => {
+  test('R10: is reverted when its entry is truncated (M58)', () => {
     const member = new RaftHarness(initialState(3, [change(2, 2, [1n, 2n, 3n, 4n])]));
     expect(member.raft.configuration.voters).toHaveLength(4);
     member.receive({
@@ -104,7 +104,7 @@ describe('a change of configuration', () => {
     expect(member.raft.configuration.voters).toEqual([1n, 2n, 3n]);
   });
 
-  test('a member follows a leader that its own log does not know yet', () => {
+  test('a member follows a leader that is not yet in its configuration', () => {
     const member = new RaftHarness(initialState(3));
     const entries = [change(2, 2, [1n, 2n, 3n, 4n])];
     member.receive({

@@ -67,7 +67,7 @@ export class FakeDisk {
   dropUpTo(index: Index): void {
     if (index <= this.base.index) return;
     const term = this.term(index);
-    if (term === undefined) throw new Error('dropped more than there is');
+    if (term === undefined) throw new Error('cannot drop entries beyond the end of the log');
     this.entries = this.entries.slice(index - this.base.index);
     this.base = { index, term };
   }

@@ -17,12 +17,12 @@ interface Member {
   readonly disk: FakeDisk;
   raft: Raft | undefined;
   boot: number;
-  holding: boolean;
+  holdsWrites: boolean;
   /** The role and term last printed. */
   lastPrinted: string;
   /** The applied entries, formatted. */
   applied: string[];
-  wanted: MemberId[];
+  snapshotTargets: MemberId[];
   installing: { readonly backend: FakeBackend } | undefined;
 }
 
@@ -31,7 +31,7 @@ export function runScenario(text: string): string {
   const scenario = new Scenario();
   const lines: string[] = [];
   for (const line of text.split('\n')) {
-    if (line.startsWith('>')) lines.push(line, ...scenario.play(line.slice(1).trim()).map((out) => `    ${out}`));
+    if (line.startsWith('>')) lines.push(line, ...scenario.run(line.slice(1).trim()).map((out) => `    ${out}`));
     else if (line.startsWith('#') || line === '') lines.push(line);
   }
   return lines.join('\n');
@@ -45,7 +45,7 @@ class Scenario {
   #out: string[] = [];
   #configuration: Configuration = { voters: [], learners: [] };
 
-  play(line: string): string[] {
+  run(line: string): string[] {
     this.#out = [];
     const [name = '', ...args] = line.split(/\s+/);
     const command = this.#commands[name];
@@ -57,7 +57,7 @@ class Scenario {
   readonly #commands: Record<string, (args: string[]) => void> = {
     /** members 3: a new cluster, entry 1 in every log. */
     members: ([count]) => this.#bootstrap(Number(count)),
-    /** tick 1 10: ticks of one member; `all` for every one, in turn. */
+    /** tick 1 10: ticks member 1 ten times. `all` selects every member. */
     tick: ([selector, times]) => {
       for (let i = 0; i < Number(times ?? 1); i++) {
         for (const member of this.#select(selector)) this.#do(member, (raft) => raft.tick());
@@ -82,7 +82,7 @@ class Scenario {
     propose: ([selector, text]) => {
       for (const member of this.#select(selector)) {
         this.#do(member, (raft) => {
-          const proposed = raft.propose('commands', payloadOf(text as string));
+          const proposed = raft.propose('commands', toPayload(text as string));
           this.#print(proposed.type === 'accepted' ? `accepted at ${proposed.index}/${proposed.term}` : proposed.type);
         });
       }
@@ -131,7 +131,7 @@ class Scenario {
       this.#network = [...this.#network.filter((message) => !matches(message)), ...reversed];
     },
     'hold-persist': ([selector]) => {
-      for (const member of this.#select(selector)) member.holding = true;
+      for (const member of this.#select(selector)) member.holdsWrites = true;
     },
     /** Syncs the write in flight. Later ones are held again. */
     persist: ([selector]) => {
@@ -139,7 +139,7 @@ class Scenario {
     },
     release: ([selector]) => {
       for (const member of this.#select(selector)) {
-        member.holding = false;
+        member.holdsWrites = false;
         if (member.disk.pending !== undefined) this.#sync(member);
       }
     },
@@ -147,14 +147,14 @@ class Scenario {
       for (const member of this.#select(selector)) {
         member.raft = undefined;
         member.disk.crash();
-        member.wanted = [];
+        member.snapshotTargets = [];
       }
     },
     restart: ([selector]) => {
       for (const member of this.#select(selector)) {
         member.raft = undefined;
         member.disk.crash();
-        member.holding = false;
+        member.holdsWrites = false;
         this.#start(member);
       }
     },
@@ -210,10 +210,10 @@ class Scenario {
       const idle = {
         raft: undefined,
         boot: 0,
-        holding: false,
+        holdsWrites: false,
         lastPrinted: '',
         applied: [],
-        wanted: [],
+        snapshotTargets: [],
         installing: undefined,
       };
       return { id, disk, ...idle };
@@ -244,7 +244,7 @@ class Scenario {
     for (let ready = raft.takeReady(); ready !== undefined; ready = raft.takeReady()) {
       this.#printRole(member, raft);
       this.#processReady(member, ready);
-      if (member.disk.pending !== undefined && !member.holding && member.installing === undefined) {
+      if (member.disk.pending !== undefined && !member.holdsWrites && member.installing === undefined) {
         member.disk.sync();
         raft.persisted();
       }
@@ -259,7 +259,7 @@ class Scenario {
     if (ready.readState !== undefined)
       this.#print(`${member.id} confirms tickets up to ${ready.readState.upTo}: index ${ready.readState.index}`);
     for (const to of ready.snapshotsWanted) {
-      member.wanted.push(to);
+      member.snapshotTargets.push(to);
       this.#print(`${member.id} wants a snapshot sent to ${to}`);
     }
     for (const entry of ready.committed) member.applied.push(formatEntry(entry));
@@ -305,7 +305,7 @@ class Scenario {
     const raft = sender.raft as Raft;
     if (backend === undefined) throw new Error('there is no backend to send');
     const header: SnapshotHeader = { from: sender.id, to: receiver.id, term: raft.term, meta: backend.meta };
-    sender.wanted = sender.wanted.filter((id) => id !== receiver.id);
+    sender.snapshotTargets = sender.snapshotTargets.filter((id) => id !== receiver.id);
     this.#do(sender, (core) => core.reportSnapshot(receiver.id, backend.meta.index, arrives));
     if (!arrives || receiver.raft === undefined) return;
     const log = receiver.raft.beginInstall(header);
@@ -347,13 +347,13 @@ class Scenario {
 /** Parses `1->2`, `1->*`, `*->2`, or `1` for both directions, into a message filter. */
 function parseRoute(route: string): (message: { readonly from: MemberId; readonly to: MemberId }) => boolean {
   const [from = '', to] = route.split('->');
-  const fits = (word: string, id: MemberId): boolean => word === '*' || word === `${id}`;
-  if (to === undefined) return (message) => fits(from, message.from) || fits(from, message.to);
-  return (message) => fits(from, message.from) && fits(to, message.to);
+  const matches = (pattern: string, id: MemberId): boolean => pattern === '*' || pattern === `${id}`;
+  if (to === undefined) return (message) => matches(from, message.from) || matches(from, message.to);
+  return (message) => matches(from, message.from) && matches(to, message.to);
 }
 
-/** `BIG` is more than one append may carry, so that nothing travels with it. */
-function payloadOf(text: string): Uint8Array {
+/** The text `BIG` yields a payload above the append limit, so that its entry is sent alone. */
+function toPayload(text: string): Uint8Array {
   return text === 'BIG' ? Buffer.from('BIG'.padEnd(appendBytesMax + 1)) : Buffer.from(text);
 }
 
@@ -363,32 +363,32 @@ function formatEntry({ index, term, kind, payload }: Entry): string {
 }
 
 function formatMessage(message: Message): string {
-  const to = `${message.from}->${message.to} ${message.type} term ${message.term}`;
+  const prefix = `${message.from}->${message.to} ${message.type} term ${message.term}`;
   switch (message.type) {
     case 'preVote':
     case 'vote':
-      return `${to} last ${message.lastIndex}/${message.lastTerm}${message.type === 'vote' && message.transfer ? ' transfer' : ''}`;
+      return `${prefix} last ${message.lastIndex}/${message.lastTerm}${message.type === 'vote' && message.transfer ? ' transfer' : ''}`;
     case 'preVoteReply':
     case 'voteReply':
-      return `${to} ${message.granted ? 'yes' : 'no'}`;
+      return `${prefix} ${message.granted ? 'yes' : 'no'}`;
     case 'append':
-      return `${to} after ${message.prevIndex}/${message.prevTerm} [${message.entries.map(formatEntry).join(' ')}] commit ${message.commit} round ${message.round}`;
+      return `${prefix} after ${message.prevIndex}/${message.prevTerm} [${message.entries.map(formatEntry).join(' ')}] commit ${message.commit} round ${message.round}`;
     case 'appendReply': {
-      const what = message.accepted
+      const result = message.accepted
         ? `match ${message.match}`
         : `not ${message.match}, try ${message.hintIndex}/${message.hintTerm}`;
-      return `${to} ${what} round ${message.round}${message.needsSnapshot ? ' needs a snapshot' : ''}`;
+      return `${prefix} ${result} round ${message.round}${message.needsSnapshot ? ' needs a snapshot' : ''}`;
     }
     case 'heartbeat':
-      return `${to} commit ${message.commit} round ${message.round}`;
+      return `${prefix} commit ${message.commit} round ${message.round}`;
     case 'heartbeatReply':
-      return `${to} round ${message.round}${message.needsSnapshot ? ' needs a snapshot' : ''}`;
+      return `${prefix} round ${message.round}${message.needsSnapshot ? ' needs a snapshot' : ''}`;
     case 'timeoutNow':
-      return to;
+      return prefix;
     case 'roundRequest':
-      return to;
+      return prefix;
     case 'roundReply':
-      return `${to} index ${message.index}`;
+      return `${prefix} index ${message.index}`;
   }
 }
 

@@ -22,5 +22,5 @@ export function shorterAppend(): void {
   };
   follower.raft.step(append);
   const { commit } = follower.raft;
-  if (commit > 2) throw new Violation('R5', `commits ${commit}, of which its leader holds no more than 2`);
+  if (commit > 2) throw new Violation('R5', `commits ${commit}, but matches the leader only up to 2`);
 }

@@ -73,12 +73,12 @@ it('members with TLS use separate SRV records', async () => {
 it.each([
   ['no records', ['--discovery-srv=nowhere.test'], 'no SRV records for _etcd-server._tcp.nowhere.test (ENOTFOUND)'],
   [
-    'with TLS',
+    'only TLS records',
     ['--discovery-srv=tls.test'],
     'no SRV records for _etcd-server._tcp.tls.test (ENOTFOUND); they are required for http://',
   ],
   [
-    'of others',
+    'no record for this member',
     ['--discovery-srv=example.test', '--initial-advertise-peer-urls=http://10.0.0.1:9'],
     'none of the SRV records for _etcd-server._tcp.example.test (http://a.example.test:2380, http://b.example.test:2380) is',
   ],
@@ -92,7 +92,7 @@ it('listed and advertised URLs must resolve to the same address', async () => {
     config(`--initial-cluster=default=${listed}`, `--initial-advertise-peer-urls=${advertised}`).initialUrlMismatch;
   const check = (listed: string, advertised: string) => {
     const found = mismatchOf(listed, advertised);
-    if (found === undefined) throw new Error('not disputed');
+    if (found === undefined) throw new Error('expected a mismatch');
     return checkSameAddresses(found, resolveHost, new AbortController().signal);
   };
   expect(mismatchOf('http://LOCALHOST:1', 'http://127.0.0.1:1')).toBeUndefined();

@@ -31,7 +31,7 @@ const bootstrap = (read: MemberConfig): NewMember => foundingMember(initialClust
 const list = '--initial-cluster=n1=http://127.0.0.1:2380,n2=http://h2:1,n3=http://h3:1';
 
 /** The booted state of a new member. `names` maps initial names to those published since. */
-function bootedOf(member: NewMember, names: Readonly<Record<string, string>> = {}): BootResult {
+function fakeBootResult(member: NewMember, names: Readonly<Record<string, string>> = {}): BootResult {
   const { clusterId, memberId, membership } = member;
   const published = membership.members.map(({ id, name }) => ({ id, name: names[name] ?? name, clientUrls: [] }));
   const booted = {
@@ -64,7 +64,7 @@ describe('restart', () => {
   const firstOfThree = () => bootstrap(config('--name=n1', list));
 
   it('takes a missing member list from the flags only if they describe the same cluster', () => {
-    const { identity, membership } = bootedOf(firstOfThree());
+    const { identity, membership } = fakeBootResult(firstOfThree());
     const known = (...flags: string[]) =>
       restartingMember(config(...flags), { identity, membership: undefined }).membership;
     expect(known('--name=n1', list)).toEqual(membership);
@@ -103,12 +103,12 @@ describe('restart', () => {
       ['--peer-dial: ignored for n9, which is not a member'],
     ],
   ])('%s', (_what, flags, patterns) => {
-    const lines = flagConflictWarnings(config(...flags), bootedOf(firstOfThree()));
+    const lines = flagConflictWarnings(config(...flags), fakeBootResult(firstOfThree()));
     expect(lines).toEqual(patterns.map((text) => expect.stringMatching(text)));
   });
 
   it('--peer-dial accepts both initial and published names', () => {
-    const { identity, membership } = bootedOf(firstOfThree());
+    const { identity, membership } = fakeBootResult(firstOfThree());
     const n2 = membership.members.find(({ name }) => name === 'n2')?.id ?? 0n;
     const dialUrls = (dial: string) =>
       peerAddresses(config(`--peer-dial=${dial}`), { ...identity, membership }, new Map([[n2, 'renamed']]))
@@ -120,10 +120,10 @@ describe('restart', () => {
   });
 
   it('rejects an unlisted member, and a single member that needs a snapshot', () => {
-    const one = bootedOf(bootstrap(config()));
+    const one = fakeBootResult(bootstrap(config()));
     expect(() => checkCanParticipate('d', one)).not.toThrow();
     expect(() => checkCanParticipate('d', { ...one, needsSnapshot: true })).toThrow('restore a backup');
-    expect(() => checkCanParticipate('d', { ...bootedOf(firstOfThree()), needsSnapshot: true })).not.toThrow();
+    expect(() => checkCanParticipate('d', { ...fakeBootResult(firstOfThree()), needsSnapshot: true })).not.toThrow();
     const unlisted = { ...one, identity: { ...one.identity, memberId: 7n } };
     expect(() => checkCanParticipate('d', unlisted)).toThrow('has no data: remove it and start again');
     expect(() => checkCanParticipate('d', { ...unlisted, base: { index: 9, term: 1 } })).toThrow(

@@ -7,13 +7,13 @@ import { MachineDriver } from '../../state/support/commands.ts';
 afterEach(() => vi.restoreAllMocks());
 
 function restoredMember(revision) {
-  const feeder = new MachineDriver(new StateMachine());
-  feeder.do({ type: 'bump', revision, onlyIfPending: false });
-  feeder.machine.scalars.set('bumpPending', 1);
-  const member = { state: feeder.machine, barrier: vi.fn(), propose: vi.fn(async (command) => feeder.do(command)) };
+  const driver = new MachineDriver(new StateMachine());
+  driver.do({ type: 'bump', revision, onlyIfPending: false });
+  driver.machine.scalars.set('bumpPending', 1);
+  const member = { state: driver.machine, barrier: vi.fn(), propose: vi.fn(async (command) => driver.do(command)) };
   const log = { info: vi.fn(), warn: vi.fn() };
   const start = (isStopping = () => false) => bumpRevision({ bumpRevisionOnStart: false }, member, log, isStopping);
-  return { feeder, member, log, start };
+  return { driver, member, log, start };
 }
 
 test.each([
@@ -29,9 +29,9 @@ test.each([
 });
 
 test('a bump that timed out but took effect is not repeated', async () => {
-  const { feeder, member, start } = restoredMember(5);
+  const { driver, member, start } = restoredMember(5);
   member.propose.mockImplementationOnce(async (command) => {
-    feeder.do(command);
+    driver.do(command);
     throw new Error('timed out');
   });
   await start();

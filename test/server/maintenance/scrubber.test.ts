@@ -51,9 +51,9 @@ test('with an interval of 0, only a request starts a pass, and stays open until 
   await vi.advanceTimersByTimeAsync(hourMs);
   scrubber.request();
   await vi.advanceTimersByTimeAsync(900);
-  expect(scrubber.hasOpenRequest).toBe(true);
+  expect(scrubber.hasPendingRequest).toBe(true);
   await vi.advanceTimersByTimeAsync(hourMs);
-  expect([scrubber.hasOpenRequest, durationsMs]).toEqual([false, [1_000]]);
+  expect([scrubber.hasPendingRequest, durationsMs]).toEqual([false, [1_000]]);
 });
 
 test('a failed pass does not count, and is retried after a minute', async () => {

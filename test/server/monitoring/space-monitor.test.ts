@@ -37,7 +37,7 @@ function setUp(quotaBytes: number, effective = quotaBytes, requestBytesMax = 1) 
     },
   } as unknown as ConstructorParameters<typeof SpaceMonitor>[0]['node'];
   const monitor = new SpaceMonitor({
-    disks: { space: () => Promise.resolve({ ...disk }) },
+    storage: { space: () => Promise.resolve({ ...disk }) },
     log,
     node,
     config: { dataDir: '/data', quotaBytes, autoCompaction: undefined, requestBytesMax },

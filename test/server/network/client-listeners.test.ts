@@ -10,11 +10,11 @@ import { createListeners } from '../../../src/server/network/client-listeners.ts
 import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
 import { FakeMember } from '../../api/fake-member.ts';
-import { revocation } from '../../support/revocation.ts';
+import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
 
 const ca = newAuthority('CA', 10, Date.now());
-const make = (purpose: 'host' | 'client', name: string): KeyPair =>
+const issueCertificate = (purpose: 'host' | 'client', name: string): KeyPair =>
   newCertificate(ca, { purpose, name, hosts: ['127.0.0.1'], days: 10 }, Date.now());
 
 const [http1, http2] = [
@@ -40,8 +40,12 @@ async function isAccepted(port: number, pair: KeyPair, greeting: string): Promis
 // etcd checked the CRL on only one of its ports (GHSA-3wh4-j44w-pg92).
 test('a revoked certificate is rejected on the gRPC, HTTP and metrics ports', async () => {
   const home = tempDir('leasehold-ports-');
-  const [host, good, revoked] = [make('host', 'n1'), make('client', 'good'), make('client', 'revoked')];
-  const files = { cert: host.cert, key: host.key, ca: ca.cert, crl: revocation(revoked) };
+  const [host, good, revoked] = [
+    issueCertificate('host', 'n1'),
+    issueCertificate('client', 'good'),
+    issueCertificate('client', 'revoked'),
+  ];
+  const files = { cert: host.cert, key: host.key, ca: ca.cert, crl: createCrl(revoked) };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(home, name), text);
   const read = readConfig(
     [

@@ -20,15 +20,15 @@ function randomState(seed: number): StateMachine {
   return machine;
 }
 
-async function restored(from: StateMachine, revision: number): Promise<[StateMachine, RestoredState]> {
+async function restoreState(from: StateMachine, revision: number): Promise<[StateMachine, RestoredState]> {
   const backend = new FakeBackend();
-  const take = async (ops: Parameters<FakeBackend['write']>[0]['ops']): Promise<void> =>
+  const write = async (ops: Parameters<FakeBackend['write']>[0]['ops']): Promise<void> =>
     backend.write({ ops, appliedIndex: 1 });
   const state = await buildRestoredBackend(
     new MachineContents(from),
     { revision, bumpPending: false },
     emptyBytes,
-    take,
+    write,
     () => undefined,
   );
   const machine = loadState(backend.records());
@@ -36,12 +36,12 @@ async function restored(from: StateMachine, revision: number): Promise<[StateMac
   return [machine, state];
 }
 
-function keysOf(machine: StateMachine): readonly KeyValue[] {
+function listKeys(machine: StateMachine): readonly KeyValue[] {
   const read = machine.range(range('\0', '\0'));
   return read.type === 'range' ? read.kvs : [];
 }
 
-const leasesOf = ({ lessor }: StateMachine): unknown =>
+const listLeases = ({ lessor }: StateMachine): unknown =>
   allLeases(lessor).map((id) => {
     const slot = lessor.slotOf(id);
     return [id, lessor.grantedMsAt(slot), lessor.remainingMsAt(slot), lessor.isKeyBoundAt(slot), lessor.keysOf(id)];
@@ -51,30 +51,30 @@ describe('a restored state', () => {
   test('has the keys, versions, leases and attachments of a random source', async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const source = randomState(seed);
-      const [machine, state] = await restored(source, source.revision + 1 + (seed % 3) * 1_000);
-      expect(keysOf(machine)).toEqual(keysOf(source));
-      expect(leasesOf(machine)).toEqual(leasesOf(source));
+      const [machine, state] = await restoreState(source, source.revision + 1 + (seed % 3) * 1_000);
+      expect(listKeys(machine)).toEqual(listKeys(source));
+      expect(listLeases(machine)).toEqual(listLeases(source));
       expect(state).toMatchObject({ keys: source.keyCount, leases: source.lessor.count, digest: machine.digest() });
     }
   });
 
   test('treats all older revisions as compacted, and continues above them', async () => {
     const source = randomState(7);
-    const [machine] = await restored(source, source.revision + 1_000);
+    const [machine] = await restoreState(source, source.revision + 1_000);
     const revision = source.revision + 1_000;
     expect([machine.revision, machine.compactRevision]).toEqual([revision, revision]);
     expect(machine.range(range('\0', '\0', { revision: revision - 1 }))).toMatchObject({ reason: 'compacted' });
-    const feeder = new MachineDriver(machine);
-    feeder.entry(put('new', 'x'));
+    const driver = new MachineDriver(machine);
+    driver.entry(put('new', 'x'));
     expect(machine.revision).toBe(revision + 1);
-    feeder.entry({ type: 'compact', revision: revision + 1 }, { type: 'sweep', revision: revision + 2, sub: 0 });
+    driver.entry({ type: 'compact', revision: revision + 1 }, { type: 'sweep', revision: revision + 2, sub: 0 });
     expect(machine.compaction.position).toBeUndefined();
   });
 
   test('keeps its keys when it is restored again', async () => {
     const source = randomState(9);
-    const [once] = await restored(source, source.revision + 5);
-    const [twice] = await restored(once, once.revision + 5);
-    expect(keysOf(twice)).toEqual(keysOf(source));
+    const [once] = await restoreState(source, source.revision + 5);
+    const [twice] = await restoreState(once, once.revision + 5);
+    expect(listKeys(twice)).toEqual(listKeys(source));
   });
 });

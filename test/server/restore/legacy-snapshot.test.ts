@@ -58,10 +58,10 @@ test('restores a snapshot file of 0.1.0, and rejects damage anywhere in it', asy
     }
   };
   expect(read(intact).digest()).toBe(machine.digest());
-  for (let at = 10; at < intact.length; at += 97) {
+  for (let offset = 10; offset < intact.length; offset += 97) {
     const changed = Buffer.from(intact);
-    changed[at] = (changed[at] as number) ^ 1;
+    changed[offset] = (changed[offset] as number) ^ 1;
     expect(() => read(changed)).toThrow(RestoreError);
-    expect(() => read(intact.subarray(0, at))).toThrow(RestoreError);
+    expect(() => read(intact.subarray(0, offset))).toThrow(RestoreError);
   }
 });

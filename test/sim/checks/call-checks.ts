@@ -39,7 +39,7 @@ export class CallChecks {
     const pending = this.#pending.get(number);
     this.#pending.delete(number);
     if (pending === undefined || result === undefined || result.type === 'unavailable') return;
-    if (result.type === 'range' || result.type === 'rangeRefused') {
+    if (result.type === 'range' || result.type === 'rangeRejected') {
       const minimum = this.#state.log[pending.committed - 1]?.revisionAfter ?? 1;
       if (result.revision < minimum)
         fail('K1', `read #${number} shows revision ${result.revision}, ${minimum} was committed when it was sent`);

@@ -34,7 +34,7 @@ const lagMsMax = 1_000;
 export class Checks implements Observer {
   readonly #context: RunContext;
   readonly #views = new Map<MemberId, ObservedRaftMember>();
-  readonly #all: readonly ObservedRaftMember[];
+  readonly #allViews: readonly ObservedRaftMember[];
   readonly raft: RaftChecks;
   readonly state = new StateChecks();
   readonly incarnations = new Incarnations();
@@ -46,7 +46,7 @@ export class Checks implements Observer {
   readonly #tenures: Tenures;
   readonly #expiry: ExpiryChecks;
   readonly #calls: CallChecks;
-  readonly #watching: WatchChecks;
+  readonly #watchChecks: WatchChecks;
   readonly #locks: LockChecks;
   readonly #leaseEnds = new LeaseEndChecks();
   readonly #records: CallRecord[] = [];
@@ -57,8 +57,8 @@ export class Checks implements Observer {
   constructor(context: RunContext) {
     const { members, first, electionTimeoutMs, tickMs, clocksInSpec } = context;
     this.#context = context;
-    this.#all = members.map((member) => new RaftMemberView(member));
-    for (const view of this.#all) this.#views.set(view.id, view);
+    this.#allViews = members.map((member) => new RaftMemberView(member));
+    for (const view of this.#allViews) this.#views.set(view.id, view);
     this.raft = new RaftChecks(first);
     this.#messages = new MessageChecks(this.raft, electionTimeoutMs);
     this.leases = new LeaseChecks(this.incarnations, { electionTimeoutMs, clocksInSpec });
@@ -67,7 +67,7 @@ export class Checks implements Observer {
     this.#tenures = new Tenures(this.#times, this.#promotionDeadlines, graceMs);
     this.#expiry = new ExpiryChecks({ graceMs, tickMs }, this.#times, this.incarnations, this.#tenures);
     this.#calls = new CallChecks(this.raft, this.#messages.rounds, this.state);
-    this.#watching = new WatchChecks(this.state.model);
+    this.#watchChecks = new WatchChecks(this.state.model);
     this.#locks = new LockChecks(this.state.model);
   }
 
@@ -97,18 +97,18 @@ export class Checks implements Observer {
     if (node !== undefined) this.state.restored({ id, machine: node.machine });
   }
 
-  found(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
+  diagnosticReported(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
     if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt)
       fail('D6', `member ${id} falsely reports memory corruption`);
     this.state.found(finding);
   }
 
-  turned(member: ObservedMember): void {
+  afterTurn(member: ObservedMember): void {
     const { node, id, nowMs } = member;
     if (node === undefined) return;
     const view = this.#view(member);
     this.#times.turn(id);
-    this.raft.after(view, this.#all);
+    this.raft.after(view, this.#allViews);
     this.#messages.after(view, nowMs);
     this.#trackFreeze(member);
     if (!node.machine.isBetweenEntries) {
@@ -135,21 +135,22 @@ export class Checks implements Observer {
         this.#messages.rounds.repliesSent(message, this.#view(member));
         return;
       case 'forwardQueries':
-      case 'forwardRefused':
+      case 'forwardRejection':
       case 'health':
-      case 'askDigest':
-      case 'tellDigest':
-      case 'otherDigest':
-      case 'handOver':
+      case 'digestRequest':
+      case 'digestResponse':
+      case 'digestMismatch':
+      case 'ttlTransfer':
         return;
       default:
         // Record the commit now, because the leader may crash before the turn ends.
-        if ('commit' in message && message.commit > this.raft.committed) this.raft.after(this.#view(member), this.#all);
+        if ('commit' in message && message.commit > this.raft.committed)
+          this.raft.after(this.#view(member), this.#allViews);
         this.#messages.sent(message, this.#view(member));
     }
   }
 
-  stepping(message: PeerMessage, member: ObservedMember): undefined {
+  beforeMessage(message: PeerMessage, member: ObservedMember): undefined {
     const { node, id, nowMs } = member;
     if (node === undefined) return;
     switch (message.type) {
@@ -160,13 +161,13 @@ export class Checks implements Observer {
         return;
       case 'forwardCommands':
       case 'forwardReplies':
-      case 'forwardRefused':
+      case 'forwardRejection':
       case 'health':
-      case 'askDigest':
-      case 'tellDigest':
-      case 'otherDigest':
+      case 'digestRequest':
+      case 'digestResponse':
+      case 'digestMismatch':
         return;
-      case 'handOver':
+      case 'ttlTransfer':
         this.#times.turn(id);
         if (node.primaryTerm === undefined)
           this.#promotionDeadlines.transferReceived(message, id, (lease) => node.machine.lessor.slotOf(lease) >= 0);
@@ -193,11 +194,11 @@ export class Checks implements Observer {
     if (node === undefined) return;
     this.#times.turn(id);
     // A leader applies in the same turn in which it commits, before the end of the turn is reported.
-    if (entry.index > this.raft.committed) this.raft.after(this.#view(member), this.#all);
+    if (entry.index > this.raft.committed) this.raft.after(this.#view(member), this.#allViews);
     this.raft.applied(entry);
     const { machine, primaryTerm } = node;
     const leader = this.raft.leaderOf(entry.term);
-    const record = this.state.appliedOn({ id, machine, altered: isMemoryCorrupt }, entry, commands, nowMs, leader);
+    const record = this.state.appliedOn({ id, machine, isMemoryCorrupt }, entry, commands, nowMs, leader);
     if (primaryTerm !== undefined) this.#trackPrimary(member);
     this.#tenures.appliedBy(id, entry.index, entry.term);
     if (record !== undefined) this.#onFirstApply(record, nowMs);
@@ -246,24 +247,24 @@ export class Checks implements Observer {
 
   // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  called(record: CallRecord): void {
+  callSent(record: CallRecord): void {
     this.#records.push(record);
     this.leases.called(record);
     this.#calls.called(record, this.#context.members[record.member] as ObservedMember);
     if (record.call.type === 'keepAlive') this.#expiry.keepAliveSent(record.number, record.call.id);
   }
 
-  reached({ call }: CallRecord): void {
+  callReceived({ call }: CallRecord): void {
     if (call.type === 'keepAlive') this.#expiry.keepAlivePending(call.id);
   }
 
-  settled({ call, member }: CallRecord): void {
+  callSettled({ call, member }: CallRecord): void {
     if (call.type !== 'keepAlive') return;
     const raft = this.#context.members[member]?.node?.raft;
     this.#expiry.keepAliveSettled(call.id, raft?.role === 'leader' ? raft.term : 0);
   }
 
-  answered(record: CallRecord): void {
+  callEnded(record: CallRecord): void {
     this.#calls.responded(record, this.#context.members[record.member] as ObservedMember);
     if (record.call.type !== 'keepAlive' && record.call.type !== 'timeToLive') return;
     this.#unchecked.push({ record, committed: this.raft.committed });
@@ -281,33 +282,33 @@ export class Checks implements Observer {
 
   watchOpened(watch: WatchRecord): void {
     this.#watches.add(watch);
-    this.#watching.opened(watch);
+    this.#watchChecks.opened(watch);
   }
 
-  watched(watch: WatchRecord, events: readonly EventView[], member: ObservedMember): void {
+  eventsDelivered(watch: WatchRecord, events: readonly EventView[], member: ObservedMember): void {
     const machine = member.node?.machine;
     const compacting = machine?.isBetweenEntries === false ? machine.compactRevision : -1;
-    this.#watching.watched(watch, events, machine?.revision ?? this.state.model.revision, compacting);
+    this.#watchChecks.watched(watch, events, machine?.revision ?? this.state.model.revision, compacting);
   }
 
   watchEnded(watch: WatchRecord): void {
     this.#watches.delete(watch);
-    this.#watching.ended(watch);
+    this.#watchChecks.ended(watch);
   }
 
   watchesDue(watches: readonly WatchRecord[], revision: number): void {
-    for (const watch of watches) this.#watching.due(watch, revision);
+    for (const watch of watches) this.#watchChecks.due(watch, revision);
   }
 
-  locked(lock: LockRecord): void {
+  lockAcquired(lock: LockRecord): void {
     this.#locks.locked(lock);
   }
 
-  guarded(lock: LockRecord, outcome: Outcome): void {
+  guardedWriteEnded(lock: LockRecord, outcome: Outcome): void {
     this.#locks.guarded(lock, outcome);
   }
 
-  fenced(lock: LockRecord, accepted: boolean): void {
+  resourceWritten(lock: LockRecord, accepted: boolean): void {
     this.#locks.fenced(lock, accepted);
   }
 
@@ -327,7 +328,7 @@ export class Checks implements Observer {
     this.state.finished(running, this.#context.isDamageLimited);
     if (core.length > 0) this.#expiry.finished();
     for (const watch of this.#watches)
-      if (watch.connections.length > 0 && keepsUp(watch)) this.#watching.complete(watch, revision);
+      if (watch.connections.length > 0 && keepsUp(watch)) this.#watchChecks.complete(watch, revision);
     checkHistory(this.#context, this.#records, this.state, this.incarnations);
   }
 }

@@ -23,26 +23,32 @@ export class LockChecks {
 
   /** F1, F3: checks a reported acquisition. */
   locked(record: LockRecord): void {
-    const { token, key, foundAt, barrierAt } = record;
+    const { token, key, foundRevision, barrierRevision } = record;
     const client = describeLock(record);
     const acquisitions = this.#acquisitionsFor(record);
     for (const other of acquisitions) {
-      const [early, late] = other.foundAt <= foundAt ? [other, record] : [record, other];
-      if (early.foundAt < late.foundAt && early.token > late.token)
-        fail('F1', `${describeLock(late)} holds at ${late.foundAt}, after ${describeLock(early)} at ${early.foundAt}`);
+      const [early, late] = other.foundRevision <= foundRevision ? [other, record] : [record, other];
+      if (early.foundRevision < late.foundRevision && early.token > late.token)
+        fail(
+          'F1',
+          `${describeLock(late)} holds at ${late.foundRevision}, after ${describeLock(early)} at ${early.foundRevision}`,
+        );
     }
-    if (foundAt > this.#model.revision)
-      fail('F3', `${client} acquired the lock at revision ${foundAt}, which is not applied yet`);
-    if (foundAt < barrierAt)
-      fail('F3', `${client} acquired the lock at revision ${foundAt}, but ${barrierAt} was applied before its request`);
-    const own = this.#keys(foundAt).get(byteString(key));
+    if (foundRevision > this.#model.revision)
+      fail('F3', `${client} acquired the lock at revision ${foundRevision}, which is not applied yet`);
+    if (foundRevision < barrierRevision)
+      fail(
+        'F3',
+        `${client} acquired the lock at revision ${foundRevision}, but ${barrierRevision} was applied before its request`,
+      );
+    const own = this.#keys(foundRevision).get(byteString(key));
     if (own?.create !== token)
-      fail('F3', `${client} acquired the lock at revision ${foundAt}, at which its key did not exist`);
-    const first = this.#ownerAt(record, foundAt);
+      fail('F3', `${client} acquired the lock at revision ${foundRevision}, at which its key did not exist`);
+    const first = this.#ownerAt(record, foundRevision);
     if (first !== own)
       fail(
         'F3',
-        `${client} acquired the lock at revision ${foundAt}, but the owner was ${first?.key} with token ${first?.create}`,
+        `${client} acquired the lock at revision ${foundRevision}, but the owner was ${first?.key} with token ${first?.create}`,
       );
     acquisitions.push(record);
   }

@@ -42,7 +42,7 @@ export interface ObservedState {
   readonly id: MemberId;
   readonly machine: StateMachine;
   /** Whether the simulator has corrupted the member's memory. */
-  readonly altered?: boolean;
+  readonly isMemoryCorrupt?: boolean;
 }
 
 interface MemberProgress {
@@ -99,7 +99,7 @@ export class StateChecks {
     nowMs: number,
     leader: MemberId | undefined,
   ): EntryRecord | undefined {
-    const { id, machine, altered = false } = member;
+    const { id, machine, isMemoryCorrupt = false } = member;
     let progress = this.#progress.get(id);
     if (progress?.machine !== machine) {
       // A snapshot replaced the state machine earlier in this turn.
@@ -113,10 +113,10 @@ export class StateChecks {
     progress.applied = entry.index;
     if (entry.index > this.applied + 1) fail('R5', `member ${id} applies ${entry.index}, the one before is unknown`);
     const known = this.log[entry.index - 1];
-    if (known === undefined) return this.#checkFirstApply(machine, altered, entry, commands, nowMs, leader);
+    if (known === undefined) return this.#checkFirstApply(machine, isMemoryCorrupt, entry, commands, nowMs, leader);
     this.#checkSameOutcomes(known, entry, commands, id);
-    if (!altered) known.digest ??= machine.digest();
-    this.#checkState(machine, known, 'D1', `on member ${id}`, altered);
+    if (!isMemoryCorrupt) known.digest ??= machine.digest();
+    this.#checkState(machine, known, 'D1', `on member ${id}`, isMemoryCorrupt);
     return undefined;
   }
 
@@ -148,7 +148,7 @@ export class StateChecks {
 
   #checkFirstApply(
     machine: StateMachine,
-    altered: boolean,
+    isMemoryCorrupt: boolean,
     entry: Entry,
     commands: readonly AppliedCommand[],
     nowMs: number,
@@ -189,13 +189,13 @@ export class StateChecks {
       revisionBefore,
       revisionAfter: model.revision,
       compacted: model.compacted,
-      digest: altered ? undefined : machine.digest(),
+      digest: isMemoryCorrupt ? undefined : machine.digest(),
       counts: { leases: model.leases.size, keys: model.keys.size, attached: this.#attached },
       touched: [...ids].map((id) => leaseView(model, id)),
       txnLeases,
     };
     this.#checkTxnLeases(machine, record);
-    this.#checkState(machine, record, invariantOfState(commands), 'at its first application', altered);
+    this.#checkState(machine, record, invariantOfState(commands), 'at its first application', isMemoryCorrupt);
     this.log.push(record);
     this.#beganMs = undefined;
     return record;
@@ -207,7 +207,7 @@ export class StateChecks {
     const ids = [
       ...commands.flatMap(({ command }) => (command.type === 'txn' ? offeredIds(command) : [])),
       ...txnLeases.flatMap(({ emptied }) => emptied),
-      ...touched.map(({ id }) => id).filter((id) => leases.get(id)?.withKeys),
+      ...touched.map(({ id }) => id).filter((id) => leases.get(id)?.isKeyBound),
     ];
     for (const id of ids)
       if (lessor.slotOf(id) >= 0 !== leases.has(id))
@@ -279,7 +279,13 @@ export class StateChecks {
   }
 
   /** Checks the state directly after the entry of `record`. */
-  #checkState(machine: StateMachine, record: EntryRecord, invariant: string, where: string, altered = false): void {
+  #checkState(
+    machine: StateMachine,
+    record: EntryRecord,
+    invariant: string,
+    where: string,
+    isMemoryCorrupt = false,
+  ): void {
     const { revisionBefore, revisionAfter, compacted, counts, touched, digest } = record;
     const at = `index ${record.entry.index}, ${where}`;
     for (let revision = revisionBefore + 1; revision <= revisionAfter; revision++) {
@@ -299,7 +305,7 @@ export class StateChecks {
     if (machine.keyCount !== counts.keys) fail(invariant, `${at}: ${machine.keyCount} keys, must be ${counts.keys}`);
     if (lessor.attachedKeyCount !== counts.attached)
       fail(invariant, `${at}: ${lessor.attachedKeyCount} keys on leases, must be ${counts.attached}`);
-    if (!altered && digest !== undefined && machine.digest() !== digest)
+    if (!isMemoryCorrupt && digest !== undefined && machine.digest() !== digest)
       fail(invariant, `${at}: digest ${machine.digest()}, elsewhere ${digest}`);
   }
 }

@@ -68,7 +68,7 @@ export class Clients {
     const open: OpenCall = { record, onDone, replied: false };
     this.#inFlight[member.index]?.add(open);
     this.open++;
-    sim.observer.called(record);
+    sim.observer.callSent(record);
     sim.trace?.(-1, `c${client + 1} calls ${member.name}: #${record.number} ${formatCall(call)}`);
     const outbound = sim.network.link(sim.members.length + client, member.index);
     let arrived = false;
@@ -76,7 +76,7 @@ export class Clients {
       // TCP never delivers a request twice.
       if (arrived) return;
       arrived = true;
-      if (member.up) member.post(() => this.#arrive(member, open, timeoutMs));
+      if (member.up) member.post(() => this.#handleRequest(member, open, timeoutMs));
       else this.#refuseConnection(member, open);
     });
     sim.timeline.after(timeoutMs + slackMs, () => this.#end(open, undefined));
@@ -88,7 +88,7 @@ export class Clients {
     const { network, members, observer } = this.#sim;
     const waiting = this.#inFlight[member.index] as Set<OpenCall>;
     const reached = this.#received[member.index] as Set<CallRecord>;
-    for (const record of reached) observer.settled(record);
+    for (const record of reached) observer.callSettled(record);
     reached.clear();
     for (const open of waiting) {
       const link = network.link(member.index, members.length + open.record.client);
@@ -105,7 +105,7 @@ export class Clients {
   }
 
   /** Handles a request on the member. */
-  #arrive(member: SimMember, open: OpenCall, timeoutMs: number): void {
+  #handleRequest(member: SimMember, open: OpenCall, timeoutMs: number): void {
     const { node, boot } = member;
     if (node === undefined) return;
     const { record } = open;
@@ -117,7 +117,7 @@ export class Clients {
     }
     member.pendingReplies++;
     this.#received[member.index]?.add(record);
-    this.#sim.observer.reached(record);
+    this.#sim.observer.callReceived(record);
     if (call.type === 'command')
       node.enqueue({
         type: 'propose',
@@ -131,27 +131,27 @@ export class Clients {
         type: 'barrier',
         timeoutMs,
         reply: (response) => {
-          const answered = (result: CallResult): void => this.#reply(member, boot, open, result);
-          if (response.type === 'reached') read(member, node, record, call, answered);
-          else answered(response);
+          const respond = (result: CallResult): void => this.#reply(member, boot, open, result);
+          if (response.type === 'reached') read(member, node, record, call, respond);
+          else respond(response);
         },
       });
     else {
       // The header is taken before the renewal, as in `api/lease/keep-alive-formats.ts`.
       const { revision } = node.machine;
-      const answered = (response: ClientLeaseResponse): void =>
+      const respond = (response: ClientLeaseResponse): void =>
         this.#reply(
           member,
           boot,
           open,
-          response.type === 'unavailable' ? response : { type: 'lease', revision, answer: response },
+          response.type === 'unavailable' ? response : { type: 'lease', revision, response },
         );
       if (call.type === 'timeToLive')
-        node.enqueue({ type: 'leaseQuery', kind: call.type, id: call.id, timeoutMs, reply: answered });
+        node.enqueue({ type: 'leaseQuery', kind: call.type, id: call.id, timeoutMs, reply: respond });
       else {
         const leaseQueries = new LeaseQueryBatch(timeoutMs);
         leaseQueries.add(
-          new ClientLeaseQuery(call.type, call.id, { onResponse: (_query, response) => answered(response) }),
+          new ClientLeaseQuery(call.type, call.id, { onResponse: (_query, response) => respond(response) }),
         );
         node.enqueue(leaseQueries);
       }
@@ -160,9 +160,9 @@ export class Clients {
 
   /** Handles the node's single reply to a call. The reply is lost if the process is down or crashes in this turn. */
   #reply(member: SimMember, boot: number, open: OpenCall, result: CallResult): void {
-    if (open.replied) throw new Violation('V3', `call #${open.record.number} was answered twice`);
+    if (open.replied) throw new Violation('V3', `call #${open.record.number} got two responses`);
     open.replied = true;
-    if (this.#received[member.index]?.delete(open.record)) this.#sim.observer.settled(open.record);
+    if (this.#received[member.index]?.delete(open.record)) this.#sim.observer.callSettled(open.record);
     if (member.boot !== boot) return;
     member.pendingReplies--;
     if (member.node !== undefined && !member.isCrashing) this.#sendResponse(member, open, result);
@@ -174,7 +174,7 @@ export class Clients {
     network.transmit(inbound, () => this.#end(open, result));
   }
 
-  #end(open: OpenCall, result: CallResult | undefined, outcome = outcomeOf(result)): void {
+  #end(open: OpenCall, result: CallResult | undefined, outcome = classifyResult(result)): void {
     const { record, onDone } = open;
     if (record.outcome !== 'open') return;
     const sim = this.#sim;
@@ -192,7 +192,7 @@ export class Clients {
       this.denied++;
       sim.logins.forget(record.client);
     }
-    sim.observer.answered(record);
+    sim.observer.callEnded(record);
     onDone?.(record);
   }
 }
@@ -214,7 +214,7 @@ function read(
     if (suspendReason !== undefined) onDone({ type: 'unavailable', reason: suspendReason });
     else if (node.machine !== machine) read(member, node, record, call, onDone);
     else if (done === undefined) member.host.after(1 + (record.number % 4) * 10, nextStep);
-    else if (done.value.type === 'rejected') onDone({ type: 'rangeRefused', revision, refusal: done.value.reason });
+    else if (done.value.type === 'rejected') onDone({ type: 'rangeRejected', revision, reason: done.value.reason });
     else onDone({ type: 'range', revision, result: done.value });
   };
   const nextStep = (): void => {
@@ -230,22 +230,22 @@ export function revisionOf(result: CallResult | undefined): number {
   return result.type === 'outcome' ? result.outcome.revision : result.revision;
 }
 
-function outcomeOf(result: CallResult | undefined): CallOutcome {
+function classifyResult(result: CallResult | undefined): CallOutcome {
   if (result === undefined) return 'unknown';
   switch (result.type) {
     case 'outcome':
       return result.outcome.ok ? 'ok' : 'refused';
-    case 'rangeRefused':
+    case 'rangeRejected':
       return 'refused';
     case 'unavailable':
-      return didNotHappen(result.reason) ? 'notDone' : 'unknown';
+      return hadNoEffect(result.reason) ? 'notDone' : 'unknown';
     default:
       return 'ok';
   }
 }
 
-function didNotHappen(why: UnavailableReason): boolean {
-  return why === 'noLeader' || why === 'overloaded' || why === 'noSpace' || why === 'corrupt';
+function hadNoEffect(reason: UnavailableReason): boolean {
+  return reason === 'noLeader' || reason === 'overloaded' || reason === 'noSpace' || reason === 'corrupt';
 }
 
 function formatCall(call: ClientCall): string {
@@ -264,6 +264,6 @@ function formatCall(call: ClientCall): string {
 function formatResult(result: CallResult | undefined): string {
   if (result === undefined) return '';
   if (result.type === 'unavailable') return ` (${result.reason})`;
-  if (result.type === 'lease') return ` ${result.answer.type}`;
+  if (result.type === 'lease') return ` ${result.response.type}`;
   return ` at ${revisionOf(result)}`;
 }

@@ -24,7 +24,7 @@ const callTimeoutMs = 3_000;
 const retryMs = 300;
 const triesMax = 8;
 
-/** The name of a queue; keys of candidates are `q3/<lease>`, the key that it guards is `q3`. */
+/** Returns the name of a queue, such as `q3`. Its candidates have the keys `q3/<lease>`, and it guards the key `q3`. */
 export function queueName(queue: number): Uint8Array {
   return Buffer.from(`q${queue}`);
 }
@@ -93,7 +93,7 @@ class LockClient {
       }
       const { candidate, first } = parseJoinResult(this.#prefix, this.#lease, applied.result, applied.revision);
       const { key, createRevision: token } = candidate;
-      if (first) this.#onAcquired({ key, token, foundAt: applied.revision, barrierAt: 0 });
+      if (first) this.#onAcquired({ key, token, foundRevision: applied.revision, barrierRevision: 0 });
       else this.#wait(key, token);
     });
   }
@@ -104,16 +104,18 @@ class LockClient {
     const member = this.#member;
     const waitId = ++this.#waitId;
     clients.disconnectListeners.add(this.#onDisconnect);
-    const end = sim.members.length + this.#client;
+    const endpoint = sim.members.length + this.#client;
     let arrived = false;
-    network.transmit(network.link(end, member.index), () =>
+    network.transmit(network.link(endpoint, member.index), () =>
       member.post(() => {
         const { node } = member;
         if (arrived || node === undefined) return;
         arrived = true;
         const candidate = { prefix: this.#prefix, key, createRevision: token };
         new LockWait(member, node, candidate, this.#op.waitMs, (response) =>
-          network.transmit(network.link(member.index, end), () => this.#onWaitResult(waitId, key, token, response)),
+          network.transmit(network.link(member.index, endpoint), () =>
+            this.#onWaitResult(waitId, key, token, response),
+          ),
         );
       }),
     );
@@ -125,8 +127,8 @@ class LockClient {
     if (response.type === 'unavailable') this.#retry(waitId);
     else this.#endWait();
     if (response.type === 'first') {
-      const { foundAt, barrierAt } = response;
-      this.#onAcquired({ key, token, foundAt, barrierAt });
+      const { foundRevision, barrierRevision } = response;
+      this.#onAcquired({ key, token, foundRevision, barrierRevision });
     }
   }
 
@@ -143,7 +145,7 @@ class LockClient {
     this.#sim.clients.disconnectListeners.delete(this.#onDisconnect);
   }
 
-  #onAcquired(found: Pick<LockRecord, 'key' | 'token' | 'foundAt' | 'barrierAt'>): void {
+  #onAcquired(found: Pick<LockRecord, 'key' | 'token' | 'foundRevision' | 'barrierRevision'>): void {
     const sim = this.#sim;
     const { queue, holdMs, writes, leaves } = this.#op;
     const record = {
@@ -156,8 +158,11 @@ class LockClient {
     };
     sim.lockAcquisitions++;
     sim.timeline.mix((queue << 20) ^ record.token);
-    sim.trace?.(-1, `c${this.#client + 1} holds q${queue} with token ${record.token}, found at ${record.foundAt}`);
-    sim.observer.locked(record);
+    sim.trace?.(
+      -1,
+      `c${this.#client + 1} holds q${queue} with token ${record.token}, found at ${record.foundRevision}`,
+    );
+    sim.observer.lockAcquired(record);
     for (let i = 0; i < writes; i++) this.#later((holdMs * (i + 1)) / (writes + 1), () => this.#write(record, i));
     this.#later(leaves === 'early' ? holdMs / 3 : holdMs, () => this.#release(record));
   }
@@ -169,14 +174,14 @@ class LockClient {
     const kind = i % 3;
     if (kind === 0) {
       const delayMs = this.#prng.unit() * (this.#prng.chance(0.1) ? 2_000 : 30);
-      this.#later(delayMs, () => sim.observer.fenced(record, sim.resource(queue).write(token)));
+      this.#later(delayMs, () => sim.observer.resourceWritten(record, sim.resource(queue).write(token)));
       return;
     }
     const value = Buffer.from(`${sim.clients.calls.length}.w`);
     const command =
       kind === 1 ? guardedPut(key, token, queueName(queue), value) : proclaimCommand(key, token, value, lease);
     this.#command(command, false, ({ result }) => {
-      if (result?.type === 'outcome') sim.observer.guarded(record, result.outcome);
+      if (result?.type === 'outcome') sim.observer.guardedWriteEnded(record, result.outcome);
     });
   }
 
@@ -187,7 +192,8 @@ class LockClient {
     // A client that releases early keeps its session alive and continues to write.
     this.#isDone = this.#op.leaves !== 'early';
     this.#command(command, false, ({ result }) => {
-      if (command.type === 'txn' && result?.type === 'outcome') this.#sim.observer.guarded(record, result.outcome);
+      if (command.type === 'txn' && result?.type === 'outcome')
+        this.#sim.observer.guardedWriteEnded(record, result.outcome);
     });
   }
 
@@ -202,7 +208,7 @@ class LockClient {
         { type: 'keepAlive', id: this.#lease },
         Math.max(1_000, ttlMs),
         ({ result }) => {
-          const gone = result?.type === 'lease' && result.answer.type === 'gone';
+          const gone = result?.type === 'lease' && result.response.type === 'gone';
           if (!gone) this.#renewLater();
         },
       );
@@ -229,11 +235,11 @@ class LockClient {
 
 /** Puts `target` only if the lock key still has this token as its create revision. */
 function guardedPut(key: Uint8Array, token: number, target: Uint8Array, value: Uint8Array): Txn {
-  const nothing = new Uint8Array(0);
+  const empty = new Uint8Array(0);
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   return {
     type: 'txn',
-    compares: [{ target: 'create', result: 'equal', key, rangeEnd: nothing, operand: token }],
+    compares: [{ target: 'create', result: 'equal', key, rangeEnd: empty, operand: token }],
     success: [{ type: 'put', key: target, value, ...flags }],
     failure: [],
   };

@@ -9,8 +9,10 @@ import type { SimMember } from '../cluster/member.ts';
 import { Violation } from '../violation.ts';
 
 export type LockWaitResult =
-  /** The candidate was first at revision `foundAt`. `barrierAt` is the highest revision applied anywhere when the barrier was requested. */
-  | { readonly type: 'first'; readonly foundAt: number; readonly barrierAt: number }
+  /**
+   * The candidate was first at `foundRevision`. `barrierRevision` is the highest revision applied anywhere when the barrier was requested.
+   */
+  | { readonly type: 'first'; readonly foundRevision: number; readonly barrierRevision: number }
   | { readonly type: 'gone' }
   | { readonly type: 'unavailable' };
 
@@ -20,8 +22,8 @@ export class LockWait {
   readonly #boot: number;
   readonly #candidate: Candidate;
   readonly #onResult: (result: LockWaitResult) => void;
-  readonly #wait: QueueWaiter;
-  readonly #endMs: number;
+  readonly #waiter: QueueWaiter;
+  readonly #deadlineMs: number;
   /** True while it waits for a wake-up. */
   #isSleeping = false;
   #isDone = false;
@@ -39,10 +41,10 @@ export class LockWait {
     this.#boot = member.boot;
     this.#candidate = candidate;
     this.#onResult = result;
-    this.#endMs = member.nowMs + waitMs;
+    this.#deadlineMs = member.nowMs + waitMs;
     member.sim.waits.add(this);
-    this.#wait = new QueueWaiter(node.watchHub, candidate, () => this.#onWake());
-    member.later(this.#boot, waitMs, () => member.post(() => this.#giveUp()));
+    this.#waiter = new QueueWaiter(node.watchHub, candidate, () => this.#onWake());
+    member.later(this.#boot, waitMs, () => member.post(() => this.#onTimeout()));
     this.#check(undefined);
   }
 
@@ -56,25 +58,31 @@ export class LockWait {
     this.#member.sim.waits.delete(this);
   }
 
-  /** `barrierAt` is set if this check follows a completed read barrier. */
-  #check(barrierAt: number | undefined): void {
+  /** `barrierRevision` is set if this check follows a completed read barrier. */
+  #check(barrierRevision: number | undefined): void {
     if (this.#isDone) return;
-    const position = this.#wait.check(this.#node.machine);
+    const position = this.#waiter.check(this.#node.machine);
     this.#isSleeping = position === 'waiting';
     if (position === 'gone') this.#end({ type: 'gone' });
-    else if (position === 'first' && barrierAt === undefined) this.#confirm();
+    else if (position === 'first' && barrierRevision === undefined) this.#confirm();
     else if (position === 'first')
-      this.#end({ type: 'first', foundAt: this.#node.machine.revision, barrierAt: barrierAt as number });
+      this.#end({
+        type: 'first',
+        foundRevision: this.#node.machine.revision,
+        barrierRevision: barrierRevision as number,
+      });
   }
 
   #confirm(): void {
     const { sim } = this.#member;
-    const barrierAt = sim.newestRevision;
+    const barrierRevision = sim.newestRevision;
     this.#node.enqueue({
       type: 'barrier',
-      timeoutMs: Math.max(1, this.#endMs - this.#member.nowMs),
+      timeoutMs: Math.max(1, this.#deadlineMs - this.#member.nowMs),
       reply: (result) =>
-        this.#defer(() => (result.type === 'reached' ? this.#check(barrierAt) : this.#end({ type: 'unavailable' }))),
+        this.#defer(() =>
+          result.type === 'reached' ? this.#check(barrierRevision) : this.#end({ type: 'unavailable' }),
+        ),
     });
   }
 
@@ -88,7 +96,7 @@ export class LockWait {
     this.#member.later(this.#boot, 0.05, () => this.#member.post(step));
   }
 
-  #giveUp(): void {
+  #onTimeout(): void {
     if (this.#isDone) return;
     this.#checkNoLostWakeup();
     this.#end({ type: 'unavailable' });
@@ -108,7 +116,7 @@ export class LockWait {
   #end(result: LockWaitResult): void {
     if (this.#isDone) return;
     this.discard();
-    this.#wait.close();
+    this.#waiter.close();
     this.#onResult(result);
   }
 }

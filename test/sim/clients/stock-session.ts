@@ -45,7 +45,7 @@ export class StockSession {
     timeline.after(beginMs + 2_000 * this.#prng.unit(), () =>
       clients.call(0, this.#prng.pick(members), grant, requestTimeoutMs, ({ outcome }) => {
         if (outcome !== 'ok') this.#fail('its grant failed in a healthy cluster');
-        this.#renewed();
+        this.#onRenewed();
         this.#open();
       }),
     );
@@ -76,24 +76,24 @@ export class StockSession {
     if (nowMs > this.#renewedMs + ttlMs / 3) {
       const request = { type: 'keepAlive', id: this.#id } as const;
       stream.pending.push(
-        clients.call(0, stream.member, request, requestTimeoutMs, (call) => this.#ended(stream, call)),
+        clients.call(0, stream.member, request, requestTimeoutMs, (call) => this.#onCallEnded(stream, call)),
       );
     }
     timeline.after(periodMs, () => this.#sendPeriodically(stream));
   }
 
-  #ended(stream: Stream, { result }: CallRecord): void {
+  #onCallEnded(stream: Stream, { result }: CallRecord): void {
     if (stream !== this.#stream) return;
     if (result?.type === 'unavailable' && result.reason === 'noLeader') this.#fail('a member reported no leader');
     if (result?.type !== 'lease') this.#reopenLater();
-    else if (result.answer.type === 'gone') this.#fail('its lease expired');
+    else if (result.response.type === 'gone') this.#fail('its lease expired');
     while (stream.pending[0]?.outcome === 'ok') {
       stream.pending.shift();
-      this.#renewed();
+      this.#onRenewed();
     }
   }
 
-  #renewed(): void {
+  #onRenewed(): void {
     const { nowMs, timeline } = this.#sim;
     this.#renewedMs = nowMs;
     timeline.after(ttlMs, () => {

@@ -175,7 +175,7 @@ class WatchClient {
     sim.timeline.mix((record.number << 8) ^ events.length ^ revision);
     if (events.length > 0 && sim.trace !== undefined)
       sim.trace(-1, `c${record.client + 1} watch #${record.number} up to ${revision}: ${events.length} events`);
-    sim.observer.watched(record, events, member);
+    sim.observer.eventsDelivered(record, events, member);
   }
 
   #switchMember(): void {

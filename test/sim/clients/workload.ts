@@ -39,7 +39,7 @@ export function rangeEndBytes(keyTo: number): Uint8Array {
 }
 
 interface Slot {
-  readonly ownId: LeaseId;
+  readonly fixedId: LeaseId;
   id: LeaseId;
 }
 
@@ -47,7 +47,7 @@ export class Workload {
   readonly #sim: Simulation;
   readonly #slots: Slot[] = [];
   /** The newest value that any client saw, by key. */
-  readonly #known: (KeyValue | undefined)[] = [];
+  readonly #lastSeen: (KeyValue | undefined)[] = [];
   readonly #prngs: Prng[];
   #nextOp = 0;
 
@@ -81,7 +81,10 @@ export class Workload {
     else if (op.type === 'leasedTxn') this.#leasedTxn(client, member, op);
     else if (op.type === 'lock') startLockClient(this.#sim, client, member, op);
     else if (op.type === 'watch') openWatch(this.#sim, client, member, op);
-    else this.#sim.clients.call(client, member, this.#buildCall(op), callTimeoutMs, (record) => this.#learn(record));
+    else
+      this.#sim.clients.call(client, member, this.#buildCall(op), callTimeoutMs, (record) =>
+        this.#recordValues(record),
+      );
   }
 
   /** Returns the first running member from `index` on. */
@@ -153,7 +156,7 @@ export class Workload {
   }
 
   #compare({ target, result, key, keyTo = -1, off }: KeyCompare): Compare {
-    const known = this.#known[key];
+    const known = this.#lastSeen[key];
     const operand = (): number | bigint | Uint8Array => {
       switch (target) {
         case 'version':
@@ -175,7 +178,7 @@ export class Workload {
 
   #grant(client: number, member: SimMember, op: ClientOp & { readonly type: 'grant' }): void {
     const slot = this.#slot(op.lease);
-    const id = op.serverId ? member.ids.uint64() & 0x7fff_ffff_ffff_ffffn || 1n : slot.ownId;
+    const id = op.serverId ? member.ids.uint64() & 0x7fff_ffff_ffff_ffffn || 1n : slot.fixedId;
     const command = { type: 'grant', id, ttlMs: op.ttlMs } as const;
     const call: ClientCall = { type: 'command', command, serverId: op.serverId };
     this.#sim.clients.call(client, member, call, callTimeoutMs, ({ outcome }) => {
@@ -190,10 +193,10 @@ export class Workload {
     const txn = this.#txn(op.txn, '');
     const command = offered.length === 0 ? txn : { ...txn, leases: offered.map(({ id, ttlMs }) => ({ id, ttlMs })) };
     this.#sim.clients.call(client, member, { type: 'command', command, serverId: false }, callTimeoutMs, (record) => {
-      this.#learn(record);
+      this.#recordValues(record);
       const { result } = record;
       if (result?.type !== 'outcome' || !result.outcome.ok) return;
-      const attached = leasesPut(txn, result.outcome.result);
+      const attached = attachedLeases(txn, result.outcome.result);
       for (const { id, renewal } of offered)
         if (attached.includes(id)) this.#scheduleRenewal(client, member.index, id, renewal, 0);
     });
@@ -213,7 +216,7 @@ export class Workload {
       const timeoutMs = Math.min(callTimeoutMs, Math.max(1_000, renewal.everyMs * 2));
       clients.call(client, this.#runningMember(memberIndex), call, timeoutMs, (record) => {
         const { result } = record;
-        if (result?.type === 'lease' && result.answer.type === 'gone') return;
+        if (result?.type === 'lease' && result.response.type === 'gone') return;
         if (record.outcome !== 'ok') next = (memberIndex + 1) % members.length;
         this.#scheduleRenewal(client, next, id, renewal, done + 1);
       });
@@ -226,35 +229,35 @@ export class Workload {
     const found = this.#slots[number];
     if (found !== undefined) return found;
     const own = idOfSlot(number);
-    const slot = { ownId: own, id: own };
+    const slot = { fixedId: own, id: own };
     this.#slots[number] = slot;
     return slot;
   }
 
-  #learn({ result }: CallRecord): void {
-    if (result?.type === 'range') for (const kv of result.result.kvs) this.#remember(kv);
-    if (result?.type === 'outcome' && result.outcome.ok) this.#learnResult(result.outcome.result);
+  #recordValues({ result }: CallRecord): void {
+    if (result?.type === 'range') for (const kv of result.result.kvs) this.#recordValue(kv);
+    if (result?.type === 'outcome' && result.outcome.ok) this.#recordResultValues(result.outcome.result);
   }
 
-  #learnResult(result: Result): void {
-    if (result.type === 'range') for (const kv of result.kvs) this.#remember(kv);
-    else if (result.type === 'put' && result.prevKv !== undefined) this.#remember(result.prevKv);
-    else if (result.type === 'txn') for (const response of result.responses) this.#learnResult(response);
+  #recordResultValues(result: Result): void {
+    if (result.type === 'range') for (const kv of result.kvs) this.#recordValue(kv);
+    else if (result.type === 'put' && result.prevKv !== undefined) this.#recordValue(result.prevKv);
+    else if (result.type === 'txn') for (const response of result.responses) this.#recordResultValues(response);
   }
 
-  #remember(kv: KeyValue): void {
+  #recordValue(kv: KeyValue): void {
     const key = keyTexts.indexOf(Buffer.from(kv.key).toString());
     if (key < 0) return;
-    const known = this.#known[key];
-    if (known === undefined || known.modRevision < kv.modRevision) this.#known[key] = kv;
+    const known = this.#lastSeen[key];
+    if (known === undefined || known.modRevision < kv.modRevision) this.#lastSeen[key] = kv;
   }
 }
 
 /** Returns the leases of the puts that were executed. */
-function leasesPut(op: TxnOp, result: Result | undefined): LeaseId[] {
+function attachedLeases(op: TxnOp, result: Result | undefined): LeaseId[] {
   if (op.type === 'put') return [op.lease];
   if (op.type !== 'txn' || result?.type !== 'txn') return [];
-  return (result.succeeded ? op.success : op.failure).flatMap((each, i) => leasesPut(each, result.responses[i]));
+  return (result.succeeded ? op.success : op.failure).flatMap((each, i) => attachedLeases(each, result.responses[i]));
 }
 
 function deletion({ key, keyTo, prevKv }: { readonly key: number; readonly keyTo: number; readonly prevKv: boolean }) {

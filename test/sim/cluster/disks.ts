@@ -36,7 +36,7 @@ export type OpenResult =
       /** Why the backend was discarded, or undefined if it is valid. */
       readonly backendDamage: string | undefined;
     }
-  | { readonly type: 'refused'; readonly why: string };
+  | { readonly type: 'refused'; readonly reason: string };
 
 /** A point-in-time copy of a data directory. */
 export interface DirectoryCopy {
@@ -109,7 +109,7 @@ export class SimDisks {
 
   /** Follows `storage/boot.ts`: reads the identity, the backend and the WAL, and then checks that the last two match. */
   open(): OpenResult {
-    if (this.isDeleted) return { type: 'refused', why: 'the directory is empty' };
+    if (this.isDeleted) return { type: 'refused', reason: 'the directory is empty' };
     this.earlierTokens = this.boot === 0 ? [] : [BigInt(this.token), ...this.earlierTokens];
     this.boot++;
     this.token = this.#prng.uint32();
@@ -123,7 +123,7 @@ export class SimDisks {
       segmentBytes: this.#segmentBytes,
     });
     if (opened.type === 'damage')
-      return { type: 'refused', why: `${opened.file} at ${opened.offset}: ${opened.description}` };
+      return { type: 'refused', reason: `${opened.file} at ${opened.offset}: ${opened.description}` };
     this.wal = opened.wal;
     const { loaded } = opened;
     const missing = this.durable.missingIn(loaded);
@@ -227,7 +227,7 @@ export class SimDisks {
   }
 
   /** Called once the node has been notified, which allows the next snapshot. */
-  installReported(): void {
+  onInstallReported(): void {
     this.#installing = false;
   }
 

@@ -39,14 +39,14 @@ export function join(sim: Simulation, member: SimMember): void {
 
 /** Returns false if the member must query again. */
 function tryStart(sim: Simulation, member: SimMember, payload: Uint8Array): boolean {
-  const standing = findJoinStatus(
+  const status = findJoinStatus(
     decodeMembership(payload) as Membership,
     (url) => url.split(':')[1] === `//${member.name}`,
   );
   const crashStep = member.joinCrashStep;
   member.joinCrashStep = undefined;
-  if (standing === undefined || crashStep === 0) return false;
-  if (!standing.mayStartEmpty) {
+  if (status === undefined || crashStep === 0) return false;
+  if (!status.mayStartEmpty) {
     member.markUnrecoverable('it is a voter with an empty directory');
     return true;
   }

@@ -50,7 +50,7 @@ export class SimMember implements ObservedMember {
   /** The index in `joiningSteps` at which its first start crashes. */
   joinCrashStep: number | undefined;
   /** Whether it runs release 0.1, which reads only data format 1. */
-  isOld = false;
+  isOldRelease = false;
   /** Whether it stays down during the liveness phase. */
   staysDown = false;
   /** Whether its disk may have damage that it has not yet detected or repaired. */
@@ -76,9 +76,9 @@ export class SimMember implements ObservedMember {
   diskStalledUntilMs = 0;
   /** Syncs take up to this much longer. */
   diskSlowMs = 0;
-  /** The time between two steps of the applier; 0: no delay. */
+  /** The time between two steps of the applier, or 0 for no delay. */
   applyStepMs = 0;
-  #steppedMs = 0;
+  #lastStepMs = 0;
   diskSlowMinMs = 0;
   #arrived: (PeerMessage | Extract<Input, { type: 'linkLost' }>)[] = [];
   readonly #pause: ProcessPause;
@@ -143,8 +143,8 @@ export class SimMember implements ObservedMember {
     const opened = this.disks.open();
     if (opened.type === 'refused') {
       if (!this.mayBeCorrupt)
-        throw new Violation('S1', `${this.name} refuses to start, and nothing had damaged its disk: ${opened.why}`);
-      this.markUnrecoverable(opened.why);
+        throw new Violation('S1', `${this.name} refuses to start, and nothing had damaged its disk: ${opened.reason}`);
+      this.markUnrecoverable(opened.reason);
       return;
     }
     if (opened.missing !== undefined && !this.mayLoseLastGroup)
@@ -181,7 +181,7 @@ export class SimMember implements ObservedMember {
         ...(sim.schedule.seed % 2n === 0n ? { memoryCheck: { intervalMs: 2_000, versionsMax: 10 } } : {}),
         // Half of the runs apply commands and serve reads in the smallest possible steps.
         ...((sim.schedule.seed >> 1n) % 2n === 0n || sim.schedule.faults.some(({ kind }) => kind === 'slowApply')
-          ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsOfTurn(stepPrng) } }
+          ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
         // Half of the runs delay replication to spare followers, which otherwise needs more load than is simulated.
         spareBurst: (sim.schedule.seed >> 2n) % 2n === 1n ? 0 : undefined,
@@ -196,10 +196,10 @@ export class SimMember implements ObservedMember {
     this.#scheduleTick(boot);
   }
 
-  #stepsOfTurn(stepPrng: Prng): number {
+  #stepsPerTurn(stepPrng: Prng): number {
     if (this.applyStepMs === 0) return 1 + stepPrng.below(4);
-    if (this.nowMs < this.#steppedMs + this.applyStepMs) return 0;
-    this.#steppedMs = this.nowMs;
+    if (this.nowMs < this.#lastStepMs + this.applyStepMs) return 0;
+    this.#lastStepMs = this.nowMs;
     return 1;
   }
 
@@ -245,9 +245,9 @@ export class SimMember implements ObservedMember {
   }
 
   /** Restarts the member with the old or the current release. */
-  runRelease(isOld: boolean, downMs: number): void {
+  runRelease(isOldRelease: boolean, downMs: number): void {
     this.crash();
-    this.isOld = isOld;
+    this.isOldRelease = isOldRelease;
     this.sim.timeline.after(downMs, () => this.start());
   }
 
@@ -283,11 +283,11 @@ export class SimMember implements ObservedMember {
     const ticked = this.#tickDue;
     this.#tickDue = false;
     if (ticked && order !== 2) this.node?.enqueue({ type: 'tick' });
-    if ((ticked || this.#turnDue) && order === 0) this.#takeTurn();
+    if ((ticked || this.#turnDue) && order === 0) this.#runTurn();
     for (const step of held) if (this.node !== undefined && this.boot === boot) step();
     if (this.node === undefined || this.boot !== boot) return;
     if (ticked && order === 2) this.node.enqueue({ type: 'tick' });
-    if (this.#turnDue) this.#takeTurn();
+    if (this.#turnDue) this.#runTurn();
     if (ticked) this.#scheduleTick(boot);
   }
 
@@ -308,7 +308,7 @@ export class SimMember implements ObservedMember {
   }
 
   receive(sent: PeerMessage): void {
-    const message = this.isOld ? filterForOldRelease(sent) : sent;
+    const message = this.isOldRelease ? filterForOldRelease(sent) : sent;
     if (this.node === undefined || message === undefined) return;
     if (this.paused) this.#pause.hold(() => this.receive(message));
     else {
@@ -328,7 +328,7 @@ export class SimMember implements ObservedMember {
   wake(boot: number): void {
     this.later(boot, this.prng.unit() * (this.applyStepMs === 0 ? 0.1 : 10), () => {
       if (this.paused) this.#turnDue = true;
-      else this.#takeTurn();
+      else this.#runTurn();
     });
   }
 
@@ -340,11 +340,11 @@ export class SimMember implements ObservedMember {
     this.later(boot, this.clock.toSimMs(Math.max(1, Math.ceil(delayMs))), () => {
       this.#timerSet = false;
       if (this.paused) this.#turnDue = true;
-      else this.#takeTurn();
+      else this.#runTurn();
     });
   }
 
-  #takeTurn(): void {
+  #runTurn(): void {
     const { node, sim } = this;
     this.#turnDue = false;
     if (node === undefined || this.hitFailpoint('crashBeforeTurn')) return;
@@ -352,7 +352,7 @@ export class SimMember implements ObservedMember {
     const arrived = this.#arrived;
     if (arrived.length > 0) this.#arrived = [];
     const afterTurn = arrived.map((each) =>
-      each.type === 'linkLost' ? sim.observer.linkLost(each.member, this) : sim.observer.stepping(each, this),
+      each.type === 'linkLost' ? sim.observer.linkLost(each.member, this) : sim.observer.beforeMessage(each, this),
     );
     const { machine } = node;
     asHost(this.host, () => node.turn(this.host.monoMs()));
@@ -361,7 +361,7 @@ export class SimMember implements ObservedMember {
       sim.observer.restored(this);
     }
     for (const after of afterTurn) after?.();
-    sim.observer.turned(this);
+    sim.observer.afterTurn(this);
     checkLogTruncated(this);
     if (this.isCrashing) {
       this.isCrashing = false;
@@ -396,9 +396,9 @@ export class SimMember implements ObservedMember {
 function filterForOldRelease(message: PeerMessage): PeerMessage | undefined {
   if (message.type === 'append' && dataFormatOfEntries(message.entries) > oldestDataFormat) return undefined;
   if (message.type !== 'forwardCommands') return message;
-  const isOld = (encoded: Uint8Array): boolean => {
+  const isSupported = (encoded: Uint8Array): boolean => {
     const decoded = decodeCommand(encoded);
     return 'command' in decoded && decoded.command.type !== 'changeMember';
   };
-  return { ...message, commands: message.commands.filter(isOld) };
+  return { ...message, commands: message.commands.filter(isSupported) };
 }

@@ -12,8 +12,7 @@ import { Violation } from '../violation.ts';
 import { join } from './join.ts';
 import type { SimMember } from './member.ts';
 
-/** The timeout of a membership request. */
-const requestMs = 3_000;
+const requestTimeoutMs = 3_000;
 const settleTimeoutMs = 30_000;
 const redialMs = 1_000;
 
@@ -47,13 +46,13 @@ export class SimMembership {
   requestChange(via: SimMember, action: MemberChange['action'], member: SimMember): void {
     const { timeline } = this.#sim;
     if (timeline.nowMs < this.#blockedUntilMs) return;
-    this.#busyUntilMs = timeline.nowMs + requestMs;
+    this.#busyUntilMs = timeline.nowMs + requestTimeoutMs;
     const peerUrls = action === 'remove' || action === 'promote' ? [] : [`http://${member.name}:${member.boot + 1}`];
     via.enqueue({
       type: 'propose',
       command: { type: 'changeMember', action, member: member.id, peerUrls },
       caller: internalCaller,
-      timeoutMs: requestMs,
+      timeoutMs: requestTimeoutMs,
       reply: (response) => {
         if (response.type === 'outcome' && response.outcome.ok) this.changes++;
       },
@@ -70,7 +69,7 @@ export class SimMembership {
 
   /** Called when a member applies a configuration. Starts the members that are new in it. */
   applied({ payload }: Entry): void {
-    for (const { id } of this.#read(payload).members) {
+    for (const { id } of this.#decode(payload).members) {
       const member = this.#sim.members[Number(id) - 1] as SimMember;
       if (!member.hasJoined && !this.#joining.has(id)) this.scheduleJoin(member);
     }
@@ -84,8 +83,8 @@ export class SimMembership {
 
   /** If `to` knows that `from` was removed, stops `from` and returns true. */
   rejectIfRemoved(from: SimMember, to: SimMember): boolean {
-    const known = this.#known(to);
-    const own = this.#known(from);
+    const known = this.#latestMembership(to);
+    const own = this.#latestMembership(from);
     if (known === undefined || known.members.some(({ id }) => id === from.id)) return false;
     if ((known.change?.number ?? 1) <= (own?.change?.number ?? 1)) return false;
     from.leave();
@@ -112,45 +111,49 @@ export class SimMembership {
   #removeUnrecoverable(): void {
     const { leader } = this.#sim;
     if (leader === undefined) return;
-    for (const member of this.#listed()) if (member.isUnrecoverable) this.requestChange(leader, 'remove', member);
+    for (const member of this.#currentMembers())
+      if (member.isUnrecoverable) this.requestChange(leader, 'remove', member);
   }
 
   /** Waits until no change is in progress, and returns the members. V12: all of them are running, and removed members have stopped. */
   awaitStable(): readonly SimMember[] {
     const sim = this.#sim;
-    sim.run(requestMs);
+    sim.run(requestTimeoutMs);
     const isStable = (): boolean => {
       const raft = sim.leader?.node?.raft.status();
       if (raft === undefined || !raft.canChangeConfiguration || raft.leadTransferee !== NO_MEMBER) return false;
-      const listed = this.#listed();
-      const promoting = this.#known(sim.leader as SimMember)?.change?.autoPromote ?? [];
+      const listed = this.#currentMembers();
+      const promoting = this.#latestMembership(sim.leader as SimMember)?.change?.autoPromote ?? [];
       return promoting.length === 0 && sim.members.every((member) => member.up === listed.includes(member));
     };
     if (!sim.runUntil(isStable, settleTimeoutMs)) {
       const states = sim.members.map(({ name, up, hasJoined }) => `${name} ${up ? 'up' : hasJoined ? 'down' : 'away'}`);
-      throw new Violation('V12', `members are ${this.#listed().map(({ name }) => name)}, but ${states.join(', ')}`);
+      throw new Violation(
+        'V12',
+        `members are ${this.#currentMembers().map(({ name }) => name)}, but ${states.join(', ')}`,
+      );
     }
-    return this.#listed();
+    return this.#currentMembers();
   }
 
-  #listed(): readonly SimMember[] {
+  #currentMembers(): readonly SimMember[] {
     const { configuration } = this.#sim.leader?.node?.raft ?? {};
     const ids = [...(configuration?.voters ?? []), ...(configuration?.learners ?? [])];
     return this.#sim.members.filter(({ id }) => ids.includes(id));
   }
 
   /** Returns the latest membership that a member has applied, or received when it joined. */
-  #known({ node, disks }: SimMember): Membership | undefined {
+  #latestMembership({ node, disks }: SimMember): Membership | undefined {
     const applied =
       node === undefined || node.machine.configuration.length === 0 ? undefined : node.machine.configuration;
     const [initial, own] = [
-      this.#read(disks.fallbackMembership),
-      applied === undefined ? undefined : this.#read(applied),
+      this.#decode(disks.fallbackMembership),
+      applied === undefined ? undefined : this.#decode(applied),
     ];
     return own === undefined || (initial.change?.number ?? 1) > (own.change?.number ?? 1) ? initial : own;
   }
 
-  #read(payload: Uint8Array): Membership {
+  #decode(payload: Uint8Array): Membership {
     const membership = this.#decoded.get(payload) ?? (decodeMembership(payload) as Membership);
     this.#decoded.set(payload, membership);
     return membership;

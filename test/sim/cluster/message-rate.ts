@@ -6,14 +6,14 @@ import { Violation } from '../violation.ts';
 
 /** A member normally sends a few messages per turn, and runs about one turn per input. */
 const messagesPerTickMax = 250;
-const stormyTicksMax = 4;
+const excessiveTicksMax = 4;
 
 export class MessageRateCheck {
   readonly #countsAppends: boolean;
   /** The total number of pre-vote requests sent. */
   preVotes = 0;
   #sinceTick = 0;
-  #stormyTicks = 0;
+  #excessiveTicks = 0;
 
   /**
    * Appends count only if they have the production size, or if links are ordered and lossless. Otherwise hundreds of small appends can be
@@ -30,12 +30,12 @@ export class MessageRateCheck {
 
   /** Throws if the rate has been excessive for too many consecutive ticks. */
   onTick(name: string): void {
-    this.#stormyTicks = this.#sinceTick < messagesPerTickMax ? 0 : this.#stormyTicks + 1;
+    this.#excessiveTicks = this.#sinceTick < messagesPerTickMax ? 0 : this.#excessiveTicks + 1;
     this.#sinceTick = 0;
-    if (this.#stormyTicks >= stormyTicksMax)
+    if (this.#excessiveTicks >= excessiveTicksMax)
       throw new Violation(
         'V6',
-        `${name} sent ${messagesPerTickMax} messages and more in each of ${stormyTicksMax} ticks`,
+        `${name} sent ${messagesPerTickMax} or more messages in each of ${excessiveTicksMax} ticks`,
       );
   }
 }

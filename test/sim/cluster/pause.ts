@@ -4,7 +4,7 @@
  */
 import type { Clock } from './clock.ts';
 
-/** On resume: timers first in a turn of their own, timers first, messages first. */
+/** The order of work on resume: 0 runs timers first in their own turn, 1 runs timers first, and 2 delivers messages first. */
 export type ResumeOrder = 0 | 1 | 2;
 
 export interface PendingWork {

@@ -50,10 +50,10 @@ export function createPorts(member: SimMember, boot: number): Ports {
         sim.observer.sent(message, member);
         sim.send(member, sim.members[Number(to) - 1] as SimMember, message);
       },
-      reportsHealth: (to) => !member.isOld && !sim.members[Number(to) - 1]?.isOld,
+      reportsHealth: (to) => !member.isOldRelease && !sim.members[Number(to) - 1]?.isOldRelease,
       supportedFormat: (to) => {
         const other = sim.members[Number(to) - 1] as SimMember;
-        return other.up ? formatsReadBy(other) : undefined;
+        return other.up ? supportedDataFormat(other) : undefined;
       },
     },
     snapshots: {
@@ -65,19 +65,19 @@ export function createPorts(member: SimMember, boot: number): Ports {
       },
       discard: () => disks.discard(),
     },
-    report: (finding) => {
+    report: (diagnostic) => {
       if (!alive()) return;
-      sim.trace?.(member.index, `finds: ${finding.type}`);
-      sim.observer.found(finding, member);
-      if (finding.type === 'localMismatch' || (finding.type === 'memoryCorrupt' && finding.stateDiscarded))
+      sim.trace?.(member.index, `finds: ${diagnostic.type}`);
+      sim.observer.diagnosticReported(diagnostic, member);
+      if (diagnostic.type === 'localMismatch' || (diagnostic.type === 'memoryCorrupt' && diagnostic.stateDiscarded))
         member.backendLost = true;
     },
   };
 }
 
 /** The highest data format that the member's program reads. */
-export function formatsReadBy({ isOld }: SimMember): number {
-  return isOld ? oldestDataFormat : newestDataFormat;
+export function supportedDataFormat({ isOldRelease }: SimMember): number {
+  return isOldRelease ? oldestDataFormat : newestDataFormat;
 }
 
 function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
@@ -136,10 +136,10 @@ function sendSnapshot(member: SimMember, boot: number, to: SimMember, term: numb
   const receiverBoot = to.boot;
   const outbound = network.link(member.index, to.index);
   const inbound = network.link(to.index, member.index);
-  const lossy = network.quality?.loss ?? network.noiseLoss;
+  const lossRate = network.quality?.loss ?? network.noiseLoss;
   const durationMs = 5 + prng.unit() * 50 + (snapshot?.records.length ?? 0) * 0.01;
-  const isResponseLost = prng.chance(lossy / 4);
-  const broken = prng.chance(lossy / 4);
+  const isResponseLost = prng.chance(lossRate / 4);
+  const broken = prng.chance(lossRate / 4);
   timeline.after(durationMs, () => {
     sim.streams.delete(stream);
     const isComplete =
@@ -211,7 +211,7 @@ function install(member: SimMember, boot: number, header: SnapshotHeader, log: W
     if (crashesLate && member.hitFailpoint('crashInInstall')) return;
     member.later(boot, prng.unit() * 20, () => {
       member.enqueue({ type: 'snapshotInstalled' });
-      disks.installReported();
+      disks.onInstallReported();
     });
   });
 }

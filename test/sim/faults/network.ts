@@ -155,19 +155,19 @@ function degradeLink(ctx: FaultContext): void {
 
 function clogMember(ctx: FaultContext, index: number): void {
   const { network } = ctx.sim;
-  for (let end = 0; end < network.endpointCount; end++) {
-    if (end === index) continue;
-    network.clog(index, end);
-    network.clog(end, index);
+  for (let endpoint = 0; endpoint < network.endpointCount; endpoint++) {
+    if (endpoint === index) continue;
+    network.clog(index, endpoint);
+    network.clog(endpoint, index);
   }
 }
 
 function unclogMember(ctx: FaultContext, index: number): void {
   const { network } = ctx.sim;
-  for (let end = 0; end < network.endpointCount; end++) {
-    if (end === index) continue;
-    network.unclog(index, end);
-    network.unclog(end, index);
+  for (let endpoint = 0; endpoint < network.endpointCount; endpoint++) {
+    if (endpoint === index) continue;
+    network.unclog(index, endpoint);
+    network.unclog(endpoint, index);
   }
 }
 

@@ -41,7 +41,7 @@ export class LeaseModelChecker {
     const end = this.#ends.get(request.incarnation);
     if (type === 'gone') {
       if (request.incarnation !== 0 && end === undefined)
-        throw new Violation('L2-mirror', 'answered "gone" for a lease that existed throughout');
+        throw new Violation('L2-mirror', 'reported "not found" for a lease that existed throughout');
       return;
     }
     const floorMs = request.sentMs + grantedMs;
@@ -49,7 +49,7 @@ export class LeaseModelChecker {
       (end !== undefined && end.atMs < request.sentMs) ||
       (request.incarnation === 0 && request.incarnationCount === this.#incarnationCount)
     )
-      throw new Violation('L2', 'a keep-alive sent after the end of its lease was answered OK');
+      throw new Violation('L2', 'a keep-alive succeeded although its lease had already ended');
     if (end?.expired === true && end.atMs < floorMs)
       throw new Violation('L1', `expired at ${end.atMs}, acknowledged until ${floorMs}`);
     this.#floorMs.set(request.incarnation, Math.max(this.#floorMs.get(request.incarnation) ?? 0, floorMs));

@@ -13,7 +13,7 @@ import type { Raft } from '../../../src/raft/raft.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
 
-/** The part of Raft that the leader tasks and the outbox use. */
+/** The part of Raft that `LeaderTasks` and `Proposer` use. */
 interface StubRaft {
   role: 'leader' | 'follower';
   term: number;
@@ -31,7 +31,7 @@ export class ModelMember {
   readonly raft: StubRaft;
   readonly machine = new StateMachine();
   readonly leaderTasks: LeaderTasks;
-  readonly outbox: Proposer;
+  readonly proposer: Proposer;
   readonly forwards = new ForwardQueue();
   readonly clock = new LessorClock();
   readonly sent: PeerMessage[] = [];
@@ -64,12 +64,12 @@ export class ModelMember {
         return { type: 'accepted' };
       },
     };
-    // These stubs have only the fields that the leader tasks and the outbox read.
+    // These stubs have only the fields that `LeaderTasks` and `Proposer` read.
     const options = { member: id } as NodeOptions;
     const raft = this.raft as unknown as Raft;
     // Deadlines get no grace period, because no invariant may depend on it.
     this.leaderTasks = new LeaderTasks(options, raft, this.machine, 0, this.clock);
-    this.outbox = new Proposer(id, 1, raft, {
+    this.proposer = new Proposer(id, 1, raft, {
       peers: { send: (_to, message) => void this.sent.push(message) },
       wakeIn: () => {},
     });

@@ -13,7 +13,7 @@ export interface ChangeCase {
 
 export const changeCases: readonly ChangeCase[] = [
   {
-    name: 'a learner answers the round of a past leader',
+    name: 'a learner acknowledges the round of a deposed leader',
     without: 'votersOnly',
     breaks: 'L1',
     script: (model) => {
@@ -30,7 +30,7 @@ export const changeCases: readonly ChangeCase[] = [
     },
   },
   {
-    name: 'a voter of the election, removed since, answers the round of a past leader',
+    name: 'a removed voter acknowledges the round of a deposed leader',
     without: 'newestVoters',
     breaks: 'L1',
     script: (model) => {
@@ -52,7 +52,7 @@ export const changeCases: readonly ChangeCase[] = [
     },
   },
   {
-    name: 'two are removed at once',
+    name: 'two voters are removed at once',
     without: 'oneChange',
     breaks: 'R4',
     script: (model) => {

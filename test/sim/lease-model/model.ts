@@ -42,7 +42,7 @@ export class LeaseModel {
   readonly #members = [this.a, this.b, this.c, this.d];
   /** Voter sets, keyed by the entry that introduced them. */
   readonly #voters = new Map<Entry, readonly MemberId[]>();
-  readonly #without: ChangeRule | undefined;
+  readonly #disabledRule: ChangeRule | undefined;
   readonly #requests = new Map<string, ModelKeepAlive>();
   readonly #checker = new LeaseModelChecker();
   #seq = 0;
@@ -50,7 +50,7 @@ export class LeaseModel {
 
   /** A leads in term 1, and the lease is granted, committed and applied everywhere. */
   constructor(grantedMs = ttlMs, without?: ChangeRule) {
-    this.#without = without;
+    this.#disabledRule = without;
     this.#syncClocks();
     this.elect(this.a, this.b);
     this.propose(this.a, { type: 'grant', id: leaseId, ttlMs: grantedMs });
@@ -94,7 +94,7 @@ export class LeaseModel {
     candidate.match.clear();
     for (const member of [candidate, ...voters]) member.raft.leader = candidate.id;
     this.#appendEmpty(candidate);
-    this.#follow(candidate);
+    this.#syncRole(candidate);
   }
 
   /** Copies the leader's log up to `upTo`. If `acked`, the leader receives the acknowledgement and advances its commit index. */
@@ -112,8 +112,8 @@ export class LeaseModel {
   change(leader: ModelMember, member: ModelMember): void {
     const { voters } = this.#configurationOf(leader);
     const newest = leader.log.findLastIndex((entry) => this.#voters.has(entry));
-    if (newest >= leader.commit && this.#without !== 'oneChange') return;
-    if (leader.log[leader.commit - 1]?.term !== leader.raft.term && this.#without !== 'ownFirst') return;
+    if (newest >= leader.commit && this.#disabledRule !== 'oneChange') return;
+    if (leader.log[leader.commit - 1]?.term !== leader.raft.term && this.#disabledRule !== 'ownFirst') return;
     const entry = this.#appendEmpty(leader);
     const others = voters.filter((id) => id !== member.id);
     this.#voters.set(entry, others.length < voters.length ? others : [...voters, member.id]);
@@ -132,9 +132,9 @@ export class LeaseModel {
   deliver(leader: ModelMember, round: ModelRound | undefined): void {
     if (round === undefined || leader.raft.role !== 'leader' || leader.raft.term !== round.term) return;
     const elected = leader.log.findIndex(({ term }) => term === round.term);
-    const { voters } = this.#configurationOf(leader, this.#without === 'newestVoters' ? elected : undefined);
+    const { voters } = this.#configurationOf(leader, this.#disabledRule === 'newestVoters' ? elected : undefined);
     const ids = [leader.id, ...round.by];
-    const counted = this.#without === 'votersOnly' ? ids : voters;
+    const counted = this.#disabledRule === 'votersOnly' ? ids : voters;
     if (isQuorum(voters, ids) || 2 * counted.filter((id) => ids.includes(id)).length > voters.length)
       leader.leaderTasks.primary.confirmRound(round.upTo, round.index);
   }
@@ -162,23 +162,29 @@ export class LeaseModel {
 
   // ── what members do ──────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** A client's command goes into the leader's log. */
+  /** Appends a client's command to the leader's log. */
   propose(leader: ModelMember, command: Command): void {
     const proposals = new Proposals(leader.id, ++this.#seq, 1_000);
     proposals.submit(command, 1_000, () => undefined, leader.clock.nowMs);
-    leader.outbox.propose(leader.raft.term, new ForwardQueue(), proposals, idleLeaderTasks(leader), leader.clock.nowMs);
+    leader.proposer.propose(
+      leader.raft.term,
+      new ForwardQueue(),
+      proposals,
+      idleLeaderTasks(leader),
+      leader.clock.nowMs,
+    );
     leader.leaderTasks.onProposed(command);
   }
 
   /** Lets the leader propose its due expirations, checkpoints and clears. */
   decide(leader: ModelMember): void {
-    this.#follow(leader);
+    this.#syncRole(leader);
     leader.leaderTasks.continuePromotion();
     if (leader.leaderTasks.leaderTerm === undefined) {
-      leader.outbox.forward(new Proposals(leader.id, 1, 1_000), new LeaseQueries(1_000), leader.clock.nowMs);
+      leader.proposer.forward(new Proposals(leader.id, 1, 1_000), new LeaseQueries(1_000), leader.clock.nowMs);
       return;
     }
-    leader.outbox.propose(
+    leader.proposer.propose(
       leader.raft.term,
       leader.forwards,
       new Proposals(leader.id, 1, 1_000),
@@ -196,7 +202,7 @@ export class LeaseModel {
 
   /** Applies what the member knows to be committed, as far as `upTo`. */
   apply(member: ModelMember, upTo = member.commit): void {
-    this.#follow(member);
+    this.#syncRole(member);
     while (member.machine.appliedIndex < Math.min(upTo, member.commit)) {
       const entry = member.log[member.machine.appliedIndex] as Entry;
       const { appliedTerm } = member.machine;
@@ -211,7 +217,7 @@ export class LeaseModel {
   /** Delivers a keep-alive to the leader without delay. */
   keepAlive(leader: ModelMember, id = leaseId): ModelKeepAlive {
     const keepAlive = this.#checker.recordRequest(id, this.#nowMs);
-    this.#follow(leader);
+    this.#syncRole(leader);
     const seq = ++this.#seq;
     this.#requests.set(`${leader.id}/${seq}`, keepAlive);
     leader.leaderTasks.submitQuery(leader.id, 1, { seq, kind: 'keepAlive', id });
@@ -221,7 +227,7 @@ export class LeaseModel {
 
   /** Sends and checks the responses that are ready. */
   respond(leader: ModelMember): void {
-    this.#follow(leader);
+    this.#syncRole(leader);
     for (const { key, response: respond } of leader.leaderTasks.takeResponses()) {
       const keepAlive = this.#requests.get(`${leader.id}/${key.seq}`);
       if (keepAlive !== undefined)
@@ -236,7 +242,7 @@ export class LeaseModel {
     member.raft.term = term;
     member.raft.role = 'follower';
     member.raft.leader = 0n;
-    this.#follow(member);
+    this.#syncRole(member);
   }
 
   /** Exchanges terms. Returns false if the leader had to step down. */
@@ -246,7 +252,7 @@ export class LeaseModel {
     return leader.raft.role === 'leader';
   }
 
-  #follow(member: ModelMember): void {
+  #syncRole(member: ModelMember): void {
     member.leaderTasks.syncRole();
   }
 }

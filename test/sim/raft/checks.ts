@@ -14,7 +14,7 @@ interface RoundRequest {
 }
 
 /** Extends the running hash with an entry's index, term and payload. */
-export function digestWith(digest: number, entry: Entry): number {
+export function extendDigest(digest: number, entry: Entry): number {
   let hash = Math.imul(digest ^ entry.index, 0x01000193) ^ entry.term;
   for (const byte of entry.payload) hash = Math.imul(hash ^ byte, 0x01000193);
   return hash >>> 0;
@@ -30,7 +30,7 @@ export class RaftSimChecks extends RaftChecks {
   /** The digest of the state after `index` is applied. */
   digestAt(index: Index): number {
     for (let at = this.#digests.length; at <= index; at++)
-      this.#digests.push(digestWith(this.#digests[at - 1] as number, this.committedAt(at) as Entry));
+      this.#digests.push(extendDigest(this.#digests[at - 1] as number, this.committedAt(at) as Entry));
     return this.#digests[index] as number;
   }
 
@@ -55,9 +55,9 @@ export class RaftSimChecks extends RaftChecks {
     for (const requested of open.filter(({ ticket }) => ticket <= upTo)) {
       this.rounds++;
       if (index < requested.committed)
-        fail('R12', `answered ${index}, but ${requested.committed} was committed when asked`);
+        fail('R12', `read index is ${index}, but ${requested.committed} was committed before the request`);
       if (term < requested.newestLeaderTerm)
-        fail('R12', `answered in term ${term} after ${requested.newestLeaderTerm} had a leader`);
+        fail('R12', `a round completed in term ${term} after ${requested.newestLeaderTerm} had a leader`);
     }
     this.#requests.set(
       id,
@@ -70,7 +70,7 @@ export class RaftSimChecks extends RaftChecks {
   }
 
   /** R5: this entry and all earlier ones match the chosen log. */
-  appliedAll(entry: Entry, digest: number): void {
+  checkAppliedDigest(entry: Entry, digest: number): void {
     this.applied(entry);
     if (this.digestAt(entry.index) !== digest) fail('R5', `another history is applied up to ${entry.index}`);
   }

@@ -36,7 +36,7 @@ export class Driver {
         } else this.#propose(raft);
       });
       if (load.chance(0.2))
-        member.saveBackend(this.#keepsWholeLog ? Number.MAX_SAFE_INTEGER : sim.disks.pick([0, 3, 20]));
+        member.saveBackend(this.#keepsWholeLog ? Number.MAX_SAFE_INTEGER : sim.diskPrng.pick([0, 3, 20]));
       this.#scheduleLoad();
     });
   }
@@ -51,7 +51,7 @@ export class Driver {
 
   #scheduleFault(): void {
     const sim = this.#sim;
-    sim.after(sim.faults.between(20, 400), () => {
+    sim.after(sim.faultPrng.between(20, 400), () => {
       if (sim.healed) return;
       this.#injectFault();
       this.#scheduleFault();
@@ -59,11 +59,11 @@ export class Driver {
   }
 
   #injectFault(): void {
-    const { faults, members, links, nowMs } = this.#sim;
-    const member = faults.pick(members);
-    const other = faults.pick(members);
+    const { faultPrng, members, links, nowMs } = this.#sim;
+    const member = faultPrng.pick(members);
+    const other = faultPrng.pick(members);
     const isDown = ({ raft }: RaftSimMember): boolean => raft === undefined;
-    switch (faults.below(14)) {
+    switch (faultPrng.below(14)) {
       case 0:
         links.cut(member.id, other.id);
         break;
@@ -88,10 +88,10 @@ export class Driver {
         member.input((raft) => raft.reportUnreachable(other.id));
         break;
       case 9:
-        member.stalledUntilMs = nowMs + faults.between(50, 400);
+        member.stalledUntilMs = nowMs + faultPrng.between(50, 400);
         break;
       case 10:
-        member.pausedUntilMs = nowMs + faults.between(20, 400);
+        member.pausedUntilMs = nowMs + faultPrng.between(20, 400);
         break;
       case 11:
         this.#partitionLeader();
@@ -101,7 +101,7 @@ export class Driver {
         else member.crashBriefly();
         break;
       default:
-        if (faults.chance(0.2)) for (const each of members) each.crash();
+        if (faultPrng.chance(0.2)) for (const each of members) each.crash();
         else for (const leader of this.#leaders()) leader.crashBriefly();
     }
   }
@@ -109,22 +109,22 @@ export class Driver {
   /** Partitions a leader with an unreplicated tail, which an append or a snapshot must eventually overwrite. */
   #partitionLeader(): void {
     const sim = this.#sim;
-    const { faults, links, members } = sim;
+    const { faultPrng, links, members } = sim;
     const leader = this.#leaders()[0];
     if (leader === undefined) return;
-    if (faults.chance(0.5)) for (const peer of members) links.cut(leader.id, peer.id);
+    if (faultPrng.chance(0.5)) for (const peer of members) links.cut(leader.id, peer.id);
     else this.#cutOff(leader);
-    const tail = faults.between(1, 30);
+    const tail = faultPrng.between(1, 30);
     leader.input((raft) => {
       for (let i = 0; i < tail; i++) this.#propose(raft);
     });
-    const overtaken = faults.chance(0.5);
-    sim.after(faults.between(100, 500), () => {
+    const overtaken = faultPrng.chance(0.5);
+    sim.after(faultPrng.between(100, 500), () => {
       for (const peer of members) {
         if (peer === leader) continue;
         if (overtaken) peer.saveBackend(this.#keepsWholeLog ? Number.MAX_SAFE_INTEGER : 0);
         // The new leader knows nothing about the old leader's log, and may have to probe back to its start.
-        if (faults.chance(0.5)) peer.input((raft) => raft.reportUnreachable(leader.id));
+        if (faultPrng.chance(0.5)) peer.input((raft) => raft.reportUnreachable(leader.id));
       }
       links.heal();
     });

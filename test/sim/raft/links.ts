@@ -15,9 +15,9 @@ export class Links {
 
   constructor(sim: RaftSimulation) {
     this.#sim = sim;
-    this.#loss = sim.net.pick([0, 0.02, 0.1, 0.3]);
-    this.#duplication = sim.net.pick([0, 0.05, 0.3]);
-    this.#delayMsMax = sim.net.pick([2, 10, 30, 90]);
+    this.#loss = sim.netPrng.pick([0, 0.02, 0.1, 0.3]);
+    this.#duplication = sim.netPrng.pick([0, 0.05, 0.3]);
+    this.#delayMsMax = sim.netPrng.pick([2, 10, 30, 90]);
   }
 
   cut(from: MemberId, to: MemberId): void {
@@ -29,12 +29,12 @@ export class Links {
   }
 
   send(message: Message, member: RaftSimMember): void {
-    const { messages, healed, net } = this.#sim;
+    const { messages, healed, netPrng } = this.#sim;
     messages.sent(message, member);
-    const copies = healed ? 1 : net.chance(this.#loss) ? 0 : net.chance(this.#duplication) ? 2 : 1;
+    const copies = healed ? 1 : netPrng.chance(this.#loss) ? 0 : netPrng.chance(this.#duplication) ? 2 : 1;
     for (let i = 0; i < copies; i++) {
-      const late = net.chance(0.02) ? 8 : 1;
-      this.#sim.after(healed ? 1 : late * net.below(this.#delayMsMax) + 1, () => this.#deliver(message));
+      const late = netPrng.chance(0.02) ? 8 : 1;
+      this.#sim.after(healed ? 1 : late * netPrng.below(this.#delayMsMax) + 1, () => this.#deliver(message));
     }
   }
 
@@ -50,18 +50,18 @@ export class Links {
 
   /** Streams the member's backend as a snapshot. A single random choice stands for all mid-stream failures. */
   sendSnapshot(member: RaftSimMember, toId: MemberId): void {
-    const { net, healed } = this.#sim;
+    const { netPrng, healed } = this.#sim;
     const to = this.#memberOf(toId);
     const { backend } = member.disk;
     const raft = member.raft as Raft;
-    const succeeds = backend !== undefined && (healed || net.chance(0.8));
+    const succeeds = backend !== undefined && (healed || netPrng.chance(0.8));
     const header = backend && { from: member.id, to: toId, term: raft.term, meta: backend.meta };
-    const delayMs = healed ? 5 : net.between(5, 150);
+    const delayMs = healed ? 5 : netPrng.between(5, 150);
     const boot = to?.boot;
     const arrives = (): boolean => to?.raft !== undefined && to.boot === boot && !this.#isCut(member.id, toId);
     member.later(delayMs, (sender) => sender.reportSnapshot(toId, backend?.meta.index ?? 0, succeeds && arrives()));
     if (!succeeds || header === undefined) return;
-    this.#sim.after(Math.max(1, delayMs + net.between(-3, 3)), () => {
+    this.#sim.after(Math.max(1, delayMs + netPrng.between(-3, 3)), () => {
       if (arrives()) to?.stage(header, backend);
     });
   }

@@ -10,7 +10,7 @@ import { decodeMembership, type Membership } from '../../../src/storage/format/m
 import { type FakeBackend, FakeDisk } from '../../raft/support/fake-disk.ts';
 import type { ObservedRaftMember } from '../checks/raft/raft-checks.ts';
 import { Violation } from '../violation.ts';
-import { digestWith } from './checks.ts';
+import { extendDigest } from './checks.ts';
 import type { RaftSimulation } from './simulation.ts';
 
 interface StagedSnapshot {
@@ -65,8 +65,8 @@ export class RaftSimMember implements ObservedRaftMember {
 
   start(): void {
     const { disk, id } = this;
-    const { faults, checks, messages, electionTicks, appendBytesMax } = this.#sim;
-    const random = faults.fork(`boot ${id}`);
+    const { faultPrng, checks, messages, electionTicks, appendBytesMax } = this.#sim;
+    const random = faultPrng.fork(`boot ${id}`);
     this.boot++;
     this.applied = disk.backend?.meta.index ?? 0;
     this.#digest = disk.backend?.digest ?? 0;
@@ -86,19 +86,19 @@ export class RaftSimMember implements ObservedRaftMember {
     const { raft } = this;
     if (raft === undefined) return;
     const sim = this.#sim;
-    sim.refused += raft.status().invalidMessages;
+    sim.invalidMessages += raft.status().invalidMessages;
     sim.crashes++;
     this.raft = undefined;
     this.disk.crash();
     for (const peer of sim.members) {
-      if (peer !== this && sim.faults.chance(0.7))
-        peer.later(sim.net.below(20), (core) => core.reportUnreachable(this.id));
+      if (peer !== this && sim.faultPrng.chance(0.7))
+        peer.later(sim.netPrng.below(20), (core) => core.reportUnreachable(this.id));
     }
   }
 
   crashBriefly(): void {
     this.crash();
-    this.#sim.after(this.#sim.faults.between(1, 100), () => {
+    this.#sim.after(this.#sim.faultPrng.between(1, 100), () => {
       if (this.raft === undefined) this.start();
     });
   }
@@ -107,7 +107,7 @@ export class RaftSimMember implements ObservedRaftMember {
   startTicking(): void {
     const sim = this.#sim;
     const { tickMs } = sim;
-    sim.after(sim.healed ? tickMs : sim.net.between(tickMs - 3, tickMs + 3), () => {
+    sim.after(sim.healed ? tickMs : sim.netPrng.between(tickMs - 3, tickMs + 3), () => {
       if (sim.nowMs >= this.pausedUntilMs) this.input((raft) => raft.tick());
       this.startTicking();
     });
@@ -132,10 +132,10 @@ export class RaftSimMember implements ObservedRaftMember {
     action(this.raft);
     sim.checks.after(this, sim.members);
     sim.messages.after(this, sim.nowMs);
-    if (sim.net.chance(0.7)) this.turn();
+    if (sim.netPrng.chance(0.7)) this.turn();
     else if (!this.#turnDue) {
       this.#turnDue = true;
-      this.later(sim.net.below(4), () => this.turn());
+      this.later(sim.netPrng.below(4), () => this.turn());
     }
   }
 
@@ -165,14 +165,14 @@ export class RaftSimMember implements ObservedRaftMember {
   #apply(raft: Raft, entry: Entry): void {
     if (entry.index !== this.applied + 1) throw new Violation('R5', `applied ${entry.index} after ${this.applied}`);
     this.applied = entry.index;
-    this.#digest = digestWith(this.#digest, entry);
+    this.#digest = extendDigest(this.#digest, entry);
     const { checks, changes } = this.#sim;
     if (entry.kind === 'configuration') {
       this.membership = decodeMembership(entry.payload) as Membership;
       this.#fallbackMembership = this.membership;
       changes?.applied(this.membership);
     }
-    checks.appliedAll(entry, this.#digest);
+    checks.checkAppliedDigest(entry, this.#digest);
     if (raft.role === 'leader' && entry.term === raft.term) checks.acknowledgedToClient(entry);
   }
 
@@ -180,7 +180,7 @@ export class RaftSimMember implements ObservedRaftMember {
     const sim = this.#sim;
     sim.checks.written(group.entries, this);
     this.disk.begin(group);
-    const delayMs = Math.max(sim.disks.pick([0, 1, 5, 30]), this.stalledUntilMs - sim.nowMs);
+    const delayMs = Math.max(sim.diskPrng.pick([0, 1, 5, 30]), this.stalledUntilMs - sim.nowMs);
     this.later(delayMs, (raft) => {
       this.disk.sync();
       raft.persisted();
@@ -219,7 +219,7 @@ export class RaftSimMember implements ObservedRaftMember {
     if ((log.hardState?.commit ?? 0) < raft.commit) throw new Violation('R11', 'an install lowers commit');
     if (sim.checks.digestAt(snapshot.meta.index) !== snapshot.digest)
       throw new Violation('R11', 'the snapshot has the wrong digest');
-    this.later(sim.disks.between(1, 40), (core) => {
+    this.later(sim.diskPrng.between(1, 40), (core) => {
       this.disk.install(snapshot, log);
       core.finishInstall();
       sim.installs++;

@@ -140,11 +140,11 @@ function remove(member: MemberId): MemberChange {
 
 function validationContext(raft: Raft): ChangeContext {
   const followers = new Map(raft.status().followers.map((follower) => [follower.member, follower]));
-  const able = (id: MemberId): boolean => followers.get(id)?.isHealthy === true;
+  const isHealthy = (id: MemberId): boolean => followers.get(id)?.isHealthy === true;
   return {
     leader: raft.id,
-    isHealthy: able,
-    isStable: able,
+    isHealthy,
+    isStable: isHealthy,
     isInSync: (id) => followers.get(id)?.isInSync === true,
     learnersMax: 1,
   };

@@ -15,7 +15,7 @@ function optionsFor(seed: number, changes: boolean) {
 
 test(`R1-R9, R11, R12, S1, V1 hold over ${seeds} seeds`, { tags: ['slow'], timeout: 3_600_000 }, () => {
   const sum = runAll(false);
-  expect(sum.refused, 'correct members send no invalid messages').toBe(0);
+  expect(sum.invalidMessages, 'correct members send no invalid messages').toBe(0);
   expect(sum.committed).toBeGreaterThan(20 * seeds);
 });
 
@@ -24,7 +24,7 @@ test(`R15 and V12 also hold with membership changes, over ${seeds} seeds`, {
   timeout: 3_600_000,
 }, () => {
   const sum = runAll(true);
-  expect(sum.refused, 'correct members send no invalid messages').toBe(0);
+  expect(sum.invalidMessages, 'correct members send no invalid messages').toBe(0);
   expect(sum.changes).toBeGreaterThan(2 * seeds);
 });
 
@@ -33,7 +33,16 @@ test('a run is a function of its seed', () => {
 });
 
 function runAll(changes: boolean): RaftSimResult {
-  const sum = { committed: 0, leaders: 0, crashes: 0, installs: 0, rounds: 0, refused: 0, changes: 0, events: 0 };
+  const sum = {
+    committed: 0,
+    leaders: 0,
+    crashes: 0,
+    installs: 0,
+    rounds: 0,
+    invalidMessages: 0,
+    changes: 0,
+    events: 0,
+  };
   for (let seed = first; seed < first + seeds; seed++) {
     const result = run(seed, changes);
     for (const key of Object.keys(result) as (keyof RaftSimResult)[]) sum[key] += result[key];

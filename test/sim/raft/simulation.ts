@@ -31,7 +31,7 @@ export interface RaftSimResult {
   readonly crashes: number;
   readonly installs: number;
   readonly rounds: number;
-  readonly refused: number;
+  readonly invalidMessages: number;
   /** The number of membership changes that a leader accepted. */
   readonly changes: number;
   readonly events: number;
@@ -45,9 +45,9 @@ export function runRaftSimulation(options: RaftSimOptions): RaftSimResult {
 export class RaftSimulation {
   readonly electionTicks = 10;
   readonly tickMs = 10;
-  readonly net: Prng;
-  readonly disks: Prng;
-  readonly faults: Prng;
+  readonly netPrng: Prng;
+  readonly diskPrng: Prng;
+  readonly faultPrng: Prng;
   /** All members that ever existed, in order of creation. */
   readonly members: RaftSimMember[];
   readonly checks: RaftSimChecks;
@@ -61,7 +61,7 @@ export class RaftSimulation {
   crashes = 0;
   installs = 0;
   /** The number of messages that members rejected, collected at each crash. */
-  refused = 0;
+  invalidMessages = 0;
   readonly #faultsMs: number;
   readonly #timeline: Timeline;
   readonly #driver: Driver;
@@ -70,12 +70,12 @@ export class RaftSimulation {
     this.#faultsMs = faultsMs;
     const prng = new Prng(seed, 'raft-world');
     this.#timeline = new Timeline(prng.fork('ties'));
-    this.net = prng.fork('net');
-    this.disks = prng.fork('disks');
-    this.faults = prng.fork('faults');
+    this.netPrng = prng.fork('net');
+    this.diskPrng = prng.fork('disks');
+    this.faultPrng = prng.fork('faults');
     const load = prng.fork('load');
     this.links = new Links(this);
-    this.appendBytesMax = this.net.pick([10, 40, 200, appendBytesMax]);
+    this.appendBytesMax = this.netPrng.pick([10, 40, 200, appendBytesMax]);
     const names = Array.from({ length: members }, (_, i) => `n${i + 1}`);
     const listed = names.map((name, i) => ({ id: BigInt(i + 1), name, peerUrls: [`http://${name}`] }));
     const { payload, membership } = initialMembership('world', listed);
@@ -97,19 +97,19 @@ export class RaftSimulation {
     this.after(this.#faultsMs, () => this.#heal());
     this.#runUntil(() => this.healed, this.#faultsMs + 10, 'the end of the faults');
     const timeoutMs = this.#electionTimeoutMs;
-    const settled = (): boolean => this.members.some(({ raft }) => raft?.role === 'leader' && raft.ownTermCommitted);
-    this.#runUntil(settled, this.nowMs + 10 * timeoutMs, 'a leader within ten election timeouts');
+    const hasLeader = (): boolean => this.members.some(({ raft }) => raft?.role === 'leader' && raft.ownTermCommitted);
+    this.#runUntil(hasLeader, this.nowMs + 10 * timeoutMs, 'a leader within ten election timeouts');
     const goal = this.checks.committed + 5;
     const listed = (): readonly RaftSimMember[] =>
       this.changes ? (this.changes.settledMembers() ?? []) : this.members;
-    const equal = (): boolean => listed().length > 0 && listed().every((member) => member.hasCaughtUp(goal));
-    this.#runUntil(equal, this.nowMs + 60 * timeoutMs, 'equal logs and answered rounds');
+    const hasConverged = (): boolean => listed().length > 0 && listed().every((member) => member.hasCaughtUp(goal));
+    this.#runUntil(hasConverged, this.nowMs + 60 * timeoutMs, 'equal logs and completed rounds');
     for (const { raft } of listed()) this.checks.checkDurability(raft as Raft);
     const { committed, leaderChanges, rounds } = this.checks;
-    const { crashes, installs, refused } = this;
+    const { crashes, installs, invalidMessages } = this;
     const changes = this.changes?.accepted ?? 0;
     const events = this.#timeline.eventsRun;
-    return { committed, leaders: leaderChanges, crashes, installs, rounds, refused, changes, events };
+    return { committed, leaders: leaderChanges, crashes, installs, rounds, invalidMessages, changes, events };
   }
 
   get nowMs(): number {

@@ -36,7 +36,7 @@ export function leaderDies(seed: number): void {
     const record = callAndWait(sim, others[death % others.length] as SimMember, put(`death${death}`));
     const tookMs = sim.nowMs - brokenMs;
     if (record.outcome !== 'ok' || tookMs > limitMs + sim.tickMs)
-      throw new Violation('V11', `a put is answered ${tookMs.toFixed(0)} ms after the connections of a leader broke`);
+      throw new Violation('V11', `a put completed ${tookMs.toFixed(0)} ms after the connections of a leader broke`);
     if (!leader.up) leader.start();
     expectStableLeader(sim);
   }

@@ -1,4 +1,4 @@
-/** How members detect and handle partial failures (V13). */
+/** Tests how members detect and handle partial failures (V13). */
 import { expect, test } from 'vitest';
 import { runSchedule } from '../run.ts';
 import { generateSchedule } from '../schedule/generate.ts';
@@ -76,7 +76,7 @@ test('a distant follower keeps serving', () => {
   expect(callAndWait(sim, followers[0], renewal(1n)).outcome).toBe('ok');
 });
 
-test('a follower whose messages are lost names the links, fails requests early, and serves again after the fault', () => {
+test('a follower whose messages are lost reports its links, fails requests early, and serves again after the fault', () => {
   const { sim, leader, followers } = startWithWriter(8);
   const [mute, healthy] = followers;
   const startMs = sim.nowMs;
@@ -92,7 +92,7 @@ test('a follower whose messages are lost names the links, fails requests early, 
   expect(sim.members.flatMap(problemsAt)).toEqual([]);
 });
 
-test('every member names a slow disk and a hung disk', () => {
+test('every member reports a slow disk and a hung disk', () => {
   const { sim, followers } = startWithWriter(9);
   const [faulty] = followers;
   slowDisk(sim, faulty, 500, 4_000);

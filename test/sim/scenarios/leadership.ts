@@ -14,7 +14,7 @@ const longTtlMs = 900_000;
 /** Returns the remaining TTL that the member reports, or undefined if it reports none. */
 function remainingMs(sim: Simulation, member: SimMember, id: bigint): number | undefined {
   const { result } = callAndWait(sim, member, { type: 'timeToLive', id });
-  return result?.type === 'lease' && result.answer.type === 'alive' ? result.answer.remainingMs : undefined;
+  return result?.type === 'lease' && result.response.type === 'alive' ? result.response.remainingMs : undefined;
 }
 
 /** Checks that the majority honours an acknowledged renewal that was sent at `sentMs`. */
@@ -28,14 +28,14 @@ function checkRenewalHonoured(sim: Simulation, cutOff: SimMember, sentMs: number
     throw new Violation('L1', `the cut off leader acknowledged ${early.toFixed(0)} ms more than others keep`);
 }
 
-/** Lease 7, just granted. */
+/** Starts a cluster and grants lease 7. */
 function freshLease(seed: number): { sim: Simulation; leader: SimMember } {
   const { sim, leader } = startWithLeader(seed);
   grant(sim, leader, 7n, longTtlMs);
   return { sim, leader };
 }
 
-/** Lease 7 at 460 of 900 s, checkpointed. */
+/** Like `freshLease`, but then runs for 460 s of the 900 s TTL, so that the lease has a checkpoint. */
 function checkpointedLease(seed: number): { sim: Simulation; leader: SimMember } {
   const { sim, leader } = freshLease(seed);
   sim.run(460_000);

@@ -101,21 +101,21 @@ export function sweepFromLostTerm(seed: number): void {
   const { sim, leader } = startWithLeader(seed, 3, { diskMsMin: 20, diskMsMax: 30 });
   for (let i = 0; i < 3; i++) mustSucceed(sim, leader, put('k'));
   const raft = leader.node?.raft;
-  const sweeps = (): boolean => leader.node?.machine.compaction.position !== undefined;
+  const isSweepPending = (): boolean => leader.node?.machine.compaction.position !== undefined;
   const revision = leader.node?.machine.revision ?? 0;
   sim.clients.call(0, leader, { type: 'command', command: { type: 'compact', revision }, serverId: false }, 7_000);
-  for (let i = 0; i < 5_000 && !sweeps(); i++) sim.run(0.1);
+  for (let i = 0; i < 5_000 && !isSweepPending(); i++) sim.run(0.1);
   cutPeers(sim, leader);
   const [one, two] = othersThan(sim, leader);
-  const leads = (): boolean => one.node?.raft.role === 'leader' || two.node?.raft.role === 'leader';
-  for (let i = 0; i < 10_000 && !leads(); i++) sim.run(1);
-  if (!leads() || !isSweeping(leader)) throw new Error('invalid scenario: no sweep, or no successor');
+  const hasSuccessor = (): boolean => one.node?.raft.role === 'leader' || two.node?.raft.role === 'leader';
+  for (let i = 0; i < 10_000 && !hasSuccessor(); i++) sim.run(1);
+  if (!hasSuccessor() || !hasUncommittedEntries(leader)) throw new Error('invalid scenario: no sweep, or no successor');
   // Keep the successor's first entry from being synced before the transfer.
   for (const member of [one, two]) member.diskStalledUntilMs = sim.nowMs + 400;
   sim.network.heal();
   const successor = one.node?.raft.role === 'leader' ? one : two;
   successor.enqueue({ type: 'transfer', target: leader.id, reply: () => undefined });
-  if (!sim.runUntil(() => sim.leader === leader && raft?.ownTermCommitted === true, 10_000) || !sweeps())
+  if (!sim.runUntil(() => sim.leader === leader && raft?.ownTermCommitted === true, 10_000) || !isSweepPending())
     throw new Error('invalid scenario: another member leads, or has swept');
   sim.run(3_000);
   for (const { name, node } of sim.members)
@@ -123,8 +123,7 @@ export function sweepFromLostTerm(seed: number): void {
       throw new Violation('V6', `${name} retains compacted versions for 3 s, with a leader`);
 }
 
-/** Whether the member's log has uncommitted entries. */
-function isSweeping({ node }: SimMember): boolean {
+function hasUncommittedEntries({ node }: SimMember): boolean {
   return node !== undefined && node.raft.lastIndex > node.raft.commit;
 }
 
@@ -176,7 +175,7 @@ export function rejoinWhileWaiting(seed: number): void {
   const join = (lease: LeaseId): Candidate => {
     const { result } = mustSucceed(sim, leader, command(joinCommand(prefix, lease, Buffer.from(`${lease}`))));
     if (result?.type !== 'outcome' || !result.outcome.ok || result.outcome.result.type !== 'txn')
-      throw new Violation('V3', 'entering a queue was not answered');
+      throw new Violation('V3', 'joining a lock queue failed');
     return parseJoinResult(prefix, lease, result.outcome.result, result.outcome.revision).candidate;
   };
   const leave = ({ key, createRevision }: Candidate): void => {
@@ -197,8 +196,18 @@ export function rejoinWhileWaiting(seed: number): void {
   const { createRevision: token, key } = waiting;
   const waitResult = getResult();
   if (waitResult?.type === 'first') {
-    const { foundAt, barrierAt } = waitResult;
-    sim.observer.locked({ queue: 1, client: 0, prefix, key, lease: 8n, token, foundAt, barrierAt, atMs: sim.nowMs });
+    const { foundRevision, barrierRevision } = waitResult;
+    sim.observer.lockAcquired({
+      queue: 1,
+      client: 0,
+      prefix,
+      key,
+      lease: 8n,
+      token,
+      foundRevision,
+      barrierRevision,
+      atMs: sim.nowMs,
+    });
   }
   if (waitResult?.type !== 'gone')
     throw new Violation('F3', `the wait for a key that is deleted ends ${waitResult?.type}`);

@@ -33,7 +33,7 @@ export function grant(sim: Simulation, member: SimMember, id: bigint, ttlMs: num
 }
 
 export function isAlive({ result }: CallRecord): boolean {
-  return result?.type === 'lease' && result.answer.type === 'alive';
+  return result?.type === 'lease' && result.response.type === 'alive';
 }
 
 export function keyRange(name: string): Range {

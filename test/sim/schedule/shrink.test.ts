@@ -23,7 +23,7 @@ test('keeps only what is needed to reproduce the failure', () => {
   const schedule = generateSchedule(7n);
   const attempt = fakeRunner(schedule);
   const small = shrink(schedule, { invariant: 'R1', atMs: 30_000 }, attempt, () => false);
-  expect(small.failing.invariant).toBe('R1');
+  expect(small.failure.invariant).toBe('R1');
   expect(small.schedule.faults).toHaveLength(1);
   expect(small.schedule.ops).toHaveLength(1);
   expect(small.schedule.members).toBeLessThanOrEqual(3);

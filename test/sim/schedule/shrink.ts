@@ -17,7 +17,7 @@ export type ScheduleRunner = (schedule: Schedule) => FailureSummary | undefined;
 
 export interface ShrinkResult {
   readonly schedule: Schedule;
-  readonly failing: FailureSummary;
+  readonly failure: FailureSummary;
   readonly tries: number;
   /** Whether time ran out before the schedule was minimal. */
   readonly timedOut: boolean;
@@ -26,25 +26,25 @@ export interface ShrinkResult {
 /** Shrinks until nothing more can be removed, or until `outOfTime` returns true. */
 export function shrink(
   schedule: Schedule,
-  failing: FailureSummary,
+  failure: FailureSummary,
   attempt: ScheduleRunner,
   outOfTime: () => boolean,
 ): ShrinkResult {
-  const shrinker = new Shrinker(schedule, failing, attempt, outOfTime);
+  const shrinker = new Shrinker(schedule, failure, attempt, outOfTime);
   shrinker.run();
-  return { schedule: shrinker.best, failing: shrinker.failing, tries: shrinker.tries, timedOut: outOfTime() };
+  return { schedule: shrinker.best, failure: shrinker.failure, tries: shrinker.tries, timedOut: outOfTime() };
 }
 
 class Shrinker {
   best: Schedule;
-  failing: FailureSummary;
+  failure: FailureSummary;
   tries = 0;
   readonly #attempt: ScheduleRunner;
   readonly #outOfTime: () => boolean;
 
-  constructor(schedule: Schedule, failing: FailureSummary, attempt: ScheduleRunner, outOfTime: () => boolean) {
+  constructor(schedule: Schedule, failure: FailureSummary, attempt: ScheduleRunner, outOfTime: () => boolean) {
     this.best = schedule;
-    this.failing = failing;
+    this.failure = failure;
     this.#attempt = attempt;
     this.#outOfTime = outOfTime;
   }
@@ -73,16 +73,16 @@ class Shrinker {
     if (this.#outOfTime()) return false;
     this.tries++;
     const candidate = { ...this.best, ...change };
-    const failing = this.#attempt(candidate);
-    if (failing?.invariant !== this.failing.invariant) return false;
+    const failure = this.#attempt(candidate);
+    if (failure?.invariant !== this.failure.invariant) return false;
     this.best = candidate;
-    this.failing = failing;
+    this.failure = failure;
     return true;
   }
 
   /** Drops everything after the failure, and ends the safety phase there. */
   #cutAfterFailure(): void {
-    const { atMs } = this.failing;
+    const { atMs } = this.failure;
     const early = <T extends { readonly atMs: number }>(items: readonly T[]): T[] =>
       items.filter((item) => item.atMs <= atMs);
     const { faults, ops, faultsMs } = this.best;

@@ -108,14 +108,14 @@ export function checkLeaseCacheInvalidation(): void {
   };
   expectOutcome(fixture.by('ann', { type: 'grant', id: 1n, ttlMs: 60_000 }), true, 'ann grants a lease');
   for (let i = 0; i < 200; i++)
-    expectOutcome(fixture.by('ann', put(`a${i}`, '', { lease: 1n })), true, 'ann attaches a key of hers');
+    expectOutcome(fixture.by('ann', put(`a${i}`, '', { lease: 1n })), true, 'ann attaches her own key');
   expectOutcome(fixture.by('bob', put('b', '', { lease: 1n })), true, 'bob, who may write all its keys, attaches his');
-  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), false, 'ann attaches a key beside that of bob');
+  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), false, 'ann attaches a key after bob did');
   expectOutcome(fixture.by('ann', { type: 'revoke', id: 1n }), false, 'ann revokes the lease');
   fixture.by('bob', del('b'));
-  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), true, 'ann attaches a key when that of bob is gone');
+  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), true, 'ann attaches a key after bob deleted his');
   expectOutcome(fixture.by('root', put('c', '', { lease: 1n })), true, 'root, which is not checked, attaches a key');
-  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), false, 'ann attaches a key beside that of root');
+  expectOutcome(fixture.by('ann', put('a', '', { lease: 1n })), false, 'ann attaches a key after root did');
   fixture.by('root', del('c'));
   fixture.as(internalCaller, authChange('disable'));
   fixture.by('bob', put('b', '', { lease: 1n }));

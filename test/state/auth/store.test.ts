@@ -9,14 +9,14 @@ import { StateMachine } from '../../../src/state/state-machine.ts';
 import { bytes, MachineDriver, put } from '../support/commands.ts';
 
 const origin = { member: 0xfedcba9876543210n, boot: 3, seq: 70_000 };
-const fill = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
+const makeNames = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
 /** Converts bytes to hexadecimal, so that Buffers and Uint8Arrays compare equal. */
-function plain(value: unknown): unknown {
+function normalize(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(plain);
-  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
+  if (Array.isArray(value)) return value.map(normalize);
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, normalize(inner)]));
 }
 
 describe('an auth change', () => {
@@ -59,8 +59,8 @@ describe('an auth change', () => {
       expect(actual, JSON.stringify(change.action)).toBe(expected);
       expect(users.settings.revision, change.action).toBe(revision);
     }
-    expect(plain(users.user('ann'))).toMatchObject({ hash: '', since: 11, roles: ['r'] });
-    expect(plain(users.settings)).toMatchObject({ enabled: true, tokenKey: '6b6579' });
+    expect(normalize(users.user('ann'))).toMatchObject({ hash: '', since: 11, roles: ['r'] });
+    expect(normalize(users.settings)).toMatchObject({ enabled: true, tokenKey: '6b6579' });
     expect(users.userNames()).toEqual(['ann', 'root']);
     expect(users.matchesDigest).toBe(true);
   });
@@ -83,9 +83,9 @@ describe('an auth change', () => {
     const long = 'x'.repeat(authLimits.nameBytesMax + 1);
     expect(full.apply(authChange('addUser', { user: long }))).toMatchObject({ reason: 'tooManyUsers' });
     expect(full.apply(authChange('addRole', { role: long }))).toMatchObject({ reason: 'tooManyUsers' });
-    for (const role of fill('r', authLimits.rolesMax)) full.apply(authChange('addRole', { role }));
+    for (const role of makeNames('r', authLimits.rolesMax)) full.apply(authChange('addRole', { role }));
     expect(full.apply(authChange('addRole', { role: 'more' }))).toMatchObject({ reason: 'tooManyUsers' });
-    for (const user of fill('u', authLimits.usersMax)) full.apply(authChange('addUser', { user }));
+    for (const user of makeNames('u', authLimits.usersMax)) full.apply(authChange('addUser', { user }));
     expect(full.apply(authChange('addUser', { user: 'more' }))).toMatchObject({ reason: 'tooManyUsers' });
     const key = bytes('k'.repeat(authLimits.roleBytesMax));
     expect(full.apply(authChange('grantPermission', { role: 'r0', key }))).toMatchObject({ reason: 'tooManyUsers' });
@@ -102,7 +102,9 @@ describe('an auth change', () => {
     expect(Buffer.from(encoded).toString('hex')).toBe(
       '9ecffedcba987654321003ce0001117010a3616e6e090f0aa0a172c400c40161c4016201',
     );
-    expect(plain(decodeCommand(encoded))).toEqual(plain({ origin, command, caller: { user: 'ann', since: 9 } }));
+    expect(normalize(decodeCommand(encoded))).toEqual(
+      normalize({ origin, command, caller: { user: 'ann', since: 9 } }),
+    );
     const plainPut = encodeCommand({ origin, command: put('k', 'v') });
     const putBy = encodeCommand({ origin, command: put('k', 'v'), caller: { user: 'ann', since: 9 } });
     expect(packCommands([plainPut, plainPut])[0]).toBe(entryFormats.plain);
@@ -149,9 +151,9 @@ describe('the backend', () => {
     const loaded = loadState(backend.map(([key, value]) => ({ key: Buffer.from(key, 'hex'), value })));
     if (!(loaded instanceof StateMachine)) throw new Error(loaded.message);
     expect(loaded.digest()).toBe(machine.digest());
-    expect(plain(loaded.users.user('ä'))).toEqual(plain(machine.users.user('ä')));
-    expect(plain(loaded.users.role('r'))).toEqual(plain(machine.users.role('r')));
-    expect(plain(loaded.users.settings)).toEqual(plain(machine.users.settings));
+    expect(normalize(loaded.users.user('ä'))).toEqual(normalize(machine.users.user('ä')));
+    expect(normalize(loaded.users.role('r'))).toEqual(normalize(machine.users.role('r')));
+    expect(normalize(loaded.users.settings)).toEqual(normalize(machine.users.settings));
     expect(loaded.users.sizeBytes).toBe(machine.users.sizeBytes);
     expect(loaded.users.matchesDigest).toBe(true);
   });

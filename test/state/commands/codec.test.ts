@@ -38,7 +38,7 @@ const goldens: readonly [string, Command, string][] = [
     '96cffedcba987654321003ce0001117001d3694d7f966c7ee4ffcb42a05ef39b200000',
   ],
   [
-    'grant of the least id',
+    'grant of the minimum id',
     { type: 'grant', id: INT64_MIN, ttlMs: 1 },
     '96cffedcba987654321003ce0001117001d3800000000000000001',
   ],
@@ -127,12 +127,12 @@ const goldens: readonly [string, Command, string][] = [
 ];
 
 /** Makes Buffers and Uint8Arrays compare equal. */
-function plain(value: unknown): unknown {
+function normalize(value: unknown): unknown {
   if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('hex')}`;
   if (typeof value === 'bigint') return `${value}n`;
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(normalize);
   if (typeof value === 'object' && value !== null)
-    return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
+    return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, normalize(inner)]));
   return value;
 }
 
@@ -140,7 +140,7 @@ describe('encodeCommand', () => {
   it.each(goldens)('matches the golden bytes of a %s and decodes them', (_, command, hex) => {
     const encoded = encodeCommand({ origin, command });
     expect(Buffer.from(encoded).toString('hex')).toBe(hex);
-    expect(plain(decodeCommand(Buffer.from(hex, 'hex')))).toEqual(plain({ origin, command }));
+    expect(normalize(decodeCommand(Buffer.from(hex, 'hex')))).toEqual(normalize({ origin, command }));
     expect(peekOrigin(encoded)).toEqual(origin);
   });
 
@@ -169,7 +169,7 @@ describe('encodeCommand', () => {
         seq: prng.pick([0, 127, 128, 2 ** 31, 2 ** 32, 2 ** 53 - 1]),
       };
       const encoded = encodeCommand({ origin: at, command });
-      expect(plain(decodeCommand(encoded))).toEqual(plain({ origin: at, command }));
+      expect(normalize(decodeCommand(encoded))).toEqual(normalize({ origin: at, command }));
       expect(peekOrigin(encoded)).toEqual(at);
     }
   });
@@ -233,7 +233,8 @@ describe('decodeCommand', () => {
         bad[bit >> 3] = (bad[bit >> 3] as number) ^ (1 << (bit & 7));
         const decoded = decodeCommand(bad);
         // Anything that still decodes must also round-trip.
-        if (!(decoded instanceof Error)) expect(plain(decodeCommand(encodeCommand(decoded)))).toEqual(plain(decoded));
+        if (!(decoded instanceof Error))
+          expect(normalize(decodeCommand(encodeCommand(decoded)))).toEqual(normalize(decoded));
       }
     }
   });
@@ -246,11 +247,11 @@ describe('decodeCommand', () => {
     ['a map', packr.pack({ a: 1 })],
     ['too short', packr.pack([1n, 1])],
     ['an unknown kind', tuple(99, 1n)],
-    ['a range of its own', tuple(10, bytes('k'), bytes(''), 0, 0, 0, 0, 0, 0, 0, 0, 0)],
+    ['a range outside a txn', tuple(10, bytes('k'), bytes(''), 0, 0, 0, 0, 0, 0, 0, 0, 0)],
     ['a field too many', tuple(2, 1n, 1n)],
     ['an id as a number', tuple(2, 1)],
     ['an id beyond int64', tuple(2, 2n ** 63n)],
-    ['a text for bytes', tuple(4, 'k', bytes(''), 0)],
+    ['a string instead of bytes', tuple(4, 'k', bytes(''), 0)],
     ['unknown flags', tuple(4, bytes('k'), bytes(''), 2)],
     ['an unknown choice', tuple(5, [[9, 0, bytes('k'), bytes(''), 1]], [], [])],
     ['a fraction', tuple(1, 1n, 1.5)],
@@ -272,7 +273,9 @@ describe('an entry', () => {
     for (const one of encoded) expect(Buffer.from(payload).includes(Buffer.from(one))).toBe(true);
     const unpacked = unpackCommands(payload);
     expect(unpacked.map((command) => command.origin.seq)).toEqual(encoded.map((_, i) => i));
-    expect(plain(unpacked.map((command) => command.command))).toEqual(plain(goldens.map(([, command]) => command)));
+    expect(normalize(unpacked.map((command) => command.command))).toEqual(
+      normalize(goldens.map(([, command]) => command)),
+    );
     expect(unpackCommands(packCommands([]))).toEqual([]);
   });
 

@@ -15,7 +15,7 @@ afterEach(() => void vi.restoreAllMocks());
 const keyOf = (n: number, length = 0): string => String(n).padStart(5, '0').padEnd(length, '-');
 
 /** Returns a state built from these commands, and a copy loaded from its backend records. */
-function twins(commands: readonly Command[]): [MachineDriver, MachineDriver] {
+function buildAndReload(commands: readonly Command[]): [MachineDriver, MachineDriver] {
   const writer = new MachineDriver(new StateMachine());
   writer.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, ...commands);
   return [
@@ -45,7 +45,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
     fc.array(change, { maxLength: 5 }),
     fc.array(step, { maxLength: 40, size: 'max' }),
     (before, steps) => {
-      const drivers = twins([...sequentialPuts(50), ...before]);
+      const drivers = buildAndReload([...sequentialPuts(50), ...before]);
       const [writer, loaded] = drivers;
       const both = (command: Command): void => expect(loaded.do(command)).toEqual(writer.do(command));
       // Use small steps, and defragment blocks early.
@@ -77,7 +77,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
 
 test('K6: a sweep moves versions whose keys are not hashed yet', () => {
   const churn = Array.from({ length: 100 }, () => put('churn', 'old'));
-  const [writer, loaded] = twins([...churn, ...sequentialPuts(50)]);
+  const [writer, loaded] = buildAndReload([...churn, ...sequentialPuts(50)]);
   const newest = (): unknown => loaded.machine.history.changeAt(loaded.machine.revision, 0).block;
   const block = newest();
   for (const driver of [writer, loaded]) {
@@ -91,7 +91,7 @@ test('K6: a sweep moves versions whose keys are not hashed yet', () => {
 });
 
 test('a sweep does not look up keys that have a single version', () => {
-  const [, loaded] = twins(sequentialPuts(1_000));
+  const [, loaded] = buildAndReload(sequentialPuts(1_000));
   const find = vi.spyOn(SlotTree.prototype, 'find');
   loaded.do({ type: 'compact', revision: 900 });
   expect(loaded.do({ type: 'sweep', ...loaded.machine.compaction.next(1_000, 1)! })).toMatchObject({
@@ -102,7 +102,7 @@ test('a sweep does not look up keys that have a single version', () => {
 
 test('loading hashes no keys, and the trees are searched only until the hash table is complete', () => {
   const [add, find] = [vi.spyOn(SlotHashTable.prototype, 'add'), vi.spyOn(SlotTree.prototype, 'find')];
-  const [, loaded] = twins(sequentialPuts(5_000));
+  const [, loaded] = buildAndReload(sequentialPuts(5_000));
   expect(add, 'by the writer').toHaveBeenCalledTimes(5_000);
   // This put happens before the table's segments are allocated.
   loaded.do(put(keyOf(5_000), 'value'));
@@ -118,7 +118,7 @@ test.each([
   [5, 256],
   [16_384, 4],
 ])('a step hashes keys of %i bytes, %i at most', (length, max) => {
-  const [, { machine }] = twins(sequentialPuts(300, length));
+  const [, { machine }] = buildAndReload(sequentialPuts(300, length));
   const addAll = vi.spyOn(SlotHashTable.prototype, 'addAll');
   hashAll(machine);
   expect(Math.max(...addAll.mock.calls.map(([, , count]) => count))).toBe(max);

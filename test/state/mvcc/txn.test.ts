@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 
 function txnResult(outcome: Outcome): TxnResult {
-  if (!outcome.ok || outcome.result.type !== 'txn') throw new Error('no txn was done');
+  if (!outcome.ok || outcome.result.type !== 'txn') throw new Error('expected a txn result');
   return outcome.result;
 }
 const rejection = (outcome: Outcome) => (outcome.ok ? undefined : outcome.reason);

@@ -245,7 +245,7 @@ describe('lease pages', () => {
     new MachineDriver(machine).entry(...grants(1, 40));
     const [meta, first] = flushToBackend(machine).records() as [BackendRecord, BackendRecord];
     const verified = new RecordChecker().verify(first);
-    if (verified === undefined) throw new Error('the page opens');
+    if (verified === undefined) throw new Error('the page has an invalid checksum');
     const again = Buffer.from(verified.bytes);
     again.writeUInt32BE(1, 1);
     const twice = sealRecord({ bytes: again, keyLength: verified.keyLength });

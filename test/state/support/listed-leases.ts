@@ -46,10 +46,10 @@ export function checkLeaseListing(seed: number): void {
     }
     for (const { id } of step.value.leases) {
       if (found.has(id)) fail('L15', `lease ${id} is in two pages`);
-      if (revokedBefore.has(id)) fail('L15', `lease ${id} was over before the first page`);
+      if (revokedBefore.has(id)) fail('L15', `lease ${id} was revoked before the first page`);
       found.add(id);
     }
     search = { ...search, after: step.value.next };
   } while (search.after !== 0n);
-  for (const id of alwaysLive) if (!found.has(id)) fail('L15', `lease ${id} lived all the time, and is in no page`);
+  for (const id of alwaysLive) if (!found.has(id)) fail('L15', `lease ${id} was always live, but is in no page`);
 }

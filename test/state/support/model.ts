@@ -38,18 +38,18 @@ interface ModelLease {
   stamp: number;
   readonly granted: number;
   /** Whether the lease is removed with its last key. */
-  readonly withKeys?: boolean;
+  readonly isKeyBound?: boolean;
   remaining: number;
 }
 export interface TxnLeaseChanges {
-  readonly made: { readonly id: bigint; readonly ttlMs: number }[];
+  readonly created: { readonly id: bigint; readonly ttlMs: number }[];
   readonly emptied: bigint[];
 }
 /** A change and its quota size. */
 interface ModelVersion {
   readonly key: string;
   readonly position: Position;
-  readonly deletes: boolean;
+  readonly isTombstone: boolean;
   readonly bytes: number;
 }
 interface Position {
@@ -87,7 +87,7 @@ export class Model {
   /** In revision order. */
   versions: ModelVersion[] = [];
   /** The leases that the last command granted in a txn, and those it removed by detaching their last key. */
-  txnLeases: TxnLeaseChanges = { made: [], emptied: [] };
+  txnLeases: TxnLeaseChanges = { created: [], emptied: [] };
   #pending: ModelEvent[] = [];
   /** Leases that lost a key in this command. */
   readonly #detached = new Set<bigint>();
@@ -115,7 +115,7 @@ export class Model {
 
   /** `caller` matters only if authentication is enabled. */
   apply(command: Command, term: number, caller?: Caller): unknown {
-    this.txnLeases = { made: [], emptied: [] };
+    this.txnLeases = { created: [], emptied: [] };
     const result = this.users.denial(caller, command, (id) => this.keysOf(id)) ?? this.#execute(command, term);
     this.#commit();
     this.#removeEmptied();
@@ -137,7 +137,7 @@ export class Model {
     this.events.set(this.revision, this.#pending);
     for (const [sub, { key, now }] of this.#pending.entries()) {
       const bytes = 64 + key.length + (now?.value.length ?? 0);
-      this.versions.push({ key, position: { revision: this.revision, sub }, deletes: now === undefined, bytes });
+      this.versions.push({ key, position: { revision: this.revision, sub }, isTombstone: now === undefined, bytes });
     }
     this.#pending = [];
   }
@@ -154,8 +154,8 @@ export class Model {
   }
 
   #execute(command: Command, term: number): unknown {
-    const alarmed = this.#checkAlarms(command);
-    if (alarmed !== undefined) return alarmed;
+    const alarmError = this.#checkAlarms(command);
+    if (alarmError !== undefined) return alarmError;
     switch (command.type) {
       case 'grant':
         if (command.id === 0n) return 'leaseNotFound';
@@ -252,7 +252,7 @@ export class Model {
   #bump(revision: number): number {
     if (revision <= this.revision) return 0;
     const newest = new Map(this.versions.map((version) => [version.key, version]));
-    this.versions = this.versions.filter((version) => !version.deletes && newest.get(version.key) === version);
+    this.versions = this.versions.filter((version) => !version.isTombstone && newest.get(version.key) === version);
     this.revision = revision - 1;
     this.compacted = revision;
     this.sweepAt = undefined;
@@ -279,12 +279,12 @@ export class Model {
       for (let sub = events.length - 1; sub >= 0 && revision <= compacted; sub--)
         if (!precedes({ revision, sub }, to)) this.sweepAt = { revision, sub };
     const end = this.sweepAt ?? { revision: compacted + 1, sub: 0 };
-    const kept = this.versions.filter(({ key, position, deletes }) => {
+    const kept = this.versions.filter(({ key, position, isTombstone }) => {
       if (position.revision >= compacted || !precedes(position, end)) return true;
       const isSuperseded = this.versions.some(
         (b) => b.key === key && precedes(position, b.position) && precedes(b.position, end),
       );
-      return !isSuperseded && !deletes;
+      return !isSuperseded && !isTombstone;
     });
     const gone = this.versions.length - kept.length;
     this.versions = kept;
@@ -307,14 +307,14 @@ export class Model {
   }
 
   #grantInTxn(id: bigint, ttlMs: number): void {
-    this.leases.set(id, { stamp: ++this.stamps, granted: ttlMs, remaining: 0, withKeys: true });
-    this.txnLeases.made.push({ id, ttlMs });
+    this.leases.set(id, { stamp: ++this.stamps, granted: ttlMs, remaining: 0, isKeyBound: true });
+    this.txnLeases.created.push({ id, ttlMs });
   }
 
   /** Removes the txn-granted leases that lost their last key in this command. */
   #removeEmptied(): void {
     for (const id of this.#detached)
-      if (this.leases.get(id)?.withKeys === true && this.keysOf(id).length === 0) this.txnLeases.emptied.push(id);
+      if (this.leases.get(id)?.isKeyBound === true && this.keysOf(id).length === 0) this.txnLeases.emptied.push(id);
     for (const id of this.txnLeases.emptied) this.leases.delete(id);
     this.#detached.clear();
   }
@@ -421,9 +421,9 @@ export class Model {
     if (range.limit > 0 && range.sortOrder === 'none' && bounds.every((bound) => bound === 0))
       kvs = kvs.slice(0, range.limit + 1);
     const target = range.sortTarget;
-    const down = range.sortOrder === 'descend';
+    const isDescending = range.sortOrder === 'descend';
     const order = (a: ModelValue, b: ModelValue) => (a[target] < b[target] ? -1 : a[target] > b[target] ? 1 : 0);
-    kvs.sort((a, b) => (down ? order(b, a) : order(a, b)) || byKey(a, b));
+    kvs.sort((a, b) => (isDescending ? order(b, a) : order(a, b)) || byKey(a, b));
     const more = range.limit > 0 && kvs.length > range.limit;
     if (more) kvs = kvs.slice(0, range.limit);
     if (range.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: '' }));

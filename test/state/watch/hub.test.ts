@@ -281,7 +281,7 @@ test('W12: a large batch is not cached', () => {
   const hub = new WatchHub(history);
   hub.advance();
   const [first, second] = [watch(hub, spec('a')), watch(hub, spec('a'))];
-  const runsOf = (bytes: number): readonly (readonly EventView[])[] => {
+  const putAndPull = (bytes: number): readonly (readonly EventView[])[] => {
     history.append({ type: 'put', key: 'a', value: 'v'.repeat(bytes) });
     hub.advance();
     return [first, second].map(({ watcher }) => {
@@ -289,9 +289,9 @@ test('W12: a large batch is not cached', () => {
       return pulled.type === 'events' ? pulled.events : [];
     });
   };
-  const [short, sameShort] = runsOf(watchCachedBatchBytesMax / 2);
+  const [short, sameShort] = putAndPull(watchCachedBatchBytesMax / 2);
   expect(sameShort).toBe(short);
-  const [long, otherLong] = runsOf(watchCachedBatchBytesMax);
+  const [long, otherLong] = putAndPull(watchCachedBatchBytesMax);
   expect(otherLong).toEqual(long);
   expect(otherLong).not.toBe(long);
 });
@@ -401,15 +401,15 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
           noPut: prng.chance(0.2),
           noDelete: prng.chance(0.2),
         });
-        let mine: Reader | undefined;
+        let newReader: Reader | undefined;
         const result = hub.watch(request, () => {
-          expect(mine?.woken, `${label}: woken twice`).toBe(false);
-          if (mine !== undefined) mine.woken = true;
+          expect(newReader?.woken, `${label}: woken twice`).toBe(false);
+          if (newReader !== undefined) newReader.woken = true;
         });
         if (result instanceof Watcher) {
           const from = startRevision === 0 ? history.revision + 1 : startRevision;
-          mine = { watcher: result, request, from, got: [], last: 0, woken: !hub.isSynced(result) };
-          readers.push(mine);
+          newReader = { watcher: result, request, from, got: [], last: 0, woken: !hub.isSynced(result) };
+          readers.push(newReader);
         } else if (result.type === 'compacted') {
           expect(startRevision, label).toBeLessThan(history.compactRevision);
         }

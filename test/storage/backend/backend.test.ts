@@ -94,17 +94,17 @@ describe('DiskBackend', () => {
     );
     await backend.close();
     await expect(DiskBackend.create(directory)).rejects.toThrow();
-    const again = await DiskBackend.open(directory);
-    expect(await collect(again.scan())).toHaveLength(1);
-    await again.close();
+    const reopened = await DiskBackend.open(directory);
+    expect(await collect(reopened.scan())).toHaveLength(1);
+    await reopened.close();
   });
 
   test('reads a large backend in order, in bounded chunks', async () => {
     const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
-    const ops = Array.from({ length: 5000 }, (_, at) => {
+    const ops = Array.from({ length: 5000 }, (_, n) => {
       const key = Buffer.alloc(8);
-      key.writeBigUInt64BE(BigInt(at * 7919));
-      return { key, value: Buffer.alloc(40, at) };
+      key.writeBigUInt64BE(BigInt(n * 7919));
+      return { key, value: Buffer.alloc(40, n) };
     });
     await new Promise<void>((resolve) => backend.write({ ops, appliedIndex: 1 }, () => resolve()));
     let count = 0;
@@ -112,9 +112,9 @@ describe('DiskBackend', () => {
     for await (const chunk of backend.scan()) {
       expect(chunk.length).toBeLessThanOrEqual(1000);
       for (const { key } of chunk) {
-        const at = Buffer.from(key).readBigUInt64BE();
-        expect(at > last).toBe(true);
-        last = at;
+        const n = Buffer.from(key).readBigUInt64BE();
+        expect(n > last).toBe(true);
+        last = n;
         count++;
       }
     }
@@ -153,11 +153,12 @@ describe('a batch that is written in parts', () => {
   const newFrom = Buffer.from('n5');
   const old: BackendOp[] = ['a', 'n1', 'z'].map((key) => ({ key: Buffer.from(key), value: Buffer.from('old') }));
   const value = Buffer.alloc(64 * 1024, 7);
-  const newRecords = Array.from({ length: 40 }, (_, at) => ({
-    key: Buffer.from(`n5${String.fromCharCode(65 + at)}`),
+  const newRecords = Array.from({ length: 40 }, (_, n) => ({
+    key: Buffer.from(`n5${String.fromCharCode(65 + n)}`),
     value,
   }));
-  const keysOf = (records: readonly BackendRecord[]): string[] => records.map(({ key }) => Buffer.from(key).toString());
+  const keyNames = (records: readonly BackendRecord[]): string[] =>
+    records.map(({ key }) => Buffer.from(key).toString());
   const write = (backend: DiskBackend, ops: BackendOps, from?: Uint8Array): Promise<Error | undefined> =>
     new Promise((resolve) => backend.write({ ops, appliedIndex: 1, newFrom: from }, resolve));
   const oldKeys = ['a', 'n1', 'z'];
@@ -166,11 +167,11 @@ describe('a batch that is written in parts', () => {
     const directory = join(await scratchDirectory(), 'backend');
     const backend = await DiskBackend.create(directory);
     await write(backend, old);
-    const seen: Promise<BackendRecord[]>[] = [];
+    const scans: Promise<BackendRecord[]>[] = [];
     function* generateOps(): Generator<BackendOp> {
       yield { key: Buffer.from('a'), value: undefined };
       for (const op of newRecords) {
-        seen.push(collect(backend.scan()));
+        scans.push(collect(backend.scan()));
         yield op;
       }
       yield { key: Buffer.from('n1'), value: Buffer.from('new') };
@@ -178,31 +179,31 @@ describe('a batch that is written in parts', () => {
     expect(
       await write(backend, { length: newRecords.length + 2, [Symbol.iterator]: generateOps }, newFrom),
     ).toBeUndefined();
-    expect(seen).toHaveLength(newRecords.length);
-    for (const records of await Promise.all(seen)) expect(keysOf(records)).toEqual(oldKeys);
-    const allKeys = ['n1', ...keysOf(newRecords), 'z'];
-    expect(keysOf(await collect(backend.scan()))).toEqual(allKeys);
+    expect(scans).toHaveLength(newRecords.length);
+    for (const records of await Promise.all(scans)) expect(keyNames(records)).toEqual(oldKeys);
+    const allKeys = ['n1', ...keyNames(newRecords), 'z'];
+    expect(keyNames(await collect(backend.scan()))).toEqual(allKeys);
     await backend.close();
-    const again = await DiskBackend.open(directory);
-    expect(keysOf(await collect(again.scan()))).toEqual(allKeys);
-    await again.close();
+    const reopened = await DiskBackend.open(directory);
+    expect(keyNames(await collect(reopened.scan()))).toEqual(allKeys);
+    await reopened.close();
   });
 
   test('stays invisible between retries', async () => {
     const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
     await write(backend, old);
-    let tries = 0;
-    let seen: Promise<BackendRecord[]> | undefined;
+    let attempts = 0;
+    let scans: Promise<BackendRecord[]> | undefined;
     function* generateOps(): Generator<BackendOp> {
       yield* newRecords;
-      if (tries++ > 0) return;
-      setImmediate(() => setImmediate(() => (seen = collect(backend.scan()))));
+      if (attempts++ > 0) return;
+      setImmediate(() => setImmediate(() => (scans = collect(backend.scan()))));
       throw Object.assign(new Error('IO error: 000009.log: Too many open files'), { code: 'LEVEL_IO_ERROR' });
     }
     expect(
       await write(backend, { length: newRecords.length, [Symbol.iterator]: generateOps }, newFrom),
     ).toBeUndefined();
-    expect([tries, keysOf((await seen) ?? [])]).toEqual([2, oldKeys]);
+    expect([attempts, keyNames((await scans) ?? [])]).toEqual([2, oldKeys]);
     expect(await collect(backend.scan())).toHaveLength(old.length + newRecords.length);
     await backend.close();
   });
@@ -219,13 +220,13 @@ describe('a batch that is written in parts', () => {
     expect(await write(backend, { length: 100, [Symbol.iterator]: broken }, newFrom)).toBeInstanceOf(Error);
     expect((await collect(backend.scan())).length).toBeGreaterThan(oldKeys.length);
     await backend.close();
-    const again = await DiskBackend.open(directory);
-    expect(keysOf(await collect(again.scan()))).toEqual(oldKeys);
+    const reopened = await DiskBackend.open(directory);
+    expect(keyNames(await collect(reopened.scan()))).toEqual(oldKeys);
     // Reading the tables directly gives the same result.
     const inTables: string[] = [];
-    await again.level.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
+    await reopened.level.readTables((tables) => mergeTables(tables, ({ key }) => inTables.push(key.toString()) > 0));
     expect(inTables).toEqual(oldKeys);
-    await again.close();
+    await reopened.close();
   });
 });
 
@@ -247,16 +248,16 @@ test('a reader that stops early leaks no memory', async () => {
   for (let i = 0; i < 250; i++) await readFirstChunk();
   const now = process.memoryUsage();
   // Each read used a mebibyte of native memory, which shows only in the RSS.
-  const grown = now.rss - before.rss - (now.heapTotal - before.heapTotal) - (now.external - before.external);
-  expect(grown).toBeLessThan(120 * 1024 * 1024);
+  const growthBytes = now.rss - before.rss - (now.heapTotal - before.heapTotal) - (now.external - before.external);
+  expect(growthBytes).toBeLessThan(120 * 1024 * 1024);
   await backend.close();
 });
 
 test('a slow reader gets the error when it reaches the damage, without an unhandled rejection', async () => {
   const directory = join(await scratchDirectory(), 'backend');
   const filled = await DiskBackend.create(directory);
-  const ops = Array.from({ length: 4_000 }, (_, at) => ({
-    key: Buffer.from(`k${10_000 + at}`),
+  const ops = Array.from({ length: 4_000 }, (_, n) => ({
+    key: Buffer.from(`k${10_000 + n}`),
     value: Buffer.alloc(500),
   }));
   await new Promise<void>((resolve) => filled.write({ ops, appliedIndex: 1, newFrom: undefined }, () => resolve()));
@@ -272,14 +273,14 @@ test('a slow reader gets the error when it reaches the damage, without an unhand
   process.on('unhandledRejection', onUnhandled);
   const backend = await DiskBackend.open(directory);
   let records = 0;
-  const reading = async (): Promise<void> => {
+  const readSlowly = async (): Promise<void> => {
     for await (const chunk of backend.scan()) {
       records += chunk.length;
       // Longer than the next read takes.
       await pause(50);
     }
   };
-  await expect(reading()).rejects.toThrow();
+  await expect(readSlowly()).rejects.toThrow();
   process.off('unhandledRejection', onUnhandled);
   await backend.close();
   expect(records).toBeGreaterThan(500);

@@ -21,25 +21,25 @@ const owner = { clusterId: 1n, memberId: 2n, generation: 1 };
 async function writeLargeBackend(
   transform = (op: BackendOp): BackendOp => op,
   roundsInTables = 10,
-): Promise<{ directory: string; feeder: MachineDriver }> {
+): Promise<{ directory: string; driver: MachineDriver }> {
   const directory = join(await scratchDirectory(), 'backend');
   const backend = await createBackend(directory, owner);
   const prng = new Prng(1n, 'threads');
-  const feeder = new MachineDriver(new StateMachine());
-  feeder.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'publish', member: 2n, name: 'n', clientUrls: [] });
+  const driver = new MachineDriver(new StateMachine());
+  driver.entry({ type: 'grant', id: 5n, ttlMs: 1_000 }, { type: 'publish', member: 2n, name: 'n', clientUrls: [] });
   for (let round = 0; round < 10; round++) {
     for (let i = 0; i < 1_000; i++) {
       const key = `k${prng.below(5_000)}${i === 300 ? 'K'.repeat(300_000) : ''}`;
       const value = Buffer.alloc(i === 600 ? 200_000 : prng.pick([0, 100, 8_000]), prng.below(256));
-      feeder.do(prng.chance(0.1) ? del(key) : { ...put(key, '', { lease: prng.pick([0n, 5n]) }), value });
+      driver.do(prng.chance(0.1) ? del(key) : { ...put(key, '', { lease: prng.pick([0n, 5n]) }), value });
     }
     backend.mayUseFiles = round >= roundsInTables;
-    const ops = Array.from(feeder.machine.takeBackendBatch()?.ops ?? [], transform);
-    await new Promise((done) => backend.write({ ops, appliedIndex: feeder.machine.appliedIndex }, done));
+    const ops = Array.from(driver.machine.takeBackendBatch()?.ops ?? [], transform);
+    await new Promise((done) => backend.write({ ops, appliedIndex: driver.machine.appliedIndex }, done));
     if (round === 7) await backend.compact();
   }
   await backend.close();
-  return { directory, feeder };
+  return { directory, driver };
 }
 
 /** Returns the state, or the reason why it is lost. */
@@ -59,10 +59,10 @@ function summarize(machine: StateMachine | string): unknown {
       .map(({ key, valueBytes }) => `${key.slice(0, 9)} ${valueBytes.length} ${valueBytes.at(-1)}`)
       .join();
   const before = [machine.digest(), machine.sizeBytes, machine.leaseKeys(5n).length, values()];
-  const feeder = new MachineDriver(machine);
-  feeder.do({ type: 'compact', revision: machine.revision });
+  const driver = new MachineDriver(machine);
+  driver.do({ type: 'compact', revision: machine.revision });
   const next = () => machine.compaction.next(500, 2 ** 20);
-  for (let to = next(); to !== undefined; to = next()) feeder.do({ type: 'sweep', ...to });
+  for (let to = next(); to !== undefined; to = next()) driver.do({ type: 'sweep', ...to });
   return [before, machine.digest(), values()];
 }
 
@@ -70,8 +70,8 @@ test.each([
   ['the tables', 10],
   ['tables and version files', 3],
 ])('workers load the original state from %s', async (_, rounds) => {
-  const { directory, feeder } = await writeLargeBackend(undefined, rounds);
-  const expected = summarize(feeder.machine);
+  const { directory, driver } = await writeLargeBackend(undefined, rounds);
+  const expected = summarize(driver.machine);
   const scan = vi.spyOn(DiskBackend.prototype, 'scan');
   for (const count of [0, 1, 3]) {
     const threads = new LoadThreads(() => count);
@@ -89,13 +89,13 @@ test.each([
   ['throws at the check', 'if (name === "check") throw new Error("no"); port.postMessage(undefined)'],
   ['ends after the check', 'name === "read" ? process.exit() : port.postMessage(undefined)'],
 ])('the main thread runs the jobs of a worker whose program %s', async (_, onJob) => {
-  const { directory, feeder } = await writeLargeBackend();
+  const { directory, driver } = await writeLargeBackend();
   const program = join(directory, '..', 'thread.cjs');
   const header = 'const port = require("node:worker_threads").parentPort;';
   if (onJob !== undefined) await writeFile(program, `${header} port.on("message", ([name]) => { ${onJob}; });`);
   const scan = vi.spyOn(DiskBackend.prototype, 'scan');
   expect(summarize(await read(directory, new LoadThreads(() => 2, pathToFileURL(program))))).toEqual(
-    summarize(feeder.machine),
+    summarize(driver.machine),
   );
   expect(scan).not.toHaveBeenCalled();
   scan.mockRestore();
@@ -110,9 +110,9 @@ test.each([
   const parts = Array.from({ length: 20 }, () => ({ directory: '', names: [] }));
   const threads = new LoadThreads(() => count, program);
   threads.start(backendBytes);
-  const good = vi.fn(() => true);
-  await threads.runAll('check', parts, good).finally(() => threads.close());
-  expect(good).toHaveBeenCalledTimes(parts.length);
+  const isValid = vi.fn(() => true);
+  await threads.runAll('check', parts, isValid).finally(() => threads.close());
+  expect(isValid).toHaveBeenCalledTimes(parts.length);
   expect(threads.workerJobCount === parts.length).toBe(usesWorkersOnly);
 });
 

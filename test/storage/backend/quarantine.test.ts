@@ -18,10 +18,10 @@ import { hashFiles } from '../hash-files.ts';
 import { scratchDirectory } from '../scratch.ts';
 import {
   boot,
-  creation,
+  createOptions,
   freshMember,
-  generationOf,
   machineAt,
+  memberGeneration,
   memberId,
   membership,
   recordsAt,
@@ -40,7 +40,7 @@ async function createTrimmedMember(alone = false, dataFormat?: number): Promise<
       { id: memberId, name: 'n1', peerUrls: ['http://a:1'] },
     ]);
     paths = dataPaths(await scratchDirectory());
-    await createMember(paths, { ...creation, membership, initial: initialLog(payload) });
+    await createMember(paths, { ...createOptions, membership, initial: initialLog(payload) });
   }
   const { identity } = memberPaths(paths.member);
   if (dataFormat !== undefined) await writeIdentity(identity, { ...(await readIdentity(identity)), dataFormat });
@@ -48,18 +48,18 @@ async function createTrimmedMember(alone = false, dataFormat?: number): Promise<
 }
 
 async function listQuarantined(paths: DataPaths, generation = 1): Promise<string[]> {
-  const names = await readdir(generationOf(paths, generation).directory);
+  const names = await readdir(memberGeneration(paths, generation).directory);
   return names.filter((name) => name.startsWith('image.')).sort();
 }
 
-const owner = (backend: string): string => join(backend, 'OWNER');
+const ownerPath = (backend: string): string => join(backend, 'OWNER');
 
 describe('a lost backend with a trimmed WAL', () => {
   test('stays quarantined across restarts, and is not displaced by the empty one', async () => {
     const paths = await createTrimmedMember();
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     const before = await hashFiles(backend);
-    await rename(owner(backend), join(paths.root, 'OWNER'));
+    await rename(ownerPath(backend), join(paths.root, 'OWNER'));
     const quarantined = `${backend}.damaged-2`;
     const lines: string[] = [];
     for (let start = 0; start < 10; start++) {
@@ -73,11 +73,12 @@ describe('a lost backend with a trimmed WAL', () => {
       /OWNER is missing\); it is rebuilt from another member; the old files are kept in .*damaged-2 until/,
     );
     // Tables are never rewritten, but LevelDB may have flushed its logs to new ones.
-    const tablesOf = (files: Record<string, string>) => Object.entries(files).filter(([name]) => name.endsWith('.ldb'));
-    expect(Object.entries(await hashFiles(quarantined))).toEqual(expect.arrayContaining(tablesOf(before)));
+    const tableHashes = (files: Record<string, string>) =>
+      Object.entries(files).filter(([name]) => name.endsWith('.ldb'));
+    expect(Object.entries(await hashFiles(quarantined))).toEqual(expect.arrayContaining(tableHashes(before)));
 
     // Once the quarantined backend is fixed, it is restored.
-    await rename(join(paths.root, 'OWNER'), owner(quarantined));
+    await rename(join(paths.root, 'OWNER'), ownerPath(quarantined));
     const booted = await boot(paths, { notice: (line) => void lines.push(line) });
     expect(lines.slice(10).join('\n')).toMatch(/image: restored from .*image.damaged-2, which is intact/);
     expect([booted.needsSnapshot, booted.machine.appliedIndex]).toEqual([false, lastIndex]);
@@ -87,12 +88,12 @@ describe('a lost backend with a trimmed WAL', () => {
 
   test('is restored from the image.damaged directory of release 0.1.0', async () => {
     const paths = await createTrimmedMember(true);
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     // Release 0.1.0 moves a backend in an unknown format aside, and creates an empty one.
     const empty = await freshMember();
     await rename(backend, `${backend}.damaged`);
-    await cp(generationOf(empty).backend, backend, { recursive: true });
-    await cp(owner(`${backend}.damaged`), owner(backend));
+    await cp(memberGeneration(empty).backend, backend, { recursive: true });
+    await cp(ownerPath(`${backend}.damaged`), ownerPath(backend));
     const booted = await boot(paths);
     expect(booted.needsSnapshot).toBe(false);
     expect(await stateAfterBoot(booted)).toEqual({ digest: paths.digest, index: lastIndex });
@@ -100,7 +101,7 @@ describe('a lost backend with a trimmed WAL', () => {
 
   test('is removed when a newer snapshot is installed', async () => {
     const paths = await createTrimmedMember();
-    await rm(owner(generationOf(paths).backend));
+    await rm(ownerPath(memberGeneration(paths).backend));
     const { storage } = await boot(paths);
     expect(await listQuarantined(paths)).toHaveLength(1);
     const index = lastIndex + 20;
@@ -111,15 +112,15 @@ describe('a lost backend with a trimmed WAL', () => {
     await storage.stage.end();
     await storage.install(header, { hardState: { term: 1, vote: 0n, commit: index }, entries: [] });
     await storage.close();
-    expect(await pathExists(generationOf(paths).directory)).toBe(false);
+    expect(await pathExists(memberGeneration(paths).directory)).toBe(false);
     const again = await boot(paths);
     expect(await stateAfterBoot(again)).toEqual({ digest: machineAt(index).digest(), index });
   });
 
   test('of a single member fails every start without changes, until it is fixed', async () => {
     const paths = await createTrimmedMember(true);
-    const { backend } = generationOf(paths);
-    await rename(owner(backend), join(paths.root, 'OWNER'));
+    const { backend } = memberGeneration(paths);
+    await rename(ownerPath(backend), join(paths.root, 'OWNER'));
     const before = await hashFiles(paths.member);
     for (let start = 0; start < 3; start++) {
       const rejected = boot(paths);
@@ -129,7 +130,7 @@ describe('a lost backend with a trimmed WAL', () => {
       );
       expect(await hashFiles(paths.member)).toEqual(before);
     }
-    await rename(join(paths.root, 'OWNER'), owner(backend));
+    await rename(join(paths.root, 'OWNER'), ownerPath(backend));
     expect(await stateAfterBoot(await boot(paths))).toEqual({
       digest: paths.digest,
       index: lastIndex,
@@ -138,7 +139,7 @@ describe('a lost backend with a trimmed WAL', () => {
 
   test('of a single member starts if only a checksum is damaged, even with the DAMAGED marker of 0.2.0', async () => {
     const paths = await createTrimmedMember(true, versionFilesDataFormat);
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     const file = join(backend, '000001.versions');
     const bytes = await readFile(file);
     await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0), bytes.readUInt32BE(0) + 4));
@@ -148,7 +149,7 @@ describe('a lost backend with a trimmed WAL', () => {
 
   test('of a single member fails the start if a record is damaged', async () => {
     const paths = await createTrimmedMember(true, versionFilesDataFormat);
-    const file = join(generationOf(paths).backend, '000001.versions');
+    const file = join(memberGeneration(paths).backend, '000001.versions');
     const bytes = await readFile(file);
     await writeFile(file, bytes.fill(0, bytes.readUInt32BE(0) - 1, bytes.readUInt32BE(0)));
     await expect(boot(paths)).rejects.toThrow(/does not match its checksum.* a backup$/);
@@ -156,14 +157,14 @@ describe('a lost backend with a trimmed WAL', () => {
 
   test('keeps the remains of an interrupted install', async () => {
     const paths = await createTrimmedMember();
-    const left = join(paths.member, 'gen-7');
-    await mkdir(left);
-    await rename(owner(generationOf(paths).backend), join(paths.root, 'OWNER'));
+    const leftover = join(paths.member, 'gen-7');
+    await mkdir(leftover);
+    await rename(ownerPath(memberGeneration(paths).backend), join(paths.root, 'OWNER'));
     await (await boot(paths)).storage.close();
-    expect(await pathExists(left)).toBe(true);
-    await rename(join(paths.root, 'OWNER'), owner(`${generationOf(paths).backend}.damaged-2`));
+    expect(await pathExists(leftover)).toBe(true);
+    await rename(join(paths.root, 'OWNER'), ownerPath(`${memberGeneration(paths).backend}.damaged-2`));
     await (await boot(paths)).storage.close();
-    expect(await pathExists(left)).toBe(false);
+    expect(await pathExists(leftover)).toBe(false);
   });
 });
 
@@ -171,7 +172,7 @@ describe('a lost backend with a complete WAL', () => {
   test('stays quarantined until the new backend has caught up', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 60, backendEvery: 20 });
-    await rm(owner(generationOf(paths).backend));
+    await rm(ownerPath(memberGeneration(paths).backend));
     const { storage, machine, entries } = await boot(paths);
     expect(await listQuarantined(paths)).toEqual(['image.damaged-2']);
     for (const entry of entries) {
@@ -188,9 +189,9 @@ describe('a lost backend with a complete WAL', () => {
   test('gets a new name for each loss, and is removed by a later run', async () => {
     const paths = await freshMember();
     await run(paths, { upTo: 60, backendEvery: 20 });
-    const { backend } = generationOf(paths);
+    const { backend } = memberGeneration(paths);
     for (let start = 2; start <= 4; start++) {
-      await rm(owner(backend));
+      await rm(ownerPath(backend));
       await (await boot(paths)).storage.close();
     }
     expect(await listQuarantined(paths)).toEqual(['image.damaged-2', 'image.damaged-3', 'image.damaged-4']);
@@ -234,7 +235,7 @@ describe('a failing disk', () => {
 test('a start that fails on the WAL leaves the backend, IDENTITY and MEMBERS unchanged', async () => {
   const paths = await createTrimmedMember();
   await rm(memberPaths(paths.member).members);
-  const { log } = generationOf(paths);
+  const { log } = memberGeneration(paths);
   const [segment = ''] = (await readdir(log)).sort();
   const bytes = await readFile(join(log, segment));
   bytes.fill(0xff, 1024, 1100);

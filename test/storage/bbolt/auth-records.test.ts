@@ -23,19 +23,19 @@ const records: readonly AuthRecord[] = [
   },
   { type: 'auth', role: { name: 'ü', permissions: [] } },
 ];
-const fileOf = (items: ReturnType<typeof authItems>) => ({
+const fakeFile = (items: ReturnType<typeof authItems>) => ({
   items: (bucket: string) =>
     (bucket in items ? items[bucket as keyof typeof items] : []).map(([key, value]) => ({ key, value })),
 });
 
 test('users and roles round-trip', () => {
   // A clone has plain arrays in place of buffers.
-  expect(structuredClone(readAuth(fileOf(authItems(records))))).toEqual(records);
+  expect(structuredClone(readAuth(fakeFile(authItems(records))))).toEqual(records);
 });
 
 test('a cluster without users has no records, and damage is detected', () => {
-  expect(readAuth(fileOf({ auth: [], authRoles: [], authUsers: [] }))).toEqual([]);
+  expect(readAuth(fakeFile({ auth: [], authRoles: [], authUsers: [] }))).toEqual([]);
   const items = authItems(records);
   const cut = items.authRoles.map(([key, value]) => [key, value.subarray(0, -1)] as const);
-  expect(readAuth(fileOf({ ...items, authRoles: cut }))).toBeUndefined();
+  expect(readAuth(fakeFile({ ...items, authRoles: cut }))).toBeUndefined();
 });

@@ -12,11 +12,14 @@ import {
 } from '../../../src/storage/bbolt/records.ts';
 import { buildEtcdFile, fileBytes, type Items } from './build-file.ts';
 
-const bytesOf = (max: number) => fc.uint8Array({ maxLength: max }).map((bytes) => Buffer.from(bytes));
+const arbitraryBytes = (max: number) => fc.uint8Array({ maxLength: max }).map((bytes) => Buffer.from(bytes));
 /** Sorted bucket items, some larger than a page. */
 const items: fc.Arbitrary<Items> = fc
   .array(
-    fc.tuple(bytesOf(40), fc.oneof({ weight: 9, arbitrary: bytesOf(300) }, { weight: 1, arbitrary: bytesOf(9_000) })),
+    fc.tuple(
+      arbitraryBytes(40),
+      fc.oneof({ weight: 9, arbitrary: arbitraryBytes(300) }, { weight: 1, arbitrary: arbitraryBytes(9_000) }),
+    ),
     {
       maxLength: 400,
       size: 'max',
@@ -64,15 +67,20 @@ describe('a bbolt file', () => {
     ]);
     const whole = buildEtcdFile({ many });
     fc.assert(
-      fc.property(fc.nat(whole.length - 1), fc.integer({ min: 1, max: 255 }), fc.boolean(), (at, change, isCut) => {
-        const bytes = Buffer.from(isCut ? whole.subarray(0, at) : whole);
-        if (!isCut) bytes[at] = (bytes[at] as number) ^ change;
-        try {
-          expect(read(bytes, 'many').length).toBeLessThanOrEqual(many.length);
-        } catch (error) {
-          expect(error).toBeInstanceOf(EtcdFileError);
-        }
-      }),
+      fc.property(
+        fc.nat(whole.length - 1),
+        fc.integer({ min: 1, max: 255 }),
+        fc.boolean(),
+        (offset, change, isTruncated) => {
+          const bytes = Buffer.from(isTruncated ? whole.subarray(0, offset) : whole);
+          if (!isTruncated) bytes[offset] = (bytes[offset] as number) ^ change;
+          try {
+            expect(read(bytes, 'many').length).toBeLessThanOrEqual(many.length);
+          } catch (error) {
+            expect(error).toBeInstanceOf(EtcdFileError);
+          }
+        },
+      ),
       { numRuns: 500 },
     );
   });
@@ -146,7 +154,7 @@ describe('etcd messages', () => {
 
   test('are rejected without throwing if they are malformed', () => {
     fc.assert(
-      fc.property(bytesOf(60), (bytes) => {
+      fc.property(arbitraryBytes(60), (bytes) => {
         expect(() => [readKeyValue(bytes), readLease(bytes), readRevisionKey(bytes)]).not.toThrow();
       }),
     );

@@ -19,12 +19,12 @@ export function buildEtcdFile(buckets: Readonly<Record<string, Items>>): Buffer 
     }
     for (const page of tree.finish()) trees.push(Buffer.from(page));
   }
-  const { header, tail, bytes } = layout.frame();
-  const body = Buffer.concat([header, ...trees, tail]);
+  const { header, trailer, bytes } = layout.frame();
+  const body = Buffer.concat([header, ...trees, trailer]);
   if (body.length !== bytes) throw new Error(`${body.length} bytes instead of ${bytes}`);
   return Buffer.concat([body, createHash('sha256').update(body).digest()]);
 }
 
 export function fileBytes(bytes: Buffer): FileBytes {
-  return { length: bytes.length, read: (at, length) => bytes.subarray(at, at + length) };
+  return { length: bytes.length, read: (offset, length) => bytes.subarray(offset, offset + length) };
 }

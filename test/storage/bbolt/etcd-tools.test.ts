@@ -11,7 +11,7 @@ import { encodeKeyValue, encodeLease, encodeRevisionKey } from '../../../src/sto
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../../cluster/support/helpers.ts';
-import { fingerprintOf, RestoredCluster, restore } from '../../cluster/support/restored-cluster.ts';
+import { hashTree, RestoredCluster, restore } from '../../cluster/support/restored-cluster.ts';
 import { referenceEtcd, referenceEtcdutl } from '../../support/etcd-programs.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 import { tempDir } from '../../support/temp.ts';
@@ -20,16 +20,16 @@ import { buildEtcdFile, type Items } from './build-file.ts';
 const keys = 200_000;
 const leases = 1_000;
 const ttlSeconds = 3_600;
-let home = '';
+let root = '';
 const connections: GrpcConnection[] = [];
 beforeAll(() => {
-  home = tempDir('leasehold-etcd-file-');
+  root = tempDir('leasehold-etcd-file-');
 });
 afterAll(() => {
   for (const connection of connections) connection.close();
 });
 
-function callerOf(endpoint: string): TestClient {
+function connectClient(endpoint: string): TestClient {
   const connection = openConnection(endpoint);
   connections.push(connection);
   return new TestClient(connection.client);
@@ -42,16 +42,16 @@ function run(program: string, ...args: readonly string[]): string {
   return stdout;
 }
 
-const nameOf = (i: number): string => `k/${String(i).padStart(7, '0')}`;
+const keyName = (i: number): string => `k/${String(i).padStart(7, '0')}`;
 
-/** Every tenth key has a lease, some are larger than a page, and half of the leases have a time recorded. */
+/** Every tenth key has a lease, some values are larger than a page, and half of the leases have a checkpoint. */
 function largeFile(): Buffer {
   const key: Items = Array.from({ length: keys }, (_, i) => {
     const revision = i + 2;
     const value = Buffer.from(i % 5_000 === 7 ? 'x'.repeat(20_000) : `value ${i}`);
     const lease = i % 10 === 0 ? BigInt(1 + ((i / 10) % leases)) : 0n;
     const kv = {
-      key: Buffer.from(nameOf(i)),
+      key: Buffer.from(keyName(i)),
       createRevision: revision,
       modRevision: revision,
       version: 1,
@@ -80,21 +80,21 @@ function largeFile(): Buffer {
 
 describe('etcd 3.7', () => {
   test(`verifies, restores and serves a file of ${keys} keys with leases`, async ({ skip }) => {
-    if (referenceEtcdutl === undefined) return skip('there is no etcdutl 3.7: see above');
-    const file = join(home, 'large.db');
+    if (referenceEtcdutl === undefined) return skip('needs etcdutl 3.7');
+    const file = join(root, 'large.db');
     writeFileSync(file, largeFile());
     const status = run(referenceEtcdutl, 'snapshot', 'status', file, '-w', 'json');
     expect(JSON.parse(status)).toMatchObject({ revision: keys + 1, totalKey: keys });
-    run(referenceEtcdutl, 'snapshot', 'restore', file, '--data-dir', join(home, 'etcd'));
-    const etcd = await RealEtcd.start({ 'data-dir': join(home, 'etcd') });
+    run(referenceEtcdutl, 'snapshot', 'restore', file, '--data-dir', join(root, 'etcd'));
+    const etcd = await RealEtcd.start({ 'data-dir': join(root, 'etcd') });
     try {
-      const caller = callerOf(etcd.address);
-      expect(await caller.count('k/', 'k0')).toBe(keys);
-      const [whole, part] = [await caller.timeToLive(1n), await caller.timeToLive(2n)];
-      expect([whole.granted, whole.keys.length]).toEqual([ttlSeconds, keys / 10 / leases]);
-      expect(whole.ttl).toBeGreaterThan(ttlSeconds - 60);
-      expect(part.ttl).toBeGreaterThan(1_800 - 60);
-      expect(part.ttl).toBeLessThanOrEqual(1_800);
+      const client = connectClient(etcd.address);
+      expect(await client.count('k/', 'k0')).toBe(keys);
+      const [fullTtl, checkpointed] = [await client.timeToLive(1n), await client.timeToLive(2n)];
+      expect([fullTtl.granted, fullTtl.keys.length]).toEqual([ttlSeconds, keys / 10 / leases]);
+      expect(fullTtl.ttl).toBeGreaterThan(ttlSeconds - 60);
+      expect(checkpointed.ttl).toBeGreaterThan(1_800 - 60);
+      expect(checkpointed.ttl).toBeLessThanOrEqual(1_800);
     } finally {
       etcd.stop();
     }
@@ -109,34 +109,33 @@ async function readAllKeys({ client }: TestClient): Promise<readonly unknown[]> 
 
 describe('leasehold restore', () => {
   test('restores an etcd snapshot and data directory, and etcd restores the resulting snapshot', async ({ skip }) => {
-    if (referenceEtcd === undefined || referenceEtcdutl === undefined)
-      return skip('there is no etcd 3.7 with its tools: see above');
+    if (referenceEtcd === undefined || referenceEtcdutl === undefined) return skip('needs etcd 3.7 and its tools');
     const etcdctl = join(dirname(referenceEtcd), 'etcdctl');
-    const data = join(home, 'source');
+    const data = join(root, 'source');
     const etcd = await RealEtcd.start({ 'data-dir': data });
-    const snapshot = join(home, 'snapshot.db');
+    const snapshot = join(root, 'snapshot.db');
     let before: readonly unknown[] = [];
     try {
-      const caller = callerOf(etcd.address);
-      await caller.grant(ttlSeconds, 7n);
-      await caller.grant(60, -7n);
-      for (let i = 0; i < 30; i++) await caller.put(`k/${i % 10}`, `value ${i}`, i % 3 === 0 ? 7n : 0n);
-      await caller.delete('k/9');
-      before = await readAllKeys(caller);
+      const client = connectClient(etcd.address);
+      await client.grant(ttlSeconds, 7n);
+      await client.grant(60, -7n);
+      for (let i = 0; i < 30; i++) await client.put(`k/${i % 10}`, `value ${i}`, i % 3 === 0 ? 7n : 0n);
+      await client.delete('k/9');
+      before = await readAllKeys(client);
       run(etcdctl, `--endpoints=${etcd.address}`, 'snapshot', 'save', snapshot);
-      expect(restore(data, `--data-dir=${join(home, 'none')}`).err).toMatch(/is in use by process \d+; stop that etcd/);
+      expect(restore(data, `--data-dir=${join(root, 'none')}`).err).toMatch(/is in use by process \d+; stop that etcd/);
     } finally {
       await etcd.shutDown();
     }
     /** Keys 20 to 29 were written last; 21, 24 and 27 with the lease. */
     const expectAll = async (endpoint: string): Promise<void> => {
-      const caller = callerOf(endpoint);
-      expect(await readAllKeys(caller)).toEqual(before);
-      expect((await caller.leases()).sort()).toEqual([-7n, 7n]);
-      const { granted, keys: attached } = await caller.timeToLive(7n);
+      const client = connectClient(endpoint);
+      expect(await readAllKeys(client)).toEqual(before);
+      expect((await client.leases()).sort()).toEqual([-7n, 7n]);
+      const { granted, keys: attached } = await client.timeToLive(7n);
       expect([granted, attached.sort()]).toEqual([ttlSeconds, ['k/1', 'k/4', 'k/7']]);
     };
-    const fingerprint = fingerprintOf(data);
+    const fingerprint = hashTree(data);
     for (const source of [snapshot, data]) {
       const cluster = await RestoredCluster.create(1);
       const [spec] = cluster.layouts as [(typeof cluster.layouts)[0]];
@@ -145,17 +144,17 @@ describe('leasehold restore', () => {
         expect([result.err, result.out.split('\n')[0]]).toEqual(['', `9 keys and 2 leases restored from ${source}`]);
         const endpoint = (await cluster.start()).members[0]?.endpoint ?? '';
         await expectAll(endpoint);
-        run(etcdctl, `--endpoints=${endpoint}`, 'snapshot', 'save', join(home, 'back.db'));
+        run(etcdctl, `--endpoints=${endpoint}`, 'snapshot', 'save', join(root, 'back.db'));
       } finally {
         await cluster.remove();
       }
     }
-    expect(fingerprintOf(data)).toBe(fingerprint);
-    const status = run(referenceEtcdutl, 'snapshot', 'status', join(home, 'back.db'), '-w', 'json');
-    const ours = await runLeasectl(['snapshot', 'status', join(home, 'back.db'), '-w', 'json']);
+    expect(hashTree(data)).toBe(fingerprint);
+    const status = run(referenceEtcdutl, 'snapshot', 'status', join(root, 'back.db'), '-w', 'json');
+    const ours = await runLeasectl(['snapshot', 'status', join(root, 'back.db'), '-w', 'json']);
     expect(JSON.parse(status)).toMatchObject(JSON.parse(ours.out));
-    run(referenceEtcdutl, 'snapshot', 'restore', join(home, 'back.db'), '--data-dir', join(home, 'back'));
-    const again = await RealEtcd.start({ 'data-dir': join(home, 'back') });
+    run(referenceEtcdutl, 'snapshot', 'restore', join(root, 'back.db'), '--data-dir', join(root, 'back'));
+    const again = await RealEtcd.start({ 'data-dir': join(root, 'back') });
     try {
       await expectAll(again.address);
     } finally {

@@ -31,11 +31,11 @@ test('identifies the member without starting it', async () => {
 test('rejects damage, a newer format and a disowned directory, naming the file', { tags: ['posix'] }, async () => {
   const paths = await freshMember();
   const { identity, disowned } = memberPaths(paths.member);
-  expect(disownMember(paths, 'nobody of ours has started yet', undefined)).toBe(false);
-  expect(disownMember(paths, 'it comes with start 1', await readIdentity(identity))).toBe(true);
+  expect(disownMember(paths, 'not booted yet', undefined)).toBe(false);
+  expect(disownMember(paths, 'it presented boot 1', await readIdentity(identity))).toBe(true);
   await expect(inspectDataDir(paths)).rejects.toMatchObject({ kind: 'damaged', path: disowned });
   await expect(inspectDataDir(paths)).rejects.toThrow(
-    /newer boot of this member \(it comes with start 1\); put back a copy/,
+    /newer boot of this member \(it presented boot 1\); put back a copy/,
   );
   await rm(disowned);
   await writeFile(identity, formatChecksummed('identity', 99, []));

@@ -10,7 +10,7 @@ import { type DataPaths, dataPaths } from '../../../src/storage/datadir/paths.ts
 import { scratchDirectory } from '../scratch.ts';
 
 /** Starts another process that takes the lock; resolves with its first line. */
-async function otherProcess(paths: DataPaths): Promise<{ child: ChildProcess; line: string }> {
+async function lockInChild(paths: DataPaths): Promise<{ child: ChildProcess; line: string }> {
   const script = join(import.meta.dirname, 'lock-process.ts');
   const child = spawn(process.execPath, ['--import', 'tsx', script, paths.root], {
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -28,14 +28,14 @@ test('a second lock fails with the directory, process, host and remedy, until th
   expect((await stat(paths.root)).mode & 0o777).toBe(0o700);
   const message = `${paths.root}: in use by process ${process.pid} on ${hostname()}; stop it, or use another --data-dir`;
   await expect(lockDataDir(paths)).rejects.toMatchObject({ kind: 'locked', message });
-  expect((await otherProcess(paths)).line).toBe(`locked ${message}`);
+  expect((await lockInChild(paths)).line).toBe(`locked ${message}`);
   await lock.release();
   await (await lockDataDir(paths)).release();
 });
 
 test('the lock of a killed process is free immediately', async () => {
   const paths = dataPaths(await scratchDirectory());
-  const { child, line } = await otherProcess(paths);
+  const { child, line } = await lockInChild(paths);
   expect(line).toBe('locked');
   await expect(lockDataDir(paths)).rejects.toThrow(`in use by process ${child.pid} on ${hostname()}; stop it`);
   // Release 0.1.0 writes only the PID.
@@ -67,8 +67,8 @@ test('a damaged lock database is reset', async () => {
 
 test('a full disk is reported with its remedy', () => {
   const full = Object.assign(new Error('not open'), { code: 'LEVEL_DATABASE_NOT_OPEN' });
-  const doing = 'lock the data directory: IO error: /d/LOCK/MANIFEST-000004: No space left on device';
-  expect(fileSystemError('/d/LOCK', doing, full).message).toMatch(/; free some space on its disk$/);
+  const action = 'lock the data directory: IO error: /d/LOCK/MANIFEST-000004: No space left on device';
+  expect(fileSystemError('/d/LOCK', action, full).message).toMatch(/; free some space on its disk$/);
 });
 
 test('an unusable data directory is reported with its path', { tags: ['posix'] }, async () => {

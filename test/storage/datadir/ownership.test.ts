@@ -43,10 +43,10 @@ test('writes wait for a pending check', async () => {
   for (const description of ['log', 'backend'])
     ownership.ifOwned(
       () => events.push(`${description} written`),
-      () => events.push(`${description} kept back`),
+      () => events.push(`${description} rejected`),
     );
   await ownership.settled();
-  expect(events).toEqual(['log kept back', 'backend kept back']);
+  expect(events).toEqual(['log rejected', 'backend rejected']);
   await expect(ownership.assertOwned()).rejects.toThrow('another process has taken /data over');
 });
 

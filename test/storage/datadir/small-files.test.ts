@@ -36,13 +36,13 @@ const identity = {
 /** Yields every single-bit flip and truncation of `text`, and some other corruptions. */
 function* corruptions(text: string): Generator<[string, Buffer]> {
   const bytes = Buffer.from(text, 'latin1');
-  for (let at = 0; at < bytes.length; at++) {
+  for (let i = 0; i < bytes.length; i++) {
     for (let bit = 0; bit < 8; bit++) {
       const changed = Buffer.from(bytes);
-      changed[at] = (changed[at] ?? 0) ^ (1 << bit);
-      yield [`bit ${bit} of byte ${at}`, changed];
+      changed[i] = (changed[i] ?? 0) ^ (1 << bit);
+      yield [`bit ${bit} of byte ${i}`, changed];
     }
-    yield [`cut to ${at} bytes`, bytes.subarray(0, at)];
+    yield [`cut to ${i} bytes`, bytes.subarray(0, i)];
   }
   yield ['a byte more', Buffer.concat([bytes, Buffer.from('\n')])];
   yield ['twice', Buffer.concat([bytes, bytes])];
@@ -111,16 +111,16 @@ describe('IDENTITY', () => {
 
   test('a crash at any step of a rewrite leaves the old one or the new one', async () => {
     const steps = ['write new file', 'sync new file', 'rename', 'sync directory of renamed file'];
-    for (const stop of steps) {
+    for (const crashStep of steps) {
       const path = join(await scratchDirectory(), 'IDENTITY');
       await writeIdentity(path, identity);
       const next = nextBoot(identity);
       const hook = (step: string): void => {
-        if (step === stop) throw new Error('crash');
+        if (step === crashStep) throw new Error('crash');
       };
       const crash = writeIdentity(path, next, { hook });
       await expect(crash).rejects.toThrow('crash');
-      expect(await readIdentity(path), stop).toEqual(stop === steps[3] ? next : identity);
+      expect(await readIdentity(path), crashStep).toEqual(crashStep === steps[3] ? next : identity);
       await writeIdentity(path, next);
       expect(await readIdentity(path)).toEqual(next);
       expect(await readdir(join(path, '..'))).toEqual(['IDENTITY']);
@@ -152,9 +152,9 @@ describe('IDENTITY', () => {
     const read = (changed: [string, string][]) => () =>
       parseIdentity('I', Buffer.from(formatChecksummed('identity', 1, changed)));
     expect(read(lines)()).toMatchObject({ clusterId: 1n, memberId: 2n, generation: 1, boot: 0 });
-    for (let at = 0; at < lines.length; at++) {
-      expect(read(lines.filter((_, other) => other !== at))).toThrow(DataDirError);
-      expect(read(lines.map((line, other) => (other === at ? [line[0], 'x'] : line)))).toThrow(DataDirError);
+    for (let i = 0; i < lines.length; i++) {
+      expect(read(lines.filter((_, other) => other !== i))).toThrow(DataDirError);
+      expect(read(lines.map((line, other) => (other === i ? [line[0], 'x'] : line)))).toThrow(DataDirError);
     }
     expect(read([...lines, ['more', '1']])()).toEqual(read(lines)());
     expect(read(lines.map((line) => (line[0] === 'member' ? ['member', '0000000000000000'] : line)))).toThrow();
@@ -229,12 +229,12 @@ describe('PEERS', () => {
     const path = join(await scratchDirectory(), 'PEERS');
     await KnownBoots.create(path);
     const first = await KnownBoots.open(path);
-    expect([first.seen(1n), first.check(1n, 1)]).toEqual([0, 'new']);
-    await first.note(1n, 3, 30n);
-    await first.note(2n ** 64n - 1n, 1);
-    await first.note(1n, 2, 20n);
+    expect([first.highestBoot(1n), first.check(1n, 1)]).toEqual([0, 'new']);
+    await first.record(1n, 3, 30n);
+    await first.record(2n ** 64n - 1n, 1);
+    await first.record(1n, 2, 20n);
     const again = await KnownBoots.open(path);
-    expect([again.seen(1n), again.seen(2n ** 64n - 1n), again.seen(5n)]).toEqual([3, 1, 0]);
+    expect([again.highestBoot(1n), again.highestBoot(2n ** 64n - 1n), again.highestBoot(5n)]).toEqual([3, 1, 0]);
     expect((await stat(path)).mode & 0o777).toBe(0o600);
   });
 
@@ -242,7 +242,7 @@ describe('PEERS', () => {
     const path = join(await scratchDirectory(), 'PEERS');
     await KnownBoots.create(path);
     const known = await KnownBoots.open(path);
-    await known.note(1n, 3, 30n);
+    await known.record(1n, 3, 30n);
     expect(known.check(1n, 3, 30n)).toBe('same');
     expect(known.check(1n, 3)).toBe('same');
     expect(known.check(1n, 3, 31n)).toBe('older');
@@ -254,36 +254,36 @@ describe('PEERS', () => {
     const path = join(await scratchDirectory(), 'PEERS');
     await KnownBoots.create(path);
     const known = await KnownBoots.open(path);
-    const notes = Array.from({ length: 20 }, async (_, at) => {
-      await known.note(BigInt(at % 5) + 1n, at + 1);
+    const updates = Array.from({ length: 20 }, async (_, i) => {
+      await known.record(BigInt(i % 5) + 1n, i + 1);
       const onDisk = parseKnownBoots(path, await readFile(path));
-      expect(onDisk.get(BigInt(at % 5) + 1n)?.boot).toBeGreaterThanOrEqual(at + 1);
+      expect(onDisk.get(BigInt(i % 5) + 1n)?.boot).toBeGreaterThanOrEqual(i + 1);
     });
-    await Promise.all(notes);
+    await Promise.all(updates);
   });
 
   test('a failed write is retried by the next update', async () => {
     const path = join(await scratchDirectory(), 'PEERS');
     await KnownBoots.create(path);
-    let fails = 'write new file';
+    let failingStep = 'write new file';
     const known = await KnownBoots.open(path, (step) => {
-      if (step === fails) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
+      if (step === failingStep) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
     });
-    const unknown: string[] = [];
-    known.onFatalError = ({ message }) => void unknown.push(message);
-    for (fails of ['write new file', 'sync new file', 'rename']) {
-      await expect(known.note(1n, 4)).rejects.toThrow(/PEERS: cannot .*ENOSPC.*free some space/);
+    const fatalErrors: string[] = [];
+    known.onFatalError = ({ message }) => void fatalErrors.push(message);
+    for (failingStep of ['write new file', 'sync new file', 'rename']) {
+      await expect(known.record(1n, 4)).rejects.toThrow(/PEERS: cannot .*ENOSPC.*free some space/);
       expect(parseKnownBoots(path, await readFile(path)).size).toBe(0);
     }
-    await expect(known.note(2n, 1)).rejects.toThrow('ENOSPC');
-    fails = '';
-    await known.note(1n, 4);
+    await expect(known.record(2n, 1)).rejects.toThrow('ENOSPC');
+    failingStep = '';
+    await known.record(1n, 4);
     expect([...parseKnownBoots(path, await readFile(path)).keys()]).toEqual([1n, 2n]);
-    expect(unknown).toEqual([]);
+    expect(fatalErrors).toEqual([]);
     // After the rename it is unknown which file a crash would leave, so the failure is fatal.
-    fails = 'sync directory of renamed file';
-    await expect(known.note(2n, 2)).rejects.toThrow('ENOSPC');
-    expect(unknown).toHaveLength(1);
+    failingStep = 'sync directory of renamed file';
+    await expect(known.record(2n, 2)).rejects.toThrow('ENOSPC');
+    expect(fatalErrors).toHaveLength(1);
   });
 
   test('rejects damage, a missing file and a newer format', async () => {

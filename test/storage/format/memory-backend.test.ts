@@ -40,22 +40,22 @@ backendContract('memory', async (): Promise<BackendHarness> => {
   };
 });
 
-function filled(count: number): MemoryBackend {
+function createFilledBackend(count: number): MemoryBackend {
   const backend = new MemoryBackend();
-  const ops = Array.from({ length: count }, (_, at) => ({ key: Buffer.from(`k${at}`), value: Buffer.from(`v${at}`) }));
+  const ops = Array.from({ length: count }, (_, i) => ({ key: Buffer.from(`k${i}`), value: Buffer.from(`v${i}`) }));
   backend.write({ ops, appliedIndex: 1 }, () => undefined);
   backend.completeWrite();
   return backend;
 }
 
-const flat = (records: readonly BackendRecord[]): string =>
+const toHex = (records: readonly BackendRecord[]): string =>
   records.map(({ key, value }) => Buffer.concat([key, value]).toString('hex')).join();
 
 describe('MemoryBackend crashes and faults', () => {
   test('a crash keeps or loses a pending batch atomically, and never calls done', () => {
     const sizes = new Set<number>();
     for (let seed = 0; seed < 40; seed++) {
-      const backend = filled(3);
+      const backend = createFilledBackend(3);
       const ops = [
         { key: Buffer.from('x'), value: Buffer.from('1') },
         { key: Buffer.from('k0'), value: undefined },
@@ -64,28 +64,28 @@ describe('MemoryBackend crashes and faults', () => {
       backend.write({ ops, appliedIndex: 2 }, () => expect.unreachable('a crashed write was acknowledged'));
       backend.crash(new Prng(seed));
       expect(backend.writing).toBe(false);
-      const has = backend.get(Buffer.from('x')) !== undefined;
-      expect(backend.get(Buffer.from('y')) !== undefined, `seed ${seed}`).toBe(has);
-      expect(backend.get(Buffer.from('k0')) === undefined, `seed ${seed}`).toBe(has);
+      const isApplied = backend.get(Buffer.from('x')) !== undefined;
+      expect(backend.get(Buffer.from('y')) !== undefined, `seed ${seed}`).toBe(isApplied);
+      expect(backend.get(Buffer.from('k0')) === undefined, `seed ${seed}`).toBe(isApplied);
       sizes.add(backend.recordCount);
     }
     expect(sizes).toEqual(new Set([3, 4]));
   });
 
   test('a failed write may persist, and a restart clears the failure', () => {
-    for (const found of [true, false]) {
-      const backend = filled(1);
+    for (const isPersisted of [true, false]) {
+      const backend = createFilledBackend(1);
       const results: (Error | undefined)[] = [];
       backend.write({ ops: [{ key: Buffer.from('x'), value: Buffer.from('1') }], appliedIndex: 2 }, (error) =>
         results.push(error),
       );
-      backend.failWrite(new Error('EIO'), found);
+      backend.failWrite(new Error('EIO'), isPersisted);
       backend.write({ ops: [{ key: Buffer.from('y'), value: Buffer.from('1') }], appliedIndex: 3 }, (error) =>
         results.push(error),
       );
       backend.completeWrite();
       expect(results.map((error) => error?.message)).toEqual(['EIO', 'EIO']);
-      expect(backend.get(Buffer.from('x')) !== undefined).toBe(found);
+      expect(backend.get(Buffer.from('x')) !== undefined).toBe(isPersisted);
       expect(backend.get(Buffer.from('y'))).toBeUndefined();
       backend.crash(new Prng(1));
       backend.write({ ops: [], appliedIndex: 4 }, (error) => results.push(error));
@@ -97,18 +97,18 @@ describe('MemoryBackend crashes and faults', () => {
   test('each fault has its documented effect on a scan', () => {
     for (let seed = 0; seed < 100; seed++) {
       const prng = new Prng(seed);
-      const backend = filled(20);
+      const backend = createFilledBackend(20);
       const before = backend.copy();
-      const intact = flat(backend.scan());
-      const gone = backend.dropRecord(prng);
+      const intact = toHex(backend.scan());
+      const droppedKey = backend.dropRecord(prng);
       expect(backend.recordCount).toBe(19);
-      expect(gone && backend.get(gone)).toBeUndefined();
+      expect(droppedKey && backend.get(droppedKey)).toBeUndefined();
       backend.restore(before);
-      expect(flat(backend.scan())).toBe(intact);
+      expect(toHex(backend.scan())).toBe(intact);
       backend.flipBit(prng);
-      expect(flat(backend.scan()), `seed ${seed}`).not.toBe(intact);
+      expect(toHex(backend.scan()), `seed ${seed}`).not.toBe(intact);
       backend.restore(before);
-      expect(flat(backend.scan())).toBe(intact);
+      expect(toHex(backend.scan())).toBe(intact);
       backend.wipe();
       expect(backend.scan()).toEqual([]);
       expect(backend.dropRecord(prng)).toBeUndefined();

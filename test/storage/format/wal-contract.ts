@@ -219,19 +219,19 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
 
     it('never calls done synchronously', async () => {
       await harness.create(start, first, 8192);
-      let inStep = true;
-      let early = false;
+      let isSynchronous = true;
+      let wasCalledEarly = false;
       const group: WriteGroup = { hardState: undefined, entries: [entry(2, 1)] };
       const original = harness.wal.write.bind(harness.wal);
       harness.wal.write = (g, done) =>
         original(g, (error) => {
-          early ||= inStep;
+          wasCalledEarly ||= isSynchronous;
           done(error);
         });
       const writing = harness.write(group);
-      inStep = false;
+      isSynchronous = false;
       await writing;
-      expect(early).toBe(false);
+      expect(wasCalledEarly).toBe(false);
     });
 
     it(`recovers a prefix of groups that holds all synced ones, on ${seeds} seeds of crashes at any point`, async () => {
@@ -271,17 +271,17 @@ async function crashRun(harness: WalHarness, seed: number): Promise<void> {
   };
   for (let step = 0; step < 40; step++) {
     const group = randomGroup(prng, model, segmentBytes * 2);
-    const dice = prng.below(10);
-    if (dice === 0) {
+    const choice = prng.below(10);
+    if (choice === 0) {
       expectOneOf((await harness.reopen()).loaded, [model]);
-    } else if (dice <= 2) {
+    } else if (choice <= 2) {
       const { loaded, acknowledged } = await harness.crashDuring(group, prng);
       const whole = model.after(group);
       expectOneOf(loaded, acknowledged ? [whole] : [model, model.withVoteOf(group), whole]);
     } else {
       await harness.write(group);
       model = model.after(group);
-      if (dice === 3) {
+      if (choice === 3) {
         dropped = Math.max(dropped, prng.between(0, model.hardState.commit));
         harness.wal.dropUpTo(dropped);
       }

@@ -85,11 +85,11 @@ describe('an encoded write group', () => {
     const { bytes } = encodeGroup({ ...fields, voteCopy: false }, entries(1, 3, 1, 90));
     const used = 88 + 3 * (28 + 90);
     for (let bit = 0; bit < used * 8; bit++) {
-      const at = bit >> 3;
-      bytes[at] = bytes[at]! ^ (1 << (bit & 7));
+      const offset = bit >> 3;
+      bytes[offset] = bytes[offset]! ^ (1 << (bit & 7));
       const header = decodeGroupHeader(bytes, 0, fields.key);
       expect(header === undefined ? undefined : decodeEntries(bytes, 0, header), `bit ${bit}`).toBeUndefined();
-      bytes[at] = bytes[at]! ^ (1 << (bit & 7));
+      bytes[offset] = bytes[offset]! ^ (1 << (bit & 7));
     }
   });
 

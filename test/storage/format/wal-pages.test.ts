@@ -27,15 +27,15 @@ const segmentBytes = 64 * 1024;
 const seeds = Number(process.env['SEEDS'] ?? 200);
 
 /** A log as versions up to 0.1 wrote it: one segment, group after group, each at the next sector. */
-function oldLog(groups: readonly WriteGroup[], sizeBytes = segmentBytes): MemoryFiles {
+function createLegacyLog(groups: readonly WriteGroup[], sizeBytes = segmentBytes): MemoryFiles {
   const header = encodeSegmentHeader({ ...identity, salt: 1n, number: 1, sizeBytes });
   const file = Buffer.concat([header], sizeBytes);
   let [offset, number, chainBefore, base, state] = [SECTOR_BYTES, 1, 0, start, hardState(0, 0n, 0)];
   for (const { hardState: next = state, entries } of groups) {
     const voteCopy = next.term !== state.term || next.vote !== state.vote;
     const key = segmentKey(header);
-    const place = { key, segment: 1, offset, firstSegment: 1, number, chainBefore, base, hardState: next, voteCopy };
-    const { bytes, chainAfter } = encodeGroup({ ...place, seal: false, filled: false }, entries);
+    const fields = { key, segment: 1, offset, firstSegment: 1, number, chainBefore, base, hardState: next, voteCopy };
+    const { bytes, chainAfter } = encodeGroup({ ...fields, seal: false, filled: false }, entries);
     bytes.copy(file, offset);
     [offset, number, chainBefore, state] = [offset + bytes.length, number + 1, chainAfter, next];
     base = entries.at(-1) ?? base;
@@ -71,8 +71,12 @@ describe('WAL pages', () => {
     const shared: string[] = [];
     for (const step of groups.flatMap((group): WalStep[] => tail.plan(group))) {
       if (step.type === 'create') continue;
-      for (let at = step.offset - (step.offset % PAGE_BYTES); at < step.offset + step.bytes.length; at += PAGE_BYTES) {
-        const page = `${step.segment}:${at}`;
+      for (
+        let offset = step.offset - (step.offset % PAGE_BYTES);
+        offset < step.offset + step.bytes.length;
+        offset += PAGE_BYTES
+      ) {
+        const page = `${step.segment}:${offset}`;
         if (taken.has(page)) shared.push(page);
         taken.add(page);
       }
@@ -87,13 +91,14 @@ describe('WAL pages', () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const prng = new Prng(seed, 'cut start');
       const { groups, model } = randomGroups(prng, prng.between(0, 12));
-      const { wal } = openLog(oldLog(groups));
+      const { wal } = openLog(createLegacyLog(groups));
       const torn = randomGroup(prng, model, 3_000);
       wal.write(torn, () => undefined);
       wal.crash(prng);
       const allowed = [model, model.withVoteOf(torn), model.after(torn)].map((log) => log.text());
       const { files } = wal;
-      for (let cuts = prng.between(1, 4); cuts > 0; cuts--) crashDuringRepair(files, { identity, segmentBytes }, prng);
+      for (let crashes = prng.between(1, 4); crashes > 0; crashes--)
+        crashDuringRepair(files, { identity, segmentBytes }, prng);
       expect(allowed, `seed ${seed}`).toContain(openLog(files).text);
     }
   });
@@ -103,7 +108,7 @@ describe('a log of older versions, whose groups share pages', () => {
   it('opens completely, continues on the next page, and reopens unchanged', () => {
     for (let count = 1; count < 30; count++) {
       const { groups, model } = randomGroups(new Prng(count, 'old log'), count);
-      const found = openLog(oldLog(groups, 256 * 1024));
+      const found = openLog(createLegacyLog(groups, 256 * 1024));
       expect(found).toMatchObject({ text: model.text(), dropped: false });
       const next = randomGroup(new Prng(count, 'next'), model, 3_000);
       found.wal.write(next, () => undefined);
@@ -118,7 +123,7 @@ describe('a log of older versions, whose groups share pages', () => {
     const groups = [first];
     for (let index = 2; index <= 13; index++) groups.push({ hardState: undefined, entries: [entry(index, 1, 10)] });
     // The header, one group of two sectors and twelve groups of one leave only the sector for the seal.
-    const found = openLog(oldLog(groups, 16 * SECTOR_BYTES));
+    const found = openLog(createLegacyLog(groups, 16 * SECTOR_BYTES));
     expect(found.wal.segment).toBe(2);
     found.wal.write({ hardState: undefined, entries: [entry(14, 1)] }, () => undefined);
     found.wal.completeSync();

@@ -11,7 +11,7 @@ import { encodeMembership } from '../../../src/storage/format/membership.ts';
 import { replaceFile } from '../../../src/storage/fs/replace-file.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { suspendAt } from '../suspend.ts';
-import { boot, creation, machineAt, writeBackend } from '../test-member.ts';
+import { boot, createOptions, machineAt, writeBackend } from '../test-member.ts';
 
 const stepsMax = 30;
 
@@ -29,7 +29,7 @@ async function collectOutcomes(trial: (step: number) => Promise<string | undefin
 /** Creates a member whose first backend write raises its data format. */
 async function freshMember(): Promise<DataPaths> {
   const paths = dataPaths(await scratchDirectory());
-  await createMember(paths, { ...creation, dataFormat: 4 });
+  await createMember(paths, { ...createOptions, dataFormat: 4 });
   return paths;
 }
 
@@ -78,7 +78,7 @@ test('the owner retries if another process removes its temporary file', async ()
 
 test.each<[string, (booted: BootResult) => Promise<unknown>]>([
   ['IDENTITY', ({ storage }) => writeBackend(storage, machineAt(5).takeBackendBatch() as BackendBatch)],
-  ['PEERS', ({ knownBoots }) => knownBoots.note(8n, 1)],
+  ['PEERS', ({ knownBoots }) => knownBoots.record(8n, 1)],
   ['MARKS', ({ secrets }) => secrets.learn(new Map([[8n, 'a'.repeat(32)]]))],
 ])(
   'a process that loses the directory while writing %s leaves the file unchanged and reports the takeover',

@@ -5,9 +5,9 @@ import { diskReserveBytes } from '../../../src/base/limits.ts';
 import { segmentName } from '../../../src/storage/format/wal-segment.ts';
 import { computeFreeBytes, isSpaceLow, measureSpace } from '../../../src/storage/fs/space.ts';
 import { fsWalProvider } from '../../../src/storage/wal/fs-wal.ts';
-import { realWalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { realWalSyscalls } from '../../../src/storage/wal/segment-files.ts';
 import { scratchDirectory } from '../scratch.ts';
-import { boot, freshMember, generationOf } from '../test-member.ts';
+import { boot, freshMember, memberGeneration } from '../test-member.ts';
 
 test('space is low below the reserve, but not at it', () => {
   expect(isSpaceLow({ freeBytes: 99, reserveBytes: 100 })).toBe(true);
@@ -36,21 +36,21 @@ test('free space is counted in the unit of the file system, not in the size of i
 test('free space is reported as zero as soon as the WAL cannot allocate a segment', async () => {
   const paths = await freshMember();
   // Remove the spare, so that the next start has to create it.
-  await rm(join(generationOf(paths).log, segmentName(2)), { force: true });
+  await rm(join(memberGeneration(paths).log, segmentName(2)), { force: true });
   let notify: () => void = () => undefined;
   const notified = new Promise<void>((resolve) => {
     notify = resolve;
   });
   let full = true;
-  const calls: typeof realWalCalls = {
-    ...realWalCalls,
+  const calls: typeof realWalSyscalls = {
+    ...realWalSyscalls,
     open: (path, flags, mode, done) => {
-      if (!full || !path.endsWith(`${segmentName(2)}.new`)) realWalCalls.open(path, flags, mode, done);
+      if (!full || !path.endsWith(`${segmentName(2)}.new`)) realWalSyscalls.open(path, flags, mode, done);
       else setImmediate(() => done(Object.assign(new Error('EDQUOT'), { code: 'EDQUOT' }), -1));
     },
   };
-  const logs = fsWalProvider({ segmentBytes: 64 * 1024, calls, onSpaceLow: () => notify() });
-  const { storage } = await boot(paths, { logs });
+  const walProvider = fsWalProvider({ segmentBytes: 64 * 1024, calls, onSpaceLow: () => notify() });
+  const { storage } = await boot(paths, { walProvider });
   await notified;
   expect((await measureSpace(paths.root)).freeBytes).toBeGreaterThan(0);
   expect(isSpaceLow(await storage.space())).toBe(true);

@@ -12,7 +12,7 @@ import { EtcdFile } from '../../../src/storage/bbolt/reader.ts';
 import { readRevisionKey } from '../../../src/storage/bbolt/records.ts';
 import { EtcdState } from '../../../src/storage/bbolt/state.ts';
 import type { BackendBatch, BackendRecord } from '../../../src/storage/format/backend.ts';
-import { openSnapshotFile, snapshotPieceBytes } from '../../../src/storage/snapshot/backup.ts';
+import { openSnapshotFile, snapshotFileChunkBytes } from '../../../src/storage/snapshot/backup.ts';
 import { BackendUnreadableError } from '../../../src/storage/snapshot/source.ts';
 import { makeEntry, randomLog } from '../../state/support/commands.ts';
 import { fileBytes } from '../bbolt/build-file.ts';
@@ -32,24 +32,24 @@ async function createBackendFrom(machine: StateMachine): Promise<DiskBackend> {
 
 async function read(backend: DiskBackend, leasesPerRange?: number): Promise<Buffer> {
   const file = await openSnapshotFile(backend, leasesPerRange);
-  const pieces: Buffer[] = [];
-  for await (const piece of file.pieces()) pieces.push(piece);
+  const chunks: Buffer[] = [];
+  for await (const chunk of file.chunks()) chunks.push(chunk);
   await file.close();
-  for (const piece of pieces.slice(0, -1)) expect(piece.length).toBe(snapshotPieceBytes);
-  const body = Buffer.concat(pieces);
+  for (const chunk of chunks.slice(0, -1)) expect(chunk.length).toBe(snapshotFileChunkBytes);
+  const body = Buffer.concat(chunks);
   expect([body.length, body.length % 512]).toEqual([file.totalBytes, 0]);
   return body;
 }
 
 /** Keys with their versions and leases, whose times are rounded up to seconds in files. */
-function contentsOf(contents: Contents): unknown {
+function summarize(contents: Contents): unknown {
   const seconds = (ms: number): number => Math.ceil(ms / 1_000);
   const leases = [...contents.leases()].map((item) => [item.id, seconds(item.grantedMs), seconds(item.remainingMs)]);
   const versions = [...contents.versions()].map((each) => [each.key, toKeyValue(each)] as const);
   return [contents.revision, leases, versions.sort(([a], [b]) => (a < b ? -1 : 1))];
 }
 
-const stateOf = (file: Buffer): EtcdState => new EtcdState(new EtcdFile(fileBytes(file)));
+const parseState = (file: Buffer): EtcdState => new EtcdState(new EtcdFile(fileBytes(file)));
 
 describe('a snapshot file', () => {
   test('has keys, history and leases of the backend, in the format of etcd', async () => {
@@ -57,7 +57,7 @@ describe('a snapshot file', () => {
     const backend = await createBackendFrom(machine);
     const file = await read(backend);
     await backend.close();
-    expect(contentsOf(stateOf(file))).toEqual(contentsOf(new MachineContents(machine)));
+    expect(summarize(parseState(file))).toEqual(summarize(new MachineContents(machine)));
     const changes = [...new EtcdFile(fileBytes(file)).items('key')].map(({ key }) => readRevisionKey(key)?.revision);
     expect(changes).toEqual(Array.from({ length: 599 }, (_, i) => i + 2));
   });
@@ -67,9 +67,9 @@ describe('a snapshot file', () => {
       const machine = new StateMachine();
       Array.from(randomLog(new Prng(seed), machine, 60));
       const backend = await createBackendFrom(machine);
-      const state = stateOf(await read(backend));
+      const state = parseState(await read(backend));
       await backend.close();
-      expect(contentsOf(state)).toEqual(contentsOf(new MachineContents(machine)));
+      expect(summarize(state)).toEqual(summarize(new MachineContents(machine)));
     }
   });
 
@@ -85,23 +85,23 @@ describe('a snapshot file', () => {
     const [whole, parts] = [await read(backend), await read(backend, 2_000)];
     await backend.close();
     expect(parts.equals(whole)).toBe(true);
-    expect([...stateOf(whole).leases()]).toEqual([...new MachineContents(machine).leases()]);
+    expect([...parseState(whole).leases()]).toEqual([...new MachineContents(machine).leases()]);
   });
 
   test('is not affected by writes after it was opened', async () => {
     const machine = machineAt(300);
     const backend = await createBackendFrom(machine);
-    const before = contentsOf(new MachineContents(machine));
+    const before = summarize(new MachineContents(machine));
     const file = await openSnapshotFile(backend);
-    const pieces: Buffer[] = [];
-    for await (const piece of file.pieces()) {
-      pieces.push(piece);
+    const chunks: Buffer[] = [];
+    for await (const chunk of file.chunks()) {
+      chunks.push(chunk);
       machine.apply(entryAt(machine.appliedIndex + 1));
       await write(backend, machine.takeBackendBatch() as BackendBatch);
     }
     await file.close();
     await backend.close();
-    expect(contentsOf(stateOf(Buffer.concat(pieces)))).toEqual(before);
+    expect(summarize(parseState(Buffer.concat(chunks)))).toEqual(before);
   });
 
   test('cannot be opened from a damaged or empty backend', async () => {
@@ -117,8 +117,8 @@ describe('a snapshot file', () => {
   test('releases the backend if it is abandoned halfway', async () => {
     const backend = await createBackendFrom(machineAt(600));
     const file = await openSnapshotFile(backend);
-    for await (const piece of file.pieces()) {
-      expect(piece.length).toBe(snapshotPieceBytes);
+    for await (const chunk of file.chunks()) {
+      expect(chunk.length).toBe(snapshotFileChunkBytes);
       break;
     }
     await file.close();
@@ -130,7 +130,7 @@ describe('a snapshot file', () => {
 test('defragmentation reclaims deleted space while writes continue', async () => {
   const directory = join(await scratchDirectory(), 'backend');
   const backend = await DiskBackend.create(directory);
-  const sizeOf = async (): Promise<number> => {
+  const tableBytes = async (): Promise<number> => {
     const files = (await readdir(directory)).filter((name) => name.endsWith('.ldb'));
     const sizes = await Promise.all(files.map(async (name) => (await stat(join(directory, name))).size));
     return sizes.reduce((sum, size) => sum + size, 0);
@@ -140,11 +140,11 @@ test('defragmentation reclaims deleted space while writes continue', async () =>
   const ops = Array.from({ length: 8_000 }, (_, i) => ({ key: key(i), value }));
   await write(backend, { ops, appliedIndex: 1 });
   await backend.compact();
-  const before = await sizeOf();
+  const before = await tableBytes();
   expect(before).toBeGreaterThan(7 * 1024 * 1024);
   await write(backend, { ops: ops.map((op) => ({ key: op.key, value: undefined })), appliedIndex: 2 });
   const [after] = await Promise.all([
-    backend.compact().then(sizeOf),
+    backend.compact().then(tableBytes),
     write(backend, { ops: [{ key: key(9_000), value }], appliedIndex: 3 }),
   ]);
   expect(after).toBeLessThan(before / 10);

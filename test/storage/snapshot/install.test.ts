@@ -18,15 +18,15 @@ import { BackendEmptyError, BackendUnreadableError } from '../../../src/storage/
 import { SnapshotRejectedError } from '../../../src/storage/snapshot/stage.ts';
 import { scratchDirectory } from '../scratch.ts';
 import {
+  backendRecords,
   boot,
   entryAt,
   freshMember,
-  generationOf,
   machineAt,
+  memberGeneration,
   memberId,
   membership,
   recordsAt,
-  recordsOf,
   run,
   stateAfterBoot,
   writeBackend,
@@ -40,21 +40,21 @@ const header: SnapshotHeader = { from: 8n, to: memberId, term: 3, meta: { index,
 /** The hard state and the entry after the snapshot, which Raft keeps. */
 const log: WriteGroup = { hardState: { term: 3, vote: 8n, commit: index }, entries: [entryAt(index + 1)] };
 
-async function follower(hook?: (step: string) => void): Promise<{ paths: DataPaths; booted: BootResult }> {
+async function bootFollower(hook?: (step: string) => void): Promise<{ paths: DataPaths; booted: BootResult }> {
   const paths = await freshMember();
   await run(paths, { upTo: oldIndex, backendEvery: 5 });
   return { paths, booted: await boot(paths, hook === undefined ? {} : { hook }) };
 }
 
-async function stream(booted: BootResult, records: readonly BackendRecord[], from = header): Promise<void> {
+async function stream(booted: BootResult, records: readonly BackendRecord[], snapshotHeader = header): Promise<void> {
   const { stage } = booted.storage;
-  await stage.begin(from);
-  for (let at = 0; at < records.length; at += 10) await stage.chunk(records.slice(at, at + 10));
+  await stage.begin(snapshotHeader);
+  for (let i = 0; i < records.length; i += 10) await stage.chunk(records.slice(i, i + 10));
 }
 
 describe('installing a snapshot', () => {
   test('creates the next generation, from which the member continues', async () => {
-    const { paths, booted } = await follower();
+    const { paths, booted } = await bootFollower();
     await stream(booted, recordsAt(index));
     const staged = await booted.storage.stage.end();
     expect(staged.header).toBe(header);
@@ -101,7 +101,7 @@ describe('installing a snapshot', () => {
       // Copy the files as a kill at this step would leave them.
       cpSync(root, to, { recursive: true });
     };
-    const { paths, booted } = await follower(copy);
+    const { paths, booted } = await bootFollower(copy);
     root = paths.root;
     recording = true;
     await stream(booted, recordsAt(index));
@@ -125,15 +125,15 @@ describe('installing a snapshot', () => {
       'after',
     ]);
     const commit = steps.indexOf('rename');
-    for (const [at, root_] of copies.entries()) {
-      const found = dataPaths(root_);
+    for (const [i, copyPath] of copies.entries()) {
+      const found = dataPaths(copyPath);
       const after = await boot(found);
-      const isNew = at > commit;
-      expect(after.identity.generation, steps[at]).toBe(isNew ? 2 : 1);
-      expect(after.machine.appliedIndex, steps[at]).toBe(isNew ? index : 10);
+      const isNew = i > commit;
+      expect(after.identity.generation, steps[i]).toBe(isNew ? 2 : 1);
+      expect(after.machine.appliedIndex, steps[i]).toBe(isNew ? index : 10);
       expect(after.base.index).toBe(isNew ? index : 0);
       const last = isNew ? index + 1 : oldIndex;
-      expect(await stateAfterBoot(after), steps[at]).toEqual({ digest: machineAt(last).digest(), index: last });
+      expect(await stateAfterBoot(after), steps[i]).toEqual({ digest: machineAt(last).digest(), index: last });
       expect((await readdir(found.member)).sort()).toEqual([
         'IDENTITY',
         'MARKS',
@@ -145,7 +145,7 @@ describe('installing a snapshot', () => {
   });
 
   test('installs and writes exclude each other', async () => {
-    const { booted } = await follower();
+    const { booted } = await bootFollower();
     await stream(booted, recordsAt(index));
     await booted.storage.stage.end();
     const write = writeLog(booted.storage, { hardState: undefined, entries: [entryAt(oldIndex + 1)] });
@@ -162,7 +162,7 @@ describe('installing a snapshot', () => {
 
   test('nothing new is staged until the old generation is gone: the node installs one snapshot at a time', async () => {
     let early: Promise<void> | undefined;
-    const { booted } = await follower((step) => {
+    const { booted } = await bootFollower((step) => {
       if (step === 'remove old generation') early = booted.storage.stage.begin(header);
     });
     await stream(booted, recordsAt(index));
@@ -175,10 +175,10 @@ describe('installing a snapshot', () => {
   });
 
   test('requires the staged snapshot and a hard state', async () => {
-    const { booted } = await follower();
+    const { booted } = await bootFollower();
     await expect(booted.storage.install(header, log)).rejects.toThrow('only a staged snapshot');
     await booted.storage.close();
-    const second = (await follower()).booted;
+    const second = (await bootFollower()).booted;
     await stream(second, recordsAt(index));
     await second.storage.stage.end();
     await expect(second.storage.install(header, { ...log, hardState: undefined })).rejects.toThrow('hard state');
@@ -188,13 +188,13 @@ describe('installing a snapshot', () => {
   });
 
   test('works repeatedly', async () => {
-    const { paths, booted } = await follower();
+    const { paths, booted } = await bootFollower();
     for (let round = 1; round <= 4; round++) {
-      const at = index + round * 3;
-      const next = { ...header, meta: { ...header.meta, index: at } };
-      await stream(booted, recordsAt(at), next);
+      const i = index + round * 3;
+      const next = { ...header, meta: { ...header.meta, index: i } };
+      await stream(booted, recordsAt(i), next);
       await booted.storage.stage.end();
-      await booted.storage.install(next, { hardState: { term: 3, vote: 0n, commit: at }, entries: [] });
+      await booted.storage.install(next, { hardState: { term: 3, vote: 0n, commit: i }, entries: [] });
       expect((await readdir(paths.member)).sort()).toEqual([
         'IDENTITY',
         'MARKS',
@@ -217,10 +217,10 @@ describe('a large snapshot', () => {
     return encodeCommand({ origin: { member: memberId, boot: 2, seq }, command });
   });
   machine.apply({ index, term: 1, kind: 'commands', payload: packCommands(commands) });
-  const records = recordsOf(machine);
+  const records = backendRecords(machine);
 
   test('is read back from disk with the same digest', async () => {
-    const { booted } = await follower();
+    const { booted } = await bootFollower();
     await stream(booted, records);
     const read: BackendRecord[] = [];
     for await (const chunk of (await booted.storage.stage.end()).chunks) read.push(...unpackRecords(chunk));
@@ -230,7 +230,7 @@ describe('a large snapshot', () => {
   });
 
   test.each(['first', 'last'])('S4: is not staged if its %s write fails', async (which) => {
-    const { paths, booted } = await follower();
+    const { paths, booted } = await bootFollower();
     const { write } = DiskBackend.prototype;
     const failing = which === 'first' ? records[0] : records.at(-1);
     const spy = vi.spyOn(DiskBackend.prototype, 'write').mockImplementation(function (this: DiskBackend, batch, done) {
@@ -239,18 +239,18 @@ describe('a large snapshot', () => {
     });
     onTestFinished(() => spy.mockRestore());
     await expect(stream(booted, records).then(() => booted.storage.stage.end())).rejects.toThrow('no space');
-    expect(await pathExists(generationOf(paths, 2).directory)).toBe(false);
+    expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(false);
     await booted.storage.close();
   });
 });
 
 describe('an invalid snapshot stream', () => {
   const good = recordsAt(index);
-  const changed = (at: number, change: (record: BackendRecord) => BackendRecord | undefined): BackendRecord[] =>
-    good.flatMap((record, other) => (other === at ? (change(record) ?? []) : record));
-  const flipped = (bytes: Uint8Array, at: number): Uint8Array => {
+  const changed = (i: number, change: (record: BackendRecord) => BackendRecord | undefined): BackendRecord[] =>
+    good.flatMap((record, other) => (other === i ? (change(record) ?? []) : record));
+  const flipped = (bytes: Uint8Array, i: number): Uint8Array => {
     const copy = Uint8Array.from(bytes);
-    copy[at] = (copy[at] ?? 0) ^ 1;
+    copy[i] = (copy[i] ?? 0) ^ 1;
     return copy;
   };
   const middle = Math.floor(good.length / 2);
@@ -271,11 +271,11 @@ describe('an invalid snapshot stream', () => {
 
   test.each(streams)(
     '%s: is rejected and cleaned up, and a valid one is accepted afterwards',
-    async (_name, records, from) => {
-      const { paths, booted } = await follower();
-      await stream(booted, records, from);
+    async (_name, records, snapshotHeader) => {
+      const { paths, booted } = await bootFollower();
+      await stream(booted, records, snapshotHeader);
       await expect(booted.storage.stage.end()).rejects.toThrow(SnapshotRejectedError);
-      expect(await pathExists(generationOf(paths, 2).directory)).toBe(false);
+      expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(false);
       await stream(booted, good);
       await booted.storage.stage.end();
       await booted.storage.install(header, log);
@@ -285,12 +285,12 @@ describe('an invalid snapshot stream', () => {
   );
 
   test('abort removes a partial snapshot, and only discard removes a staged one', async () => {
-    const { paths, booted } = await follower();
+    const { paths, booted } = await bootFollower();
     const { stage } = booted.storage;
     await stream(booted, good.slice(0, 20));
-    expect(await pathExists(generationOf(paths, 2).directory)).toBe(true);
+    expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(true);
     await stage.abort();
-    expect(await pathExists(generationOf(paths, 2).directory)).toBe(false);
+    expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(false);
     await expect(stage.chunk(good)).rejects.toThrow('no snapshot is being received');
     await expect(stage.end()).rejects.toThrow('no snapshot is being received');
 
@@ -300,9 +300,9 @@ describe('an invalid snapshot stream', () => {
     await stage.end();
     await expect(stage.begin(header)).rejects.toThrow('another snapshot waits');
     await stage.abort();
-    expect(await pathExists(generationOf(paths, 2).directory)).toBe(true);
+    expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(true);
     await stage.discard();
-    expect(await pathExists(generationOf(paths, 2).directory)).toBe(false);
+    expect(await pathExists(memberGeneration(paths, 2).directory)).toBe(false);
     await booted.storage.close();
     expect(await stateAfterBoot(await boot(paths))).toMatchObject({ index: oldIndex });
   });
@@ -322,7 +322,7 @@ describe('reading a snapshot', () => {
     await writeLog(sender.storage, { hardState: undefined, entries: [entryAt(index + 1)] });
     if (batch !== undefined) await writeBackend(sender.storage, batch);
 
-    const receiver = await follower();
+    const receiver = await bootFollower();
     const { stage } = receiver.booted.storage;
     await stage.begin({ ...header, meta: source.meta });
     for await (const chunk of source.chunks) await stage.chunk(chunk);
@@ -340,7 +340,7 @@ describe('reading a snapshot', () => {
     await expect(fresh.storage.openSnapshot()).rejects.toThrow(BackendEmptyError);
     await fresh.storage.close();
 
-    const { booted } = await follower();
+    const { booted } = await bootFollower();
     const { key, value } = recordsAt(10).at(-1) as BackendRecord;
     const bad = Uint8Array.from(value);
     bad[3] = (bad[3] ?? 0) ^ 4;
@@ -355,7 +355,7 @@ describe('reading a snapshot', () => {
   });
 
   test('an abandoned stream releases its resources', async () => {
-    const { booted } = await follower();
+    const { booted } = await bootFollower();
     const source = await booted.storage.openSnapshot();
     await source.close();
     await booted.storage.close();

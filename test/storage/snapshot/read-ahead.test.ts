@@ -9,7 +9,7 @@ function startReading(count: number, error?: Error) {
   async function* chunks() {
     for (; seen.read < count; seen.read++) {
       await turn();
-      yield [0, 1].map((at) => ({ key: Uint8Array.of(2 * seen.read + at), value: Uint8Array.of() }));
+      yield [0, 1].map((i) => ({ key: Uint8Array.of(2 * seen.read + i), value: Uint8Array.of() }));
     }
     if (error !== undefined) throw error;
   }
@@ -29,7 +29,7 @@ async function consume({ seen, records }: ReturnType<typeof startReading>): Prom
 }
 
 test('R11: records arrive in order, and each gap ends with one notification', async () => {
-  expect(await consume(startReading(20))).toEqual(Array.from({ length: 40 }, (_, at) => at));
+  expect(await consume(startReading(20))).toEqual(Array.from({ length: 40 }, (_, i) => i));
 });
 
 test('S5: only a few chunks are read ahead of the consumer', async () => {

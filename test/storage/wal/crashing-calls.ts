@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs';
 import type { Prng } from '../../../src/base/prng.ts';
-import { realWalCalls, type WalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { realWalSyscalls, type WalSyscalls } from '../../../src/storage/wal/segment-files.ts';
 
 interface Undo {
   readonly fd: number;
@@ -17,19 +17,19 @@ const pageBytes = 4096;
 
 /** Wraps the system calls. Once stopped, calls have no effect and never complete. */
 export class CrashingCalls {
-  readonly calls: WalCalls;
+  readonly calls: WalSyscalls;
   readonly #paths = new Map<number, string>();
   #unsynced: (Undo & { readonly path: string })[] = [];
   #renames: { from: string; to: string; before: Buffer | undefined }[] = [];
-  #left = Number.POSITIVE_INFINITY;
-  #stopped: (() => void) | undefined;
+  #callsLeft = Number.POSITIVE_INFINITY;
+  #onStopped: (() => void) | undefined;
   #running = 0;
 
   constructor() {
     this.calls = {
       open: (path, flags, mode, done) =>
         this.#call((end) =>
-          realWalCalls.open(path, flags, mode, (error, fd) => {
+          realWalSyscalls.open(path, flags, mode, (error, fd) => {
             if (error === null) this.#paths.set(fd, path);
             end(() => done(error, fd));
           }),
@@ -39,37 +39,37 @@ export class CrashingCalls {
         this.#call((end) => {
           const path = this.#paths.get(fd) ?? '';
           this.#unsynced.push({ fd, path, position, before: readAt(path, position, length) });
-          realWalCalls.write(fd, bytes, offset, length, position, (error, written) =>
-            end(() => this.#call((synced) => synced(() => this.#synced(fd, () => done(error, written))))),
+          realWalSyscalls.write(fd, bytes, offset, length, position, (error, written) =>
+            end(() => this.#call((synced) => synced(() => this.#markSynced(fd, () => done(error, written))))),
           );
         }),
       fsync: (fd, done) =>
-        this.#call((end) => realWalCalls.fsync(fd, (error) => end(() => this.#synced(fd, done, error)))),
+        this.#call((end) => realWalSyscalls.fsync(fd, (error) => end(() => this.#markSynced(fd, done, error)))),
       rename: (from, to, done) =>
         this.#call((end) => {
           const before = fs.existsSync(to) ? fs.readFileSync(to) : undefined;
-          realWalCalls.rename(from, to, (error) => {
+          realWalSyscalls.rename(from, to, (error) => {
             for (const [fd, path] of this.#paths) if (path === from) this.#paths.set(fd, to);
             this.#unsynced = this.#unsynced.map((undo) => (undo.path === from ? { ...undo, path: to } : undo));
             this.#renames.push({ from, to, before });
             end(() => done(error));
           });
         }),
-      unlink: (path, done) => this.#call((end) => realWalCalls.unlink(path, (error) => end(() => done(error)))),
+      unlink: (path, done) => this.#call((end) => realWalSyscalls.unlink(path, (error) => end(() => done(error)))),
       close: (fd, done) =>
         this.#call((end) => {
           this.#paths.delete(fd);
-          realWalCalls.close(fd, (error) => end(() => done(error)));
+          realWalSyscalls.close(fd, (error) => end(() => done(error)));
         }),
     };
   }
 
   /** Allows `count` more calls, and resolves when they have completed. It never resolves if fewer calls are made. */
   stopAfter(count: number): Promise<void> {
-    this.#left = count;
+    this.#callsLeft = count;
     return new Promise((resolve) => {
-      this.#stopped = resolve;
-      this.#stopIfQuiet();
+      this.#onStopped = resolve;
+      this.#stopIfIdle();
     });
   }
 
@@ -79,10 +79,10 @@ export class CrashingCalls {
       const chance = prng.pick([0, 0.5, 1]);
       if (!fs.existsSync(undo.path)) continue;
       const fd = fs.openSync(undo.path, 'r+');
-      for (let at = 0; at < undo.before.length; ) {
-        const next = Math.min(undo.before.length, at + sectorBytes - ((undo.position + at) % sectorBytes));
-        if (prng.chance(chance)) fs.writeSync(fd, undo.before, at, next - at, undo.position + at);
-        at = next;
+      for (let offset = 0; offset < undo.before.length; ) {
+        const next = Math.min(undo.before.length, offset + sectorBytes - ((undo.position + offset) % sectorBytes));
+        if (prng.chance(chance)) fs.writeSync(fd, undo.before, offset, next - offset, undo.position + offset);
+        offset = next;
       }
       const { size } = fs.fstatSync(fd);
       const end = Math.min(size, undo.position + undo.before.length);
@@ -101,7 +101,7 @@ export class CrashingCalls {
     this.#paths.clear();
   }
 
-  #synced(fd: number, done: (error?: Error | null) => void, error?: Error | null): void {
+  #markSynced(fd: number, done: (error?: Error | null) => void, error?: Error | null): void {
     this.#unsynced = this.#unsynced.filter((undo) => undo.fd !== fd);
     // The only directory synced is the log's.
     if (fs.fstatSync(fd).isDirectory()) this.#renames = [];
@@ -109,21 +109,21 @@ export class CrashingCalls {
   }
 
   #call(work: (end: (complete: () => void) => void) => void): void {
-    if (this.#left <= 0) {
-      this.#stopIfQuiet();
+    if (this.#callsLeft <= 0) {
+      this.#stopIfIdle();
       return;
     }
-    this.#left -= 1;
+    this.#callsLeft -= 1;
     this.#running += 1;
     work((complete) => {
       this.#running -= 1;
       complete();
-      this.#stopIfQuiet();
+      this.#stopIfIdle();
     });
   }
 
-  #stopIfQuiet(): void {
-    if (this.#left <= 0 && this.#running === 0) this.#stopped?.();
+  #stopIfIdle(): void {
+    if (this.#callsLeft <= 0 && this.#running === 0) this.#onStopped?.();
   }
 }
 

@@ -95,8 +95,8 @@ async function flip(segment: number, offset: number, mask = 1): Promise<void> {
 async function groupOffsets(segment: number): Promise<number[]> {
   const bytes = await readFile(join(directory, segmentName(segment)));
   const offsets: number[] = [];
-  for (let at = SECTOR_BYTES; at < bytes.length; at += SECTOR_BYTES) {
-    if (decodeGroupHeader(bytes, at, segmentKey(bytes))?.writeOffset === at) offsets.push(at);
+  for (let offset = SECTOR_BYTES; offset < bytes.length; offset += SECTOR_BYTES) {
+    if (decodeGroupHeader(bytes, offset, segmentKey(bytes))?.writeOffset === offset) offsets.push(offset);
   }
   return offsets;
 }
@@ -309,8 +309,8 @@ describe('faults in the WAL files', () => {
     expect(await currentSegment()).toBe(current);
     await writeFile(path, older);
     // The backend had applied the lost entry.
-    const opening = { identity, segmentBytes, lastAtLeast: last.last.index + 1 };
-    await expect(FsWal.open(directory, opening)).rejects.toThrow(new RegExp(`${segmentName(current)}.*once reached`));
+    const options = { identity, segmentBytes, lastAtLeast: last.last.index + 1 };
+    await expect(FsWal.open(directory, options)).rejects.toThrow(new RegExp(`${segmentName(current)}.*once reached`));
   });
 
   it('a directory of another member, cluster or generation: rejected', async () => {
@@ -371,7 +371,7 @@ describe('every byte of a small log flipped, one at a time', () => {
     const lastGroup = groups.at(-1) as WriteGroup;
     const shorter = (models.at(-2) as LogModel).withVoteOf(lastGroup).text();
     const prng = new Prng(7, 'flips');
-    const counts = { whole: 0, shorter: 0, refused: 0 };
+    const counts = { whole: 0, shorter: 0, rejected: 0 };
     for (const [number, file] of files.entries()) {
       let used = 0;
       for (let offset = 0; offset < file.bytes.length; offset++) {
@@ -385,7 +385,7 @@ describe('every byte of a small log flipped, one at a time', () => {
         if (recovered.type === 'damage') {
           // The file named is the one that was hit, or its neighbour where the contradiction showed.
           expect(Math.abs(Number.parseInt(recovered.file, 10) - number - 1)).toBeLessThanOrEqual(1);
-          counts.refused += 1;
+          counts.rejected += 1;
           continue;
         }
         const text = LogModel.of(recovered.loaded).text();
@@ -399,7 +399,7 @@ describe('every byte of a small log flipped, one at a time', () => {
     // All three cases occur: unused bytes, the last group, and everything else.
     expect(counts.whole).toBeGreaterThan(1000);
     expect(counts.shorter).toBeGreaterThan(500);
-    expect(counts.refused).toBeGreaterThan(5_000);
+    expect(counts.rejected).toBeGreaterThan(5_000);
   });
 
   it('never yields a wrong log when a sector is lost, duplicated or moved', async () => {
@@ -415,17 +415,17 @@ describe('every byte of a small log flipped, one at a time', () => {
     const sector = (file: { bytes: Buffer }): number => prng.below(file.bytes.length / SECTOR_BYTES) * SECTOR_BYTES;
     for (let round = 0; round < 4000; round++) {
       const target = prng.pick(files);
-      const at = sector(target);
-      const before = Buffer.from(target.bytes.subarray(at, at + SECTOR_BYTES));
-      if (prng.chance(0.3)) target.bytes.fill(0, at, at + SECTOR_BYTES);
+      const offset = sector(target);
+      const before = Buffer.from(target.bytes.subarray(offset, offset + SECTOR_BYTES));
+      if (prng.chance(0.3)) target.bytes.fill(0, offset, offset + SECTOR_BYTES);
       else {
         const source = prng.pick(files);
         const from = sector(source);
-        source.bytes.copy(target.bytes, at, from, from + SECTOR_BYTES);
+        source.bytes.copy(target.bytes, offset, from, from + SECTOR_BYTES);
       }
       const recovered = recoverWal(files, { identity, segmentBytes });
       if (recovered.type === 'log') expect(allowed, `round ${round}`).toContain(LogModel.of(recovered.loaded).text());
-      before.copy(target.bytes, at);
+      before.copy(target.bytes, offset);
     }
   });
 });

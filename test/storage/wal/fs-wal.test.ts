@@ -7,7 +7,7 @@ import type { Prng } from '../../../src/base/prng.ts';
 import type { LogBase, WriteGroup } from '../../../src/storage/format/entry.ts';
 import { parseSegmentName, segmentName } from '../../../src/storage/format/wal-segment.ts';
 import { FsWal, type FsWalOpenOptions } from '../../../src/storage/wal/fs-wal.ts';
-import { realWalCalls, type WalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { realWalSyscalls, type WalSyscalls } from '../../../src/storage/wal/segment-files.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type ReopenResult, type WalHarness, walContract } from '../format/wal-contract.ts';
 import { entries, entry, hardState, LogModel } from '../format/wal-model.ts';
@@ -61,13 +61,13 @@ class FsHarness implements WalHarness {
   async crashDuring(group: WriteGroup, prng: Prng): Promise<ReopenResult & { acknowledged: boolean }> {
     const crashing = this.#crashing;
     let acknowledged = false;
-    const dead = crashing.stopAfter(prng.below(6));
+    const stopped = crashing.stopAfter(prng.below(6));
     const written = writeGroup(this.wal, group).then(() => {
       acknowledged = true;
     });
     this.#wal = undefined;
     // If the write completes first, the crash interrupts whatever follows, such as the creation of a spare.
-    await Promise.race([dead, written]);
+    await Promise.race([stopped, written]);
     await crashing.stopAfter(0);
     crashing.crash(prng);
     return { ...(await this.#open({})), acknowledged };
@@ -125,27 +125,27 @@ describe('FsWal', () => {
   });
 
   it('cannot be created over an existing log', async () => {
-    const creation = { identity, base: start, initial: first, segmentBytes: 8192 };
-    await (await FsWal.create(directory, creation)).close();
-    await expect(FsWal.create(directory, creation)).rejects.toThrow(/already holds a log/);
+    const options = { identity, base: start, initial: first, segmentBytes: 8192 };
+    await (await FsWal.create(directory, options)).close();
+    await expect(FsWal.create(directory, options)).rejects.toThrow(/already holds a log/);
   });
 
   it('reports a lack of space for the spare, and fails only when the current segment is full', async () => {
-    const full: WalCalls = {
-      ...realWalCalls,
+    const full: WalSyscalls = {
+      ...realWalSyscalls,
       // There is no space for a new file.
       open: (path, flags, mode, done) => {
         if ((flags & constants.O_CREAT) !== 0 && !path.endsWith(`${segmentName(1)}.new`)) {
           setImmediate(() => done(Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC' }), -1));
-        } else realWalCalls.open(path, flags, mode, done);
+        } else realWalSyscalls.open(path, flags, mode, done);
       },
     };
     const low: number[] = [];
     const onSpaceLow = (): void => {
       low.push(wal.reserveBytes);
     };
-    const creation = { identity, base: start, initial: first, segmentBytes: 65_536, calls: full, onSpaceLow };
-    const wal: FsWal = await FsWal.create(join(directory, 'log'), creation);
+    const options = { identity, base: start, initial: first, segmentBytes: 65_536, calls: full, onSpaceLow };
+    const wal: FsWal = await FsWal.create(join(directory, 'log'), options);
     let model = LogModel.created(start, first);
     let failure: Error | undefined;
     for (let i = 2; failure === undefined; i++) {
@@ -162,7 +162,7 @@ describe('FsWal', () => {
       );
     }
     expect(failure).toMatchObject({ code: 'ENOSPC' });
-    expect(wal.failed).toBe(failure);
+    expect(wal.failure).toBe(failure);
     expect(low.length).toBeGreaterThan(0);
     expect(low[0]).toBeLessThan(65_536);
     expect(wal.spaceLow).toBe(true);
@@ -176,14 +176,14 @@ describe('FsWal', () => {
   it('creates the spare once space is available again', async () => {
     let full = true;
     let attempts = 0;
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       open: (path, flags, mode, done) => {
         if ((flags & constants.O_CREAT) !== 0 && path.endsWith(`${segmentName(2)}.new`)) attempts += 1;
         if ((flags & constants.O_CREAT) !== 0 && full && attempts > 0) {
           full = false;
           setImmediate(() => done(Object.assign(new Error('ENOSPC'), { code: 'ENOSPC' }), -1));
-        } else realWalCalls.open(path, flags, mode, done);
+        } else realWalSyscalls.open(path, flags, mode, done);
       },
     };
     let spaceIsLow: () => void = () => undefined;
@@ -191,7 +191,7 @@ describe('FsWal', () => {
       spaceIsLow = resolve;
     });
     const path = join(directory, 'log');
-    const creation = {
+    const options = {
       identity,
       base: start,
       initial: first,
@@ -199,14 +199,14 @@ describe('FsWal', () => {
       calls,
       onSpaceLow: () => spaceIsLow(),
     };
-    const wal = await FsWal.create(path, creation);
+    const wal = await FsWal.create(path, options);
     await low;
     expect(wal.reserveBytes).toBeLessThan(8192);
     expect(wal.spaceLow).toBe(true);
     // The first write that needs it tries again at once.
     for (let i = 2; i < 30; i++) await writeGroup(wal, { hardState: undefined, entries: [entry(i, 1, 900)] });
     expect(attempts).toBe(2);
-    expect(wal.failed).toBeUndefined();
+    expect(wal.failure).toBeUndefined();
     expect(wal.spaceLow).toBe(false);
     await wal.close();
   });
@@ -215,11 +215,11 @@ describe('FsWal', () => {
     let rejections = 0;
     let isFailing = true;
     const low: number[] = [];
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       open: (path, flags, mode, done) => {
         if (!isFailing || path.endsWith(`${segmentName(1)}.new`) || path === directory) {
-          realWalCalls.open(path, flags, mode, done);
+          realWalSyscalls.open(path, flags, mode, done);
           return;
         }
         rejections += 1;
@@ -242,7 +242,7 @@ describe('FsWal', () => {
     expect(model.last.index).toBe(3);
     isFailing = false;
     await writing;
-    expect(wal.failed).toBeUndefined();
+    expect(wal.failure).toBeUndefined();
     expect(wal.spaceLow).toBe(false);
     expect(low).toEqual([]);
     await wal.close();
@@ -252,10 +252,10 @@ describe('FsWal', () => {
   });
 
   it('continues after a short write', async () => {
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       write: (fd, bytes, offset, length, position, done) =>
-        realWalCalls.write(fd, bytes, offset, Math.min(length, 700), position, done),
+        realWalSyscalls.write(fd, bytes, offset, Math.min(length, 700), position, done),
     };
     const wal = await FsWal.create(directory, { identity, base: start, initial: first, segmentBytes: 65536, calls });
     const group: WriteGroup = { hardState: undefined, entries: entries(2, 20, 1, 500) };
@@ -271,10 +271,10 @@ describe('FsWal', () => {
     const unsyncedNames = new Set<string>();
     let renames = 0;
     const early: string[] = [];
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       open: (path, flags, mode, done) =>
-        realWalCalls.open(path, flags, mode, (error, fd) => {
+        realWalSyscalls.open(path, flags, mode, (error, fd) => {
           paths.set(fd, path);
           done(error, fd);
         }),
@@ -282,10 +282,10 @@ describe('FsWal', () => {
         renames += 1;
         unsyncedNames.add(to);
         for (const [fd, path] of paths) if (path === from) paths.set(fd, to);
-        realWalCalls.rename(from, to, done);
+        realWalSyscalls.rename(from, to, done);
       },
       fsync: (fd, done) =>
-        realWalCalls.fsync(fd, (error) => {
+        realWalSyscalls.fsync(fd, (error) => {
           if (paths.get(fd) === directory) unsyncedNames.clear();
           done(error);
         }),
@@ -293,7 +293,7 @@ describe('FsWal', () => {
         // A seal requires the next segment's name to be durable, and a group that of its own segment.
         if (unsyncedNames.has(paths.get(fd) ?? '')) early.push(`${paths.get(fd)} at ${position}`);
         if (position >= 4096) for (const name of unsyncedNames) early.push(`seal before the name ${name}`);
-        realWalCalls.write(fd, bytes, offset, length, position, done);
+        realWalSyscalls.write(fd, bytes, offset, length, position, done);
       },
     };
     const wal = await FsWal.create(directory, { identity, base: start, initial: first, segmentBytes: 4096, calls });
@@ -304,18 +304,18 @@ describe('FsWal', () => {
   });
 
   it('writes only to files opened with O_DSYNC (S1)', { tags: ['linux'] }, async () => {
-    const flagsOf = new Map<number, number>();
+    const flagsByFd = new Map<number, number>();
     const written: number[] = [];
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       open: (path, flags, mode, done) =>
-        realWalCalls.open(path, flags, mode, (error, fd) => {
-          flagsOf.set(fd, flags);
+        realWalSyscalls.open(path, flags, mode, (error, fd) => {
+          flagsByFd.set(fd, flags);
           done(error, fd);
         }),
       write: (fd, bytes, offset, length, position, done) => {
-        written.push((flagsOf.get(fd) ?? 0) & constants.O_DSYNC);
-        realWalCalls.write(fd, bytes, offset, length, position, done);
+        written.push((flagsByFd.get(fd) ?? 0) & constants.O_DSYNC);
+        realWalSyscalls.write(fd, bytes, offset, length, position, done);
       },
     };
     const options = { identity, segmentBytes: 4096, calls };
@@ -334,11 +334,11 @@ describe('FsWal', () => {
     await writeGroup(wal, { hardState: undefined, entries: [entry(2, 1, 100)] });
     await wal.close();
     const steps: string[] = [];
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       write: (fd, bytes, offset, length, position, done) => {
         steps.push(`write ${length} at ${position}`);
-        realWalCalls.write(fd, bytes, offset, length, position, done);
+        realWalSyscalls.write(fd, bytes, offset, length, position, done);
       },
     };
     const { wal: reopened } = await FsWal.open(directory, { identity, calls });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { WriteGroup } from '../../../src/storage/format/entry.ts';
 import { FsWal } from '../../../src/storage/wal/fs-wal.ts';
-import { realWalCalls, type WalCalls } from '../../../src/storage/wal/segment-files.ts';
+import { realWalSyscalls, type WalSyscalls } from '../../../src/storage/wal/segment-files.ts';
 import { tempDir } from '../../support/temp.ts';
 import { entry, hardState, LogModel } from '../format/wal-model.ts';
 
@@ -29,16 +29,16 @@ describe('a WAL on a failing disk', () => {
     it(`reports the first failed ${broken}, and fails all later writes`, async () => {
       let fail = false;
       let callsAfterFailure = 0;
-      const calls: WalCalls = {
-        ...realWalCalls,
+      const calls: WalSyscalls = {
+        ...realWalSyscalls,
         write: (fd, bytes, offset, length, position, done) => {
           if (fail) callsAfterFailure += 1;
           if (fail && broken === 'write') setImmediate(() => done(eio, 0));
-          else realWalCalls.write(fd, bytes, offset, length, position, (error, n) => done(fail ? eio : error, n));
+          else realWalSyscalls.write(fd, bytes, offset, length, position, (error, n) => done(fail ? eio : error, n));
         },
       };
-      const creation = { identity, base: start, initial: first, segmentBytes: 65536 };
-      await (await FsWal.create(directory, creation)).close();
+      const options = { identity, base: start, initial: first, segmentBytes: 65536 };
+      await (await FsWal.create(directory, options)).close();
       const { wal } = await FsWal.open(directory, { identity, segmentBytes: 65536, calls });
       const good: WriteGroup = { hardState: undefined, entries: [entry(2, 1, 300)] };
       expect(await tryWrite(wal, good)).toBeUndefined();
@@ -52,7 +52,7 @@ describe('a WAL on a failing disk', () => {
       expect(await tryWrite(wal, bad)).toBe(eio);
       expect(await tryWrite(wal, { hardState: hardState(2, 0n, 2), entries: [] })).toBe(eio);
       expect(callsAfterFailure).toBe(attempts);
-      expect(wal.failed).toBe(eio);
+      expect(wal.failure).toBe(eio);
       await wal.close();
 
       // The failed write may or may not be present. The acknowledged one must be.
@@ -65,15 +65,15 @@ describe('a WAL on a failing disk', () => {
 
   it('fails a later write if creating the spare fails', async () => {
     let broken = false;
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       rename: (from, to, done) => {
         if (broken) setImmediate(() => done(eio));
-        else realWalCalls.rename(from, to, done);
+        else realWalSyscalls.rename(from, to, done);
       },
     };
-    const creation = { identity, base: start, initial: first, segmentBytes: 4096, calls };
-    const wal = await FsWal.create(directory, creation);
+    const options = { identity, base: start, initial: first, segmentBytes: 4096, calls };
+    const wal = await FsWal.create(directory, options);
     broken = true;
     let error: Error | undefined;
     let writes = 0;
@@ -88,8 +88,8 @@ describe('a WAL on a failing disk', () => {
 
   it('does not open when the repair of the end cannot be synced', async () => {
     await (await FsWal.create(directory, { identity, base: start, initial: first, segmentBytes: 4096 })).close();
-    const calls: WalCalls = {
-      ...realWalCalls,
+    const calls: WalSyscalls = {
+      ...realWalSyscalls,
       write: (_fd, _bytes, _offset, _length, _position, done) => setImmediate(() => done(eio, 0)),
     };
     await expect(FsWal.open(directory, { identity, calls })).rejects.toBe(eio);

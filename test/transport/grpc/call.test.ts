@@ -49,8 +49,12 @@ test('a stream reset at any point of an RPC causes no error and leaks nothing', 
 
 test.each([true, false])('trySend respects the send budget (admitted: %s)', (admits) => {
   const [tryReserve, trySend] = [vi.fn(() => admits), vi.fn(() => true)];
-  const peer = { tryReserve, addPartialBytes: () => {}, encodeStatusMessage: () => '' } as unknown as CallConnection;
-  const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHeaders, peer);
+  const connection = {
+    tryReserve,
+    addPartialBytes: () => {},
+    encodeStatusMessage: () => '',
+  } as unknown as CallConnection;
+  const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHeaders, connection);
   expect([call.trySend(new DataView(new ArrayBuffer(9)), 9), call.hasEnded]).toEqual([admits, !admits]);
   expect([tryReserve.mock.calls, trySend.mock.calls.length]).toEqual([[[9, 1]], admits ? 1 : 0]);
 });

@@ -19,7 +19,7 @@ class StuckSocket extends EventEmitter {
   readonly writableEnded = false;
   destroyed = false;
   writableLength = 0;
-  afterEnd = 0;
+  writesAfterDestroy = 0;
 
   resume(): void {}
 
@@ -28,7 +28,7 @@ class StuckSocket extends EventEmitter {
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.destroyed) this.afterEnd++;
+    if (this.destroyed) this.writesAfterDestroy++;
     else this.writableLength += bytes.length;
     return false;
   }
@@ -61,5 +61,5 @@ test('stops writing when the send budget destroys its socket', () => {
   socket.emit('data', Buffer.concat([preface, emptySettings, ...windows, headers(1)]));
   streams[0]?.message(Buffer.alloc(8 * writerBytes));
   connection.send(new FrameWriter(writerBytes), clientSocketBytesMax);
-  expect([socket.destroyed, socket.afterEnd]).toEqual([true, 0]);
+  expect([socket.destroyed, socket.writesAfterDestroy]).toEqual([true, 0]);
 });

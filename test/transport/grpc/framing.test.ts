@@ -25,10 +25,10 @@ test('yields the same messages however the bytes are split', () => {
     fc.property(fc.array(message, { maxLength: 12 }), fc.array(fc.integer({ min: 1, max: 50 })), (sent, cuts) => {
       const bytes = framed(sent);
       const { parser, messages } = createReader();
-      let at = 0;
+      let offset = 0;
       for (const cut of [...cuts, bytes.length]) {
-        pushAll(parser, bytes.subarray(at, at + cut));
-        at = Math.min(bytes.length, at + cut);
+        pushAll(parser, bytes.subarray(offset, offset + cut));
+        offset = Math.min(bytes.length, offset + cut);
       }
       expect(messages).toEqual(sent.map((each) => Buffer.from(each).toString('hex')));
       expect(parser.hasPartialMessage).toBe(false);

@@ -10,11 +10,11 @@ const keyCount = 16;
 let fixture: Fixture;
 let client: WireClient;
 beforeEach(async () => {
-  // Far less than the list.
+  // The send budget is far smaller than the large response.
   fixture = await Fixture.start({ accept: { unreadBytesPerConnectionMax: 2 * mebibyte } });
   client = fixture.client();
-  for (let at = 0; at < keyCount; at++)
-    fixture.member.put(`big/${at}`, String.fromCharCode(65 + (at % 26)).repeat(mebibyte));
+  for (let i = 0; i < keyCount; i++)
+    fixture.member.put(`big/${i}`, String.fromCharCode(65 + (i % 26)).repeat(mebibyte));
   fixture.member.put('small', 'x');
 });
 afterEach(async () => {
@@ -30,14 +30,14 @@ test('a large response arrives intact without blocking small RPCs', async () => 
   const list = range({ key: bytes('big/'), rangeEnd: bytes('big0') }).finally(() => {
     finished = true;
   });
-  let before = 0;
+  let smallResponses = 0;
   while (!finished) {
     const { kvs } = await range({ key: bytes('small') });
     expect(kvs).toHaveLength(1);
-    if (!finished) before++;
+    if (!finished) smallResponses++;
   }
   const { kvs, count } = await list;
   expect(toNumber(count)).toBe(keyCount);
   expect(kvs.every(({ value }) => value.length === mebibyte && value[0] === value.at(-1))).toBe(true);
-  expect(before).toBeGreaterThan(10);
+  expect(smallResponses).toBeGreaterThan(10);
 });

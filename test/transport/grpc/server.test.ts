@@ -139,10 +139,10 @@ const serve = async (
   return { port, listener };
 };
 const session = (port: number, settings = {}): ClientHttp2Session => {
-  const it = connect(`http://127.0.0.1:${port}`, { settings });
-  it.on('error', () => {});
-  open.push({ close: () => it.destroy() });
-  return it;
+  const client = connect(`http://127.0.0.1:${port}`, { settings });
+  client.on('error', () => {});
+  open.push({ close: () => client.destroy() });
+  return client;
 };
 
 interface CallResult {
@@ -156,7 +156,7 @@ const call = (
   client: ClientHttp2Session,
   path: string,
   pieces: readonly Uint8Array[],
-  more: Record<string, string> = {},
+  extraHeaders: Record<string, string> = {},
 ): Promise<CallResult> =>
   new Promise((resolve, reject) => {
     const stream = client.request({
@@ -164,7 +164,7 @@ const call = (
       ':path': path,
       'content-type': 'application/grpc',
       te: 'trailers',
-      ...more,
+      ...extraHeaders,
     });
     const body: Buffer[] = [];
     let end: IncomingHttpHeaders = {};
@@ -176,12 +176,12 @@ const call = (
     stream.on('close', () =>
       resolve({ body: Buffer.concat(body), status: end['grpc-status'] as string, text: end['grpc-message'] as string }),
     );
-    const send = (at: number): void => {
-      const piece = pieces[at];
+    const send = (i: number): void => {
+      const piece = pieces[i];
       if (piece === undefined) stream.end();
       else {
         stream.write(piece);
-        setImmediate(() => send(at + 1));
+        setImmediate(() => send(i + 1));
       }
     };
     send(0);
@@ -205,10 +205,10 @@ test('echoes correctly with random windows, table sizes, headers, messages and s
       );
       const whole = framed(messages);
       const pieces: Buffer[] = [];
-      for (let at = 0; at < whole.length; ) {
-        const end = at + 1 + random.below(random.chance(0.3) ? 10 : whole.length);
-        pieces.push(whole.subarray(at, end));
-        at = end;
+      for (let i = 0; i < whole.length; ) {
+        const end = i + 1 + random.below(random.chance(0.3) ? 10 : whole.length);
+        pieces.push(whole.subarray(i, end));
+        i = end;
       }
       const letters = 'abc XYZ-0123456789%~/:;"{}é';
       const word = `w${Array.from({ length: random.below(200) }, () => letters.charAt(random.below(letters.length))).join('')}w`;
@@ -226,7 +226,7 @@ test('echoes correctly with random windows, table sizes, headers, messages and s
 
 test('a bidi call that pauses after each message receives them one at a time', async () => {
   const { port } = await serve();
-  const messages = Array.from({ length: 500 }, (_, at) => bytes(`message ${at}`));
+  const messages = Array.from({ length: 500 }, (_, i) => bytes(`message ${i}`));
   const whole = framed(messages);
   const { body, status } = await call(session(port), '/t/one-by-one', [whole.subarray(0, 333), whole.subarray(333)]);
   expect([body.equals(whole), status]).toEqual([true, '0']);
@@ -234,7 +234,7 @@ test('a bidi call that pauses after each message receives them one at a time', a
 
 test('a paused call buffers input that arrives in single bytes', async () => {
   const { port } = await serve();
-  const messages = Array.from({ length: 300 }, (_, at) => bytes(`message ${at}`));
+  const messages = Array.from({ length: 300 }, (_, i) => bytes(`message ${i}`));
   const whole = framed(messages);
   const socket = connectSocket(port, '127.0.0.1');
   open.push({ close: () => socket.destroy() });
@@ -256,21 +256,21 @@ test('incomplete requests count against the send budget', async () => {
   const { port } = await serve({}, { unreadBytesPerConnectionMax: 1024 * 1024 });
   const client = session(port);
   const half = framed([Buffer.alloc(200_000)]).subarray(0, 100_000);
-  const refused: string[] = [];
+  const rejections: string[] = [];
   const streams: ClientHttp2Stream[] = [];
-  for (let at = 0; at < 30; at++) {
-    const path = at % 2 === 0 ? '/t/echo' : '/t/echoes';
+  for (let i = 0; i < 30; i++) {
+    const path = i % 2 === 0 ? '/t/echo' : '/t/echoes';
     const stream = client.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
     stream.on('error', () => {});
-    stream.on('response', (head) => refused.push(String(head['grpc-status'])));
+    stream.on('response', (requestHeaders) => rejections.push(String(requestHeaders['grpc-status'])));
     stream.write(half);
     stream.resume();
     streams.push(stream);
     // A round trip ensures that the server has read the partial request.
     await call(client, '/t/echo', [framed([bytes('x')])]);
   }
-  await until(() => refused.length === 20, 'what does not fit is refused');
-  expect(new Set(refused)).toEqual(new Set(['8']));
+  await until(() => rejections.length === 20, 'what does not fit is refused');
+  expect(new Set(rejections)).toEqual(new Set(['8']));
   // The streams that were admitted can still complete.
   const [first, ...others] = streams;
   if (first === undefined) throw new Error('a stream');
@@ -334,15 +334,15 @@ test('a late response retains only the liveness record of a closed connection', 
   await new Promise(setImmediate);
   collectGarbage();
   expect(lateConnections.map((connection) => connection.deref() === undefined)).toEqual([true]);
-  expect(livenessRecords.map((line) => line?.closedMs)).toEqual([expect.any(Number)]);
+  expect(livenessRecords.map((record) => record?.closedMs)).toEqual([expect.any(Number)]);
 });
 
 test('non-gRPC methods and content types get an HTTP error status', async () => {
   const { port } = await serve();
   const client = session(port);
-  const fetchStatus = (head: Record<string, string>): Promise<unknown> =>
+  const fetchStatus = (requestHeaders: Record<string, string>): Promise<unknown> =>
     new Promise((resolve) => {
-      const stream = client.request({ ':path': '/t/echo', ...head });
+      const stream = client.request({ ':path': '/t/echo', ...requestHeaders });
       stream.on('response', (fields) => resolve(fields[':status']));
       stream.end('x');
       stream.resume();
@@ -372,8 +372,8 @@ test('a status message is shortened when the send budget is exhausted', async ()
   half.write(framed([Buffer.alloc(10_000)]).subarray(0, 8_000));
   await call(client, '/t/echo', [framed([bytes('x')])]);
   const statusMessage = async (): Promise<string> => {
-    const { text: it = '' } = await call(client, '/t/fails', [framed([bytes('x'.repeat(3_000))])]);
-    return it;
+    const { text: message = '' } = await call(client, '/t/fails', [framed([bytes('x'.repeat(3_000))])]);
+    return message;
   };
   expect(await statusMessage()).toBe('x'.repeat(statusTextCongestedBytesMax));
   half.close(8);
@@ -383,10 +383,10 @@ test('a status message is shortened when the send budget is exhausted', async ()
 /** Concatenates the payloads of all DATA frames. */
 function joinDataFrames(frames: Buffer): Buffer {
   const payloads: Buffer[] = [];
-  for (let at = 0; at + 9 <= frames.length; ) {
-    const end = at + 9 + frames.readUIntBE(at, 3);
-    if (frames[at + 3] === 0) payloads.push(frames.subarray(at + 9, end));
-    at = end;
+  for (let i = 0; i + 9 <= frames.length; ) {
+    const end = i + 9 + frames.readUIntBE(i, 3);
+    if (frames[i + 3] === 0) payloads.push(frames.subarray(i + 9, end));
+    i = end;
   }
   return Buffer.concat(payloads);
 }
@@ -421,9 +421,9 @@ test('a client that does not read its socket neither blocks others nor loses dat
   await until(() => length >= pieces * 64 * 1024, 'it gets all when it reads');
   const body = joinDataFrames(Buffer.concat(received));
   const messageBytes = 5 + 64 * 1024;
-  for (let at = 0; at + messageBytes <= body.length; at += messageBytes) {
-    const left = pieces - at / messageBytes;
-    const message = body.subarray(at + 5, at + messageBytes);
+  for (let i = 0; i + messageBytes <= body.length; i += messageBytes) {
+    const left = pieces - i / messageBytes;
+    const message = body.subarray(i + 5, i + messageBytes);
     expect(Buffer.compare(message, Buffer.alloc(64 * 1024, left)), `the message with ${left} left`).toBe(0);
   }
   expect(clientSocketBytesMax).toBeLessThan(unreadBytesPerConnectionMax);
@@ -459,10 +459,10 @@ test('the idle timeout sends GOAWAY, disconnects a client that ignores it, and s
   const unresponsive = connectSocket(port, '127.0.0.1').resume();
   unresponsive.write(http2Preface);
   const fromMs = performance.now();
-  const polite = session(port);
+  const idle = session(port);
   const busy = session(port);
   const waiting = call(busy, '/t/waits', [framed([bytes('x')])], { 'grpc-timeout': `${grpcGoawayMsMax + 1_000}m` });
-  await until(() => polite.closed, 'it has received GOAWAY');
+  await until(() => idle.closed, 'it has received GOAWAY');
   await until(() => unresponsive.closed, 'it is disconnected');
   expect(performance.now() - fromMs).toBeGreaterThan(grpcGoawayMsMax);
   expect((await waiting).status).toBe('4');
@@ -481,8 +481,8 @@ test('a client that does not acknowledge a PING is disconnected', async () => {
 test('shutdown lets open and in-flight RPCs finish', async () => {
   const { port, listener } = await serve();
   const client = session(port);
-  const responses = Array.from({ length: 20 }, (_, at) =>
-    call(client, '/t/echo', at % 2 === 0 ? [framed([bytes('x')])] : [Buffer.from([0]), Buffer.from([0, 0, 0, 1, 7])]),
+  const responses = Array.from({ length: 20 }, (_, i) =>
+    call(client, '/t/echo', i % 2 === 0 ? [framed([bytes('x')])] : [Buffer.from([0]), Buffer.from([0, 0, 0, 1, 7])]),
   );
   await until(() => seen.ran > 0, 'the first has come');
   // The test times out if closing waits for the grace period.
@@ -540,8 +540,8 @@ test.each([
     tryReserve: () => true,
   });
   const [count, request] = [200, framed([Buffer.alloc(16_000)])];
-  const head = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
-  const call = (id: number): Buffer[] => [headers(id, false, head), data(id, request, true)];
+  const requestHeaders = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
+  const call = (id: number): Buffer[] => [headers(id, false, requestHeaders), data(id, request, true)];
   seen.ran = 0;
   socket.push(http2Preface);
   for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));

@@ -39,16 +39,16 @@ export const requestFields: readonly (readonly [string, string])[] = [
 ];
 export const requestBlock = literals(requestFields);
 
-export const headers = (id: number, ends = false, block: Uint8Array = requestBlock): Buffer =>
-  http2Frame(1, endHeaders | (ends ? endStream : 0), id, block);
-export const data = (id: number, body: Uint8Array, ends = false): Buffer =>
-  http2Frame(0, ends ? endStream : 0, id, body);
+export const headers = (id: number, isLast = false, block: Uint8Array = requestBlock): Buffer =>
+  http2Frame(1, endHeaders | (isLast ? endStream : 0), id, block);
+export const data = (id: number, body: Uint8Array, isLast = false): Buffer =>
+  http2Frame(0, isLast ? endStream : 0, id, body);
 export const uint32 = (value: number): Buffer => {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);
   return bytes;
 };
-export const windowUpdate = (id: number, more: number): Buffer => http2Frame(8, 0, id, uint32(more));
+export const windowUpdate = (id: number, increment: number): Buffer => http2Frame(8, 0, id, uint32(increment));
 export const reset = (id: number, code = 8): Buffer => http2Frame(3, 0, id, uint32(code));
 export const ping = (value = 'pingpong', ack = 0): Buffer => http2Frame(6, ack, 0, Buffer.from(value));
 export const settings = (...pairs: readonly (readonly [number, number])[]): Buffer =>
@@ -116,10 +116,10 @@ export class Http2Client implements ConnectionHost {
 
   /** Creates a client that has completed the SETTINGS exchange. */
   static connect(streamsMax = 100, limit?: SharedLimit, address?: string): Http2Client {
-    const peer = new Http2Client(streamsMax, limit, address);
-    peer.send(preface, emptySettings);
-    peer.received.length = 0;
-    return peer;
+    const client = new Http2Client(streamsMax, limit, address);
+    client.send(preface, emptySettings);
+    client.received.length = 0;
+    return client;
   }
 
   onRequest(stream: Stream, requestHeaders: RequestHeaders): void {

@@ -52,8 +52,8 @@ const codes = {
 const message = (length: number, fill = 7): Buffer => Buffer.alloc(length, fill);
 /** Adds gRPC's length prefix. */
 const framed = (bytes: Uint8Array): Buffer => Buffer.concat([Buffer.of(0), uint32(bytes.length), bytes]);
-const lastCall = (peer: Http2Client): RecordingHandler => {
-  const call = peer.calls.at(-1);
+const lastCall = (client: Http2Client): RecordingHandler => {
+  const call = client.calls.at(-1);
   if (call === undefined) throw new Error('no call has come');
   return call;
 };
@@ -66,17 +66,17 @@ describe('the connection preface', () => {
       headers(1),
     ]);
     for (let split = 0; split <= opening.length; split++) {
-      const peer = new Http2Client(42);
-      peer.receive();
-      const [ours, window] = peer.takeFrames();
+      const client = new Http2Client(42);
+      client.receive();
+      const [ours, window] = client.takeFrames();
       expect(ours).toBe(
         `4/0 0: 00030000002a0004${uint32(streamWindowBytes).toString('hex')}0006${uint32(65_536).toString('hex')}`,
       );
       expect(window).toBe(`8/0 0: ${uint32(connectionWindowBytes - 65_535).toString('hex')}`);
-      peer.send(opening.subarray(0, split));
-      peer.send(opening.subarray(split));
-      expect(peer.takeFrames(), `cut at ${split}`).toEqual(['4/1 0: ']);
-      expect(peer.calls).toHaveLength(1);
+      client.send(opening.subarray(0, split));
+      client.send(opening.subarray(split));
+      expect(client.takeFrames(), `cut at ${split}`).toEqual(['4/1 0: ']);
+      expect(client.calls).toHaveLength(1);
     }
   });
 
@@ -91,17 +91,17 @@ describe('the connection preface', () => {
       codes.frameSize,
     ],
   ])('%s: the connection ends', (_name, bytes, code) => {
-    const peer = new Http2Client();
-    peer.send(bytes);
-    expect(peer.goAwayCode).toBe(code);
+    const client = new Http2Client();
+    client.send(bytes);
+    expect(client.goAwayCode).toBe(code);
   });
 });
 
 describe('requests', () => {
   test('a response is HEADERS, one DATA frame and trailers, and closes the stream', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1), data(1, Buffer.from('abc'), true));
-    const call = lastCall(peer);
+    const client = Http2Client.connect();
+    client.send(headers(1), data(1, Buffer.from('abc'), true));
+    const call = lastCall(client);
     expect([
       call.requestBody.toString(),
       call.isHalfClosed,
@@ -112,34 +112,34 @@ describe('requests', () => {
     call.stream.message(message(0));
     call.stream.end(ok);
     call.stream.message(message(9));
-    peer.receive();
-    expect(peer.received.map(({ type, flags }) => [type, flags])).toEqual([
+    client.receive();
+    expect(client.received.map(({ type, flags }) => [type, flags])).toEqual([
       [1, endHeaders],
       [0, 0],
       [1, endHeaders | endStream],
     ]);
-    expect(peer.responseBody(1)).toEqual(Buffer.concat([framed(message(3)), framed(message(0))]));
-    expect(peer.fields).toEqual([
+    expect(client.responseBody(1)).toEqual(Buffer.concat([framed(message(3)), framed(message(0))]));
+    expect(client.fields).toEqual([
       '1 :status: 200',
       '1 content-type: application/grpc',
       '1 grpc-status: 0',
       '1 grpc-message: ',
     ]);
-    expect([peer.connection.streamCount, peer.connection.bufferedBytes, peer.idleCount]).toEqual([0, 0, 1]);
+    expect([client.connection.streamCount, client.connection.bufferedBytes, client.idleCount]).toEqual([0, 0, 1]);
     expect(call.isAborted).toBe(false);
   });
 
   test('a Trailers-Only response and an HTTP error each take one frame', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1, true), headers(3, true));
-    peer.calls[0]?.stream.end({ code: 12, text: 'no' });
-    peer.calls[1]?.stream.reject(415);
-    peer.receive();
-    expect(peer.received.map(({ id, flags }) => [id, flags])).toEqual([
+    const client = Http2Client.connect();
+    client.send(headers(1, true), headers(3, true));
+    client.calls[0]?.stream.end({ code: 12, text: 'no' });
+    client.calls[1]?.stream.reject(415);
+    client.receive();
+    expect(client.received.map(({ id, flags }) => [id, flags])).toEqual([
       [1, 5],
       [3, 5],
     ]);
-    expect(peer.fields.filter((field) => field.includes('status'))).toEqual([
+    expect(client.fields.filter((field) => field.includes('status'))).toEqual([
       '1 :status: 200',
       '1 grpc-status: 12',
       '3 :status: 415',
@@ -147,57 +147,57 @@ describe('requests', () => {
   });
 
   test('a response that ends before its request is followed by one RST_STREAM with NO_ERROR', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1), data(1, Buffer.from('a')));
-    lastCall(peer).stream.end(ok);
-    peer.receive();
-    expect([peer.lingerCount, peer.connection.streamCount]).toEqual([1, 1]);
-    peer.send(data(1, Buffer.from('more')));
-    expect(lastCall(peer).requestBody.toString()).toBe('a');
-    peer.connection.resetLingering();
-    peer.receive();
-    expect(peer.resets).toEqual([[1, codes.none]]);
-    peer.send(data(1, Buffer.from('late'), true), reset(1));
-    expect([peer.connection.ended, peer.connection.streamCount]).toEqual([false, 0]);
+    const client = Http2Client.connect();
+    client.send(headers(1), data(1, Buffer.from('a')));
+    lastCall(client).stream.end(ok);
+    client.receive();
+    expect([client.lingerCount, client.connection.streamCount]).toEqual([1, 1]);
+    client.send(data(1, Buffer.from('more')));
+    expect(lastCall(client).requestBody.toString()).toBe('a');
+    client.connection.resetLingering();
+    client.receive();
+    expect(client.resets).toEqual([[1, codes.none]]);
+    client.send(data(1, Buffer.from('late'), true), reset(1));
+    expect([client.connection.ended, client.connection.streamCount]).toEqual([false, 0]);
   });
 
   test('there is no reset if the client ends its request in time', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1));
-    lastCall(peer).stream.end(ok);
-    peer.receive();
-    peer.send(data(1, Buffer.alloc(0), true));
-    peer.connection.resetLingering();
-    peer.receive();
-    expect(peer.resets).toEqual([]);
+    const client = Http2Client.connect();
+    client.send(headers(1));
+    lastCall(client).stream.end(ok);
+    client.receive();
+    client.send(data(1, Buffer.alloc(0), true));
+    client.connection.resetLingering();
+    client.receive();
+    expect(client.resets).toEqual([]);
   });
 
   test('a client reset notifies the handler and releases buffered output', () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 0]), headers(1));
-    lastCall(peer).stream.message(message(1_000));
-    expect(peer.connection.bufferedBytes).toBe(1_005 + waitingMessageBytes);
-    peer.send(reset(1));
-    expect([lastCall(peer).isAborted, peer.connection.bufferedBytes, peer.connection.streamCount]).toEqual([
+    const client = Http2Client.connect();
+    client.send(settings([4, 0]), headers(1));
+    lastCall(client).stream.message(message(1_000));
+    expect(client.connection.bufferedBytes).toBe(1_005 + waitingMessageBytes);
+    client.send(reset(1));
+    expect([lastCall(client).isAborted, client.connection.bufferedBytes, client.connection.streamCount]).toEqual([
       true,
       0,
       0,
     ]);
-    lastCall(peer).stream.message(message(1));
-    lastCall(peer).stream.end(ok);
-    peer.receive();
-    expect(peer.connection.bufferedBytes).toBe(0);
+    lastCall(client).stream.message(message(1));
+    lastCall(client).stream.end(ok);
+    client.receive();
+    expect(client.connection.bufferedBytes).toBe(0);
   });
 
   test('client trailers half-close the stream', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1), data(1, Buffer.from('a')), headers(1, true, literals([['x', 'y']])));
-    expect(lastCall(peer).isHalfClosed).toBe(true);
+    const client = Http2Client.connect();
+    client.send(headers(1), data(1, Buffer.from('a')), headers(1, true, literals([['x', 'y']])));
+    expect(lastCall(client).isHalfClosed).toBe(true);
   });
 
   test('a header block with padding and priority may be split at any offset', () => {
     for (let split = 0; split <= requestBlock.length; split++) {
-      const peer = Http2Client.connect();
+      const client = Http2Client.connect();
       const first = Buffer.concat([
         Buffer.of(3),
         Buffer.from([0, 0, 0, 0, 7]),
@@ -205,22 +205,22 @@ describe('requests', () => {
         Buffer.alloc(3),
       ]);
       const half = split + Math.floor((requestBlock.length - split) / 2);
-      peer.send(
+      client.send(
         http2Frame(1, padded | 0x20, 1, first),
         http2Frame(9, 0, 1, requestBlock.subarray(split, half)),
         http2Frame(9, endHeaders, 1, requestBlock.subarray(half)),
         headers(3),
       );
-      expect(peer.calls.map(({ requestHeaders }) => requestHeaders.path)).toEqual(['/a/b', '/a/b']);
+      expect(client.calls.map(({ requestHeaders }) => requestHeaders.path)).toEqual(['/a/b', '/a/b']);
     }
   });
 
   test('streams over the limit are refused until another closes', () => {
-    const peer = Http2Client.connect(2);
-    peer.send(headers(1), headers(3), headers(5));
-    expect(peer.resets).toEqual([[5, codes.refused]]);
-    peer.send(data(5, Buffer.from('x')), reset(1), headers(7));
-    expect(peer.calls.map(({ stream }) => stream.id)).toEqual([1, 3, 7]);
+    const client = Http2Client.connect(2);
+    client.send(headers(1), headers(3), headers(5));
+    expect(client.resets).toEqual([[5, codes.refused]]);
+    client.send(data(5, Buffer.from('x')), reset(1), headers(7));
+    expect(client.calls.map(({ stream }) => stream.id)).toEqual([1, 3, 7]);
   });
 });
 
@@ -244,18 +244,18 @@ describe('the server-wide stream limit', () => {
   test('a connection that leaks streams is refused, and others from its address are not', () => {
     const limit = new SharedLimit(100);
     const [heavy, light] = [Http2Client.connect(1_000, limit), Http2Client.connect(1_000, limit)];
-    heavy.send(...Array.from({ length: 100 }, (_, at) => headers(2 * at + 1)));
+    heavy.send(...Array.from({ length: 100 }, (_, i) => headers(2 * i + 1)));
     light.send(headers(1), headers(3));
     expect([heavy.calls.length, light.calls.length]).toEqual([80, 2]);
   });
 
   test('a stream counts by the decoded size of its headers', () => {
     const limit = new SharedLimit(100);
-    const peer = Http2Client.connect(100, limit);
+    const client = Http2Client.connect(100, limit);
     const fields = Buffer.concat([Buffer.of(0x40), text('a'), text('v'.repeat(4_000)), Buffer.alloc(14, 0xbe)]);
-    peer.send(headers(1, false, Buffer.concat([requestBlock, fields])));
+    client.send(headers(1, false, Buffer.concat([requestBlock, fields])));
     expect(limit.used).toBe(30);
-    peer.connection.abortStreams();
+    client.connection.abortStreams();
     expect(limit.used).toBe(0);
   });
 });
@@ -263,47 +263,47 @@ describe('the server-wide stream limit', () => {
 describe('the connection window', () => {
   /** `upload` sends up to `count` frames, each on a new stream, as far as the connection window allows. Returns how many. */
   function uploader(autoConsume) {
-    const peer = Http2Client.connect(10_000);
-    peer.onCall = (call) => (call.autoConsume = autoConsume);
+    const client = Http2Client.connect(10_000);
+    client.onCall = (call) => (call.autoConsume = autoConsume);
     const body = Buffer.alloc(16_384);
     let [window, id] = [connectionWindowBytes, -1];
     const upload = (count) => {
       for (let sent = 0; sent < count; sent++) {
-        peer.receive();
-        for (const frame of peer.received.splice(0))
+        client.receive();
+        for (const frame of client.received.splice(0))
           if (frame.type === 8 && frame.id === 0) window += frame.payload.readUInt32BE(0);
         if (window < body.length) return sent;
         id += 2;
-        peer.send(headers(id), data(id, body));
+        client.send(headers(id), data(id, body));
         window -= body.length;
       }
       return count;
     };
-    return { peer, upload };
+    return { client, upload };
   }
 
   test('paused streams stall other uploads only beyond 32 MiB, and until they are gone', () => {
-    const { peer, upload } = uploader(false);
+    const { client, upload } = uploader(false);
     expect(upload(2_048)).toBe(2_048);
     expect(upload(1_000)).toBeLessThanOrEqual(256);
-    peer.send(...peer.calls.map(({ stream }) => reset(stream.id)));
+    client.send(...client.calls.map(({ stream }) => reset(stream.id)));
     expect(upload(300)).toBe(300);
   });
 
   test('is not refilled while too many bytes wait for admission', () => {
-    const { peer, upload } = uploader(true);
-    peer.connection.addBacklog(connectionBacklogBytesMax);
+    const { client, upload } = uploader(true);
+    client.connection.addBacklog(connectionBacklogBytesMax);
     expect(upload(300)).toBe(256);
-    peer.connection.addBacklog(-1);
+    client.connection.addBacklog(-1);
     expect(upload(300)).toBe(300);
   });
 });
 
 describe('stream errors', () => {
   const withOpenStream = (): Http2Client => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1));
-    return peer;
+    const client = Http2Client.connect();
+    client.send(headers(1));
+    return client;
   };
   const cases: [string, Buffer[], number, number][] = [
     ['a malformed request', [headers(3, false, literals(requestFields.slice(1)))], 3, codes.protocol],
@@ -346,12 +346,12 @@ describe('stream errors', () => {
     ],
   ];
   test.each(cases)('%s', (_name, frames, id, code) => {
-    const peer = withOpenStream();
-    peer.send(...frames);
-    expect(peer.resets).toEqual([[id, code]]);
-    expect(peer.connection.ended).toBe(false);
-    peer.send(headers(5), ping());
-    expect([lastCall(peer).stream.id, peer.received.at(-1)?.type]).toEqual([5, 6]);
+    const client = withOpenStream();
+    client.send(...frames);
+    expect(client.resets).toEqual([[id, code]]);
+    expect(client.connection.ended).toBe(false);
+    client.send(headers(5), ping());
+    expect([lastCall(client).stream.id, client.received.at(-1)?.type]).toEqual([5, 6]);
   });
 });
 
@@ -410,26 +410,26 @@ describe('connection errors', () => {
     ['a frame of 16385 bytes', [data(1, Buffer.alloc(16_385))], codes.frameSize],
   ];
   test.each(cases)('%s', (_name, frames, code) => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1), ping());
-    const call = lastCall(peer);
-    peer.send(...frames, ping('unheard!'));
-    expect(peer.goAwayCode).toBe(code);
-    expect([call.isAborted, peer.connection.streamCount, peer.connection.bufferedBytes]).toEqual([true, 0, 0]);
-    expect(peer.takeFrames().join('\n')).not.toContain(Buffer.from('unheard!').toString('hex'));
-    peer.send(headers(9));
-    expect(peer.takeFrames()).toEqual([]);
+    const client = Http2Client.connect();
+    client.send(headers(1), ping());
+    const call = lastCall(client);
+    client.send(...frames, ping('unheard!'));
+    expect(client.goAwayCode).toBe(code);
+    expect([call.isAborted, client.connection.streamCount, client.connection.bufferedBytes]).toEqual([true, 0, 0]);
+    expect(client.takeFrames().join('\n')).not.toContain(Buffer.from('unheard!').toString('hex'));
+    client.send(headers(9));
+    expect(client.takeFrames()).toEqual([]);
   });
 
   test('unknown frames and settings are ignored', () => {
-    const peer = Http2Client.connect();
-    peer.send(
+    const client = Http2Client.connect();
+    client.send(
       http2Frame(77, 255, 1, Buffer.alloc(9)),
       http2Frame(7, 0, 0, Buffer.alloc(20)),
       settings([77, 7]),
       headers(1),
     );
-    expect([peer.calls.length, peer.connection.ended]).toEqual([1, false]);
+    expect([client.calls.length, client.connection.ended]).toEqual([1, false]);
   });
 });
 
@@ -437,197 +437,197 @@ describe('flow control', () => {
   test('output respects both windows, in whatever order they open', { tags: ['slow'] }, () => {
     const random = new Prng(20_261_125, 'windows');
     for (let round = 0; round < 60; round++) {
-      const peer = Http2Client.connect();
+      const client = Http2Client.connect();
       const first = random.below(40_000);
-      peer.send(settings([4, first]));
+      client.send(settings([4, first]));
       const sent = [1, 3, 5, 7].map((id) => {
-        peer.send(headers(id, true));
+        client.send(headers(id, true));
         const messages = Array.from({ length: random.below(6) }, () => message(random.below(30_000), id));
         for (const each of messages) {
-          if (random.chance(0.5)) lastCall(peer).stream.message(each);
-          else lastCall(peer).stream.sendRaw(framed(each));
+          if (random.chance(0.5)) lastCall(client).stream.message(each);
+          else lastCall(client).stream.sendRaw(framed(each));
         }
-        lastCall(peer).stream.end(ok);
+        lastCall(client).stream.end(ok);
         return { id, bytes: Buffer.concat(messages.map(framed)), window: first, used: 0 };
       });
-      for (const each of sent) each.used = peer.responseBody(each.id).length;
+      for (const each of sent) each.used = client.responseBody(each.id).length;
       let all = 65_535;
       let window = first;
-      for (let step = 0; step < 400 && peer.connection.streamCount > 0; step++) {
-        const grown = 1 + random.below(random.chance(0.2) ? 30_000 : 500);
+      for (let step = 0; step < 400 && client.connection.streamCount > 0; step++) {
+        const increment = 1 + random.below(random.chance(0.2) ? 30_000 : 500);
         const which = random.pick(sent);
         if (random.chance(0.3)) {
-          peer.send(windowUpdate(0, grown));
-          all += grown;
+          client.send(windowUpdate(0, increment));
+          all += increment;
         } else if (random.chance(0.1)) {
           const other = random.below(40_000);
-          peer.send(settings([4, other]));
+          client.send(settings([4, other]));
           for (const each of sent) each.window += other - window;
           window = other;
         } else {
-          peer.send(windowUpdate(which.id, grown));
-          which.window += grown;
+          client.send(windowUpdate(which.id, increment));
+          which.window += increment;
         }
-        const used = sent.map(({ id }) => peer.responseBody(id).length);
+        const used = sent.map(({ id }) => client.responseBody(id).length);
         expect(
           used.reduce((sum, length) => sum + length, 0),
           `round ${round}`,
         ).toBeLessThanOrEqual(all);
         // Bytes sent before SETTINGS shrank the window may exceed it.
-        for (const [at, each] of sent.entries()) {
-          if (used[at] !== each.used) expect(used[at], `round ${round}`).toBeLessThanOrEqual(each.window);
-          each.used = used[at] as number;
+        for (const [i, each] of sent.entries()) {
+          if (used[i] !== each.used) expect(used[i], `round ${round}`).toBeLessThanOrEqual(each.window);
+          each.used = used[i] as number;
         }
       }
-      peer.send(windowUpdate(0, 10_000_000), settings([4, 1_000_000]));
-      for (const { id, bytes } of sent) expect(peer.responseBody(id).equals(bytes), `round ${round}`).toBe(true);
-      expect([peer.connection.streamCount, peer.connection.bufferedBytes]).toEqual([0, 0]);
-      expect(peer.received.filter(({ type, payload }) => type === 0 && payload.length > 16_384)).toEqual([]);
+      client.send(windowUpdate(0, 10_000_000), settings([4, 1_000_000]));
+      for (const { id, bytes } of sent) expect(client.responseBody(id).equals(bytes), `round ${round}`).toBe(true);
+      expect([client.connection.streamCount, client.connection.bufferedBytes]).toEqual([0, 0]);
+      expect(client.received.filter(({ type, payload }) => type === 0 && payload.length > 16_384)).toEqual([]);
     }
   });
 
   test('an exhausted window blocks DATA but not a status', () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 2_000_000]), headers(1, true), headers(3, true), headers(5, true));
-    peer.calls[0]?.stream.message(message(100_000));
-    peer.receive();
-    expect(peer.responseBody(1)).toHaveLength(65_535);
-    peer.calls[1]?.stream.end({ code: 5, text: '' });
-    peer.calls[2]?.stream.message(message(1));
-    peer.receive();
-    expect(peer.fields).toContain('3 grpc-status: 5');
-    expect(peer.responseBody(5)).toHaveLength(0);
-    peer.send(windowUpdate(0, 100_000));
-    expect([peer.responseBody(1).length, peer.responseBody(5).length]).toEqual([100_005, 6]);
+    const client = Http2Client.connect();
+    client.send(settings([4, 2_000_000]), headers(1, true), headers(3, true), headers(5, true));
+    client.calls[0]?.stream.message(message(100_000));
+    client.receive();
+    expect(client.responseBody(1)).toHaveLength(65_535);
+    client.calls[1]?.stream.end({ code: 5, text: '' });
+    client.calls[2]?.stream.message(message(1));
+    client.receive();
+    expect(client.fields).toContain('3 grpc-status: 5');
+    expect(client.responseBody(5)).toHaveLength(0);
+    client.send(windowUpdate(0, 100_000));
+    expect([client.responseBody(1).length, client.responseBody(5).length]).toEqual([100_005, 6]);
   });
 
   test('large responses are interleaved', () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 2_000_000]), windowUpdate(0, 10_000_000), headers(1, true), headers(3, true));
-    for (const { stream } of peer.calls) stream.message(message(500_000));
-    peer.receive();
-    const order = peer.received.filter(({ type }) => type === 0).map(({ id }) => id);
+    const client = Http2Client.connect();
+    client.send(settings([4, 2_000_000]), windowUpdate(0, 10_000_000), headers(1, true), headers(3, true));
+    for (const { stream } of client.calls) stream.message(message(500_000));
+    client.receive();
+    const order = client.received.filter(({ type }) => type === 0).map(({ id }) => id);
     expect(order.slice(0, 8)).toEqual([1, 1, 1, 1, 3, 3, 3, 3]);
-    expect([peer.responseBody(1).length, peer.responseBody(3).length]).toEqual([500_005, 500_005]);
+    expect([client.responseBody(1).length, client.responseBody(3).length]).toEqual([500_005, 500_005]);
   });
 
   test('the handler is notified once at the drain threshold', () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 10_000]), headers(1));
-    const call = lastCall(peer);
+    const client = Http2Client.connect();
+    client.send(settings([4, 10_000]), headers(1));
+    const call = lastCall(client);
     call.stream.message(message(20_000));
     call.stream.setDrainThreshold(5_000);
-    peer.receive();
+    client.receive();
     expect([call.stream.unsentBytes, call.drainCount]).toEqual([10_005, 0]);
-    peer.send(windowUpdate(1, 6_000));
+    client.send(windowUpdate(1, 6_000));
     expect([call.stream.unsentBytes, call.drainCount]).toEqual([4_005, 1]);
-    peer.send(windowUpdate(1, 6_000));
+    client.send(windowUpdate(1, 6_000));
     expect(call.drainCount).toBe(1);
   });
 
   test('the stream window is credited only for consumed bytes', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1), headers(3));
-    const [call, other] = peer.calls as [RecordingHandler, RecordingHandler];
+    const client = Http2Client.connect();
+    client.send(headers(1), headers(3));
+    const [call, other] = client.calls as [RecordingHandler, RecordingHandler];
     call.autoConsume = false;
     const frame = data(1, Buffer.alloc(16_384));
-    for (let sent = 0; sent < streamWindowBytes; sent += 16_384) peer.send(frame);
-    expect(peer.takeFrames()).toEqual([]);
+    for (let sent = 0; sent < streamWindowBytes; sent += 16_384) client.send(frame);
+    expect(client.takeFrames()).toEqual([]);
     call.stream.consume(streamWindowBytes / 2);
-    peer.receive();
-    expect(peer.takeFrames()).toEqual([`8/0 1: ${uint32(streamWindowBytes / 2).toString('hex')}`]);
-    for (let sent = 0; sent < streamWindowBytes / 2; sent += 16_384) peer.send(frame);
-    peer.send(data(1, Buffer.alloc(1)));
-    expect(peer.resets).toEqual([[1, codes.flowControl]]);
+    client.receive();
+    expect(client.takeFrames()).toEqual([`8/0 1: ${uint32(streamWindowBytes / 2).toString('hex')}`]);
+    for (let sent = 0; sent < streamWindowBytes / 2; sent += 16_384) client.send(frame);
+    client.send(data(1, Buffer.alloc(1)));
+    expect(client.resets).toEqual([[1, codes.flowControl]]);
     expect(other.isAborted).toBe(false);
   });
 
   test('the connection window is credited for closed streams and padding', () => {
-    const peer = Http2Client.connect();
+    const client = Http2Client.connect();
     for (let id = 1; id < 400; id += 2) {
-      peer.send(headers(id));
-      lastCall(peer).autoConsume = id % 4 === 1;
+      client.send(headers(id));
+      lastCall(client).autoConsume = id % 4 === 1;
       for (let left = 15; left > 0; left--)
-        peer.send(http2Frame(0, padded, id, Buffer.concat([Buffer.of(255), Buffer.alloc(16_383)])));
-      peer.send(reset(id), data(id, Buffer.alloc(1_000)));
-      expect(peer.connection.ended, `stream ${id}`).toBe(false);
+        client.send(http2Frame(0, padded, id, Buffer.concat([Buffer.of(255), Buffer.alloc(16_383)])));
+      client.send(reset(id), data(id, Buffer.alloc(1_000)));
+      expect(client.connection.ended, `stream ${id}`).toBe(false);
     }
   });
 
   test('exceeding the connection window is a connection error', () => {
-    const peer = Http2Client.connect();
-    peer.connection.addBacklog(connectionBacklogBytesMax);
-    for (let id = 1; !peer.connection.ended; id += 2) {
+    const client = Http2Client.connect();
+    client.connection.addBacklog(connectionBacklogBytesMax);
+    for (let id = 1; !client.connection.ended; id += 2) {
       expect(id).toBeLessThan(40);
-      peer.send(headers(id));
-      lastCall(peer).autoConsume = false;
-      for (let left = 16; left > 0; left--) peer.send(data(id, Buffer.alloc(16_384)));
+      client.send(headers(id));
+      lastCall(client).autoConsume = false;
+      for (let left = 16; left > 0; left--) client.send(data(id, Buffer.alloc(16_384)));
     }
-    expect(peer.goAwayCode).toBe(codes.flowControl);
+    expect(client.goAwayCode).toBe(codes.flowControl);
   });
 });
 
 describe('PING and GOAWAY', () => {
   test('a PING is acknowledged ahead of responses', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1));
-    lastCall(peer).stream.message(message(1));
-    peer.send(ping('12345678'));
-    expect(peer.takeFrames()[0]).toBe(`6/1 0: ${Buffer.from('12345678').toString('hex')}`);
+    const client = Http2Client.connect();
+    client.send(headers(1));
+    lastCall(client).stream.message(message(1));
+    client.send(ping('12345678'));
+    expect(client.takeFrames()[0]).toBe(`6/1 0: ${Buffer.from('12345678').toString('hex')}`);
   });
 
   test('a server PING stays outstanding until it is acknowledged', () => {
-    const peer = Http2Client.connect();
-    peer.connection.ping();
-    peer.receive();
-    const asked = peer.received[0]?.payload ?? Buffer.alloc(0);
-    expect(peer.connection.alive).toBe(false);
-    peer.send(http2Frame(6, 1, 0, asked));
-    expect(peer.connection.alive).toBe(true);
+    const client = Http2Client.connect();
+    client.connection.ping();
+    client.receive();
+    const asked = client.received[0]?.payload ?? Buffer.alloc(0);
+    expect(client.connection.alive).toBe(false);
+    client.send(http2Frame(6, 1, 0, asked));
+    expect(client.connection.alive).toBe(true);
   });
 
   test('graceful shutdown serves in-flight streams, refuses later ones, and then closes', () => {
-    const peer = Http2Client.connect();
-    peer.send(headers(1));
-    peer.connection.shutdown();
-    peer.connection.shutdown();
-    peer.receive();
-    const [first, asked] = peer.received.splice(0);
-    expect([first?.type, first?.payload.readUInt32BE(0), peer.received.length]).toEqual([7, 2 ** 31 - 1, 0]);
-    peer.send(headers(3));
-    peer.send(http2Frame(6, 1, 0, asked?.payload));
-    expect(peer.takeFrames()).toEqual(['7/0 0: 0000000300000000']);
-    peer.send(headers(5), data(5, Buffer.alloc(1)), headers(7, true));
-    expect(peer.resets).toEqual([
+    const client = Http2Client.connect();
+    client.send(headers(1));
+    client.connection.shutdown();
+    client.connection.shutdown();
+    client.receive();
+    const [first, asked] = client.received.splice(0);
+    expect([first?.type, first?.payload.readUInt32BE(0), client.received.length]).toEqual([7, 2 ** 31 - 1, 0]);
+    client.send(headers(3));
+    client.send(http2Frame(6, 1, 0, asked?.payload));
+    expect(client.takeFrames()).toEqual(['7/0 0: 0000000300000000']);
+    client.send(headers(5), data(5, Buffer.alloc(1)), headers(7, true));
+    expect(client.resets).toEqual([
       [5, codes.refused],
       [7, codes.refused],
     ]);
-    expect(peer.calls.map(({ stream }) => stream.id)).toEqual([1, 3]);
-    peer.send(data(1, Buffer.alloc(0), true), data(3, Buffer.alloc(0), true));
-    for (const { stream } of peer.calls) {
-      expect(peer.connection.ended).toBe(false);
+    expect(client.calls.map(({ stream }) => stream.id)).toEqual([1, 3]);
+    client.send(data(1, Buffer.alloc(0), true), data(3, Buffer.alloc(0), true));
+    for (const { stream } of client.calls) {
+      expect(client.connection.ended).toBe(false);
       stream.message(message(2));
       stream.end(ok);
-      peer.receive();
+      client.receive();
     }
-    expect([peer.connection.ended, peer.responseBody(3).length]).toEqual([true, 7]);
-    expect(peer.fields.filter((field) => field.includes('grpc-status'))).toEqual([
+    expect([client.connection.ended, client.responseBody(3).length]).toEqual([true, 7]);
+    expect(client.fields.filter((field) => field.includes('grpc-status'))).toEqual([
       '1 grpc-status: 0',
       '3 grpc-status: 0',
     ]);
   });
 
   test('graceful shutdown closes an idle connection', () => {
-    const peer = Http2Client.connect();
-    peer.connection.shutdown();
-    peer.receive();
-    peer.send(http2Frame(6, 1, 0, peer.received[1]?.payload));
-    expect(peer.goAwayCode).toBe(codes.none);
+    const client = Http2Client.connect();
+    client.connection.shutdown();
+    client.receive();
+    client.send(http2Frame(6, 1, 0, client.received[1]?.payload));
+    expect(client.goAwayCode).toBe(codes.none);
   });
 });
 
 describe('limits', () => {
-  const calm = (peer: Http2Client): void => expect(peer.goAwayCode).toBe(codes.calm);
+  const calm = (client: Http2Client): void => expect(client.goAwayCode).toBe(codes.calm);
 
   test.each<[string, Buffer]>([
     ['PING', ping()],
@@ -643,15 +643,15 @@ describe('limits', () => {
     ['unknown frames', http2Frame(99, 0, 1)],
   ])('a flood of %s ends the connection', (_name, frame) => {
     const flood = (perSecond: number, sendsData: boolean): Http2Client => {
-      const peer = Http2Client.connect();
-      peer.send(headers(1), headers(3), reset(3));
-      for (let sent = 0; sent < 3 * perSecond && !peer.connection.ended; sent += 100) {
-        peer.send(...new Array<Buffer>(100).fill(frame));
-        if (sendsData && sent % 5_000 === 0) peer.send(data(1, Buffer.of(1)));
-        if (sent % perSecond === 0) peer.nowMs += 1_000;
-        if (peer.received.length > 1_000 && !peer.connection.ended) peer.received.length = 0;
+      const client = Http2Client.connect();
+      client.send(headers(1), headers(3), reset(3));
+      for (let sent = 0; sent < 3 * perSecond && !client.connection.ended; sent += 100) {
+        client.send(...new Array<Buffer>(100).fill(frame));
+        if (sendsData && sent % 5_000 === 0) client.send(data(1, Buffer.of(1)));
+        if (sent % perSecond === 0) client.nowMs += 1_000;
+        if (client.received.length > 1_000 && !client.connection.ended) client.received.length = 0;
       }
-      return peer;
+      return client;
     };
     // Data resets the count, but PING acknowledgements do not.
     calm(flood(10 * idleFramesPerSecondMax, false));
@@ -660,44 +660,44 @@ describe('limits', () => {
   });
 
   test('SETTINGS frames are rate-limited', () => {
-    const peer = Http2Client.connect();
-    for (let left = settingsPerSecondMax; left > 1; left--) peer.send(settings([4, left]));
-    expect(peer.connection.ended).toBe(false);
-    peer.nowMs += 1_000;
-    for (let left = settingsPerSecondMax; left > 0; left--) peer.send(emptySettings);
-    expect(peer.connection.ended).toBe(false);
-    peer.send(emptySettings);
-    calm(peer);
+    const client = Http2Client.connect();
+    for (let left = settingsPerSecondMax; left > 1; left--) client.send(settings([4, left]));
+    expect(client.connection.ended).toBe(false);
+    client.nowMs += 1_000;
+    for (let left = settingsPerSecondMax; left > 0; left--) client.send(emptySettings);
+    expect(client.connection.ended).toBe(false);
+    client.send(emptySettings);
+    calm(client);
   });
 
   test('rapid resets are rate-limited', () => {
-    const peer = Http2Client.connect();
+    const client = Http2Client.connect();
     let id = 1;
     const openAndReset = (calls: number): void => {
-      for (let left = calls; left > 0 && !peer.connection.ended; left--, id += 2)
-        peer.send(headers(id), data(id, Buffer.of(1)), reset(id));
-      peer.calls.length = 0;
+      for (let left = calls; left > 0 && !client.connection.ended; left--, id += 2)
+        client.send(headers(id), data(id, Buffer.of(1)), reset(id));
+      client.calls.length = 0;
     };
     openAndReset(cancelledCallsMax);
-    expect(peer.connection.ended).toBe(false);
-    peer.nowMs += 1_000;
+    expect(client.connection.ended).toBe(false);
+    client.nowMs += 1_000;
     openAndReset(cancelledCallsPerSecondMax);
-    expect(peer.connection.ended).toBe(false);
+    expect(client.connection.ended).toBe(false);
     openAndReset(1);
-    calm(peer);
+    calm(client);
   });
 
   test('a reset after the response has begun is not counted', () => {
-    const peer = Http2Client.connect();
+    const client = Http2Client.connect();
     for (let id = 1; id < 2 * (cancelledCallsMax + 100); id += 2) {
-      peer.send(headers(id));
-      lastCall(peer).stream.message(message(1));
-      peer.receive();
-      peer.send(reset(id));
-      peer.received.length = 0;
-      peer.calls.length = 0;
+      client.send(headers(id));
+      lastCall(client).stream.message(message(1));
+      client.receive();
+      client.send(reset(id));
+      client.received.length = 0;
+      client.calls.length = 0;
     }
-    expect(peer.connection.ended).toBe(false);
+    expect(client.connection.ended).toBe(false);
   });
 
   test('a header block is limited in bytes and in frames', () => {
@@ -717,59 +717,59 @@ describe('limits', () => {
   });
 
   test('a setting repeated in one frame is applied to the streams once', () => {
-    const peer = Http2Client.connect(10_000);
-    for (let id = 1; id < 20_000; id += 2) peer.connection.read(headers(id), peer.nowMs);
-    expect(peer.connection.streamCount).toBe(10_000);
+    const client = Http2Client.connect(10_000);
+    for (let id = 1; id < 20_000; id += 2) client.connection.read(headers(id), client.nowMs);
+    expect(client.connection.streamCount).toBe(10_000);
     let asked = 0;
-    for (const { stream } of peer.calls)
+    for (const { stream } of client.calls)
       Object.defineProperty(stream, 'sendable', {
         get: () => {
           asked++;
           return false;
         },
       });
-    peer.send(settings(...Array.from({ length: 2_000 }, (_, at) => [4, at] as const)));
-    expect([peer.connection.ended, asked]).toEqual([false, 10_000]);
+    client.send(settings(...Array.from({ length: 2_000 }, (_, i) => [4, i] as const)));
+    expect([client.connection.ended, asked]).toEqual([false, 10_000]);
   });
 
   test('a pending status counts as buffered until it is written or its stream closes', () => {
-    const peer = Http2Client.connect();
-    peer.onCall = ({ stream }) => stream.end({ code: 12, text: 'x'.repeat(1_000) });
-    peer.connection.read(Buffer.concat([1, 3, 5].map((id) => headers(id, true))), peer.nowMs);
-    expect(peer.connection.bufferedBytes).toBe(3_000);
-    peer.connection.read(reset(3), peer.nowMs);
-    expect(peer.connection.bufferedBytes).toBe(2_000);
-    peer.receive();
-    expect([peer.connection.bufferedBytes, peer.received.length]).toEqual([0, 2]);
+    const client = Http2Client.connect();
+    client.onCall = ({ stream }) => stream.end({ code: 12, text: 'x'.repeat(1_000) });
+    client.connection.read(Buffer.concat([1, 3, 5].map((id) => headers(id, true))), client.nowMs);
+    expect(client.connection.bufferedBytes).toBe(3_000);
+    client.connection.read(reset(3), client.nowMs);
+    expect(client.connection.bufferedBytes).toBe(2_000);
+    client.receive();
+    expect([client.connection.bufferedBytes, client.received.length]).toEqual([0, 2]);
   });
 
   test('each pending message is charged an overhead until it is written or its stream closes', () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 10]), headers(1), headers(3));
-    const [first, second] = peer.calls;
+    const client = Http2Client.connect();
+    client.send(settings([4, 10]), headers(1), headers(3));
+    const [first, second] = client.calls;
     for (let n = 0; n < 200; n++) first?.stream.message(message(1));
     second?.stream.message(message(1));
     const each = 6 + waitingMessageBytes;
-    expect([peer.connection.bufferedBytes, first?.stream.bufferedBytes]).toEqual([201 * each, 200 * each]);
-    peer.receive();
-    expect(peer.connection.bufferedBytes).toBe(199 * each - 4);
-    peer.send(windowUpdate(1, 500));
-    expect(peer.connection.bufferedBytes).toBe(115 * each);
-    peer.send(reset(1));
-    expect(peer.connection.bufferedBytes).toBe(0);
+    expect([client.connection.bufferedBytes, first?.stream.bufferedBytes]).toEqual([201 * each, 200 * each]);
+    client.receive();
+    expect(client.connection.bufferedBytes).toBe(199 * each - 4);
+    client.send(windowUpdate(1, 500));
+    expect(client.connection.bufferedBytes).toBe(115 * each);
+    client.send(reset(1));
+    expect(client.connection.bufferedBytes).toBe(0);
   });
 
   test('a written message is not retained by the queue', async () => {
-    const peer = Http2Client.connect();
-    peer.send(settings([4, 1_005]), headers(1));
-    const { stream } = lastCall(peer);
+    const client = Http2Client.connect();
+    client.send(settings([4, 1_005]), headers(1));
+    const { stream } = lastCall(client);
     const written = ((): WeakRef<Buffer> => {
       const first = message(1_000);
       stream.message(first);
       stream.message(message(1));
       return new WeakRef(first);
     })();
-    peer.receive();
+    client.receive();
     // A WeakRef keeps its target alive until the current job ends.
     await new Promise((resolve) => setImmediate(resolve));
     collectGarbage();
@@ -778,25 +778,25 @@ describe('limits', () => {
 
   test('all streams can be reset at once', () => {
     const streams = 30_000;
-    const peer = Http2Client.connect(streams);
-    peer.onCall = ({ stream }) => stream.reject(405);
-    for (let id = 1; id < 2 * streams; id += 2) peer.connection.read(headers(id), peer.nowMs);
-    peer.receive();
-    peer.connection.resetLingering();
-    peer.receive();
-    expect(peer.resets.length).toBe(streams);
-    expect([peer.connection.ended, peer.connection.streamCount]).toEqual([false, 0]);
+    const client = Http2Client.connect(streams);
+    client.onCall = ({ stream }) => stream.reject(405);
+    for (let id = 1; id < 2 * streams; id += 2) client.connection.read(headers(id), client.nowMs);
+    client.receive();
+    client.connection.resetLingering();
+    client.receive();
+    expect(client.resets.length).toBe(streams);
+    expect([client.connection.ended, client.connection.streamCount]).toEqual([false, 0]);
   });
 
   test('too many unread PING acknowledgements end the connection', () => {
-    const peer = Http2Client.connect();
+    const client = Http2Client.connect();
     const pings = Buffer.concat(new Array<Buffer>(1_000).fill(ping()));
     let chunks = 0;
-    for (; !peer.connection.ended; chunks++) peer.connection.read(pings, peer.nowMs);
+    for (; !client.connection.ended; chunks++) client.connection.read(pings, client.nowMs);
     expect(chunks * 17_000).toBeGreaterThan(controlBytesMax);
     expect(chunks * 17_000).toBeLessThan(2 * controlBytesMax);
-    peer.receive();
-    calm(peer);
+    client.receive();
+    calm(client);
   });
 });
 
@@ -808,8 +808,8 @@ test('30,000 random frames cause no exception or leak', {
   let ended = 0;
   let responses = 0;
   for (let connection = 0; connection < 600; connection++) {
-    const peer = Http2Client.connect(1 + random.below(5));
-    peer.onCall = (call) => {
+    const client = Http2Client.connect(1 + random.below(5));
+    client.onCall = (call) => {
       call.autoConsume = random.chance(0.7);
       if (random.chance(0.3)) call.stream.message(message(random.below(60_000)));
       if (random.chance(0.3)) call.stream.end({ code: random.below(17), text: 'x'.repeat(random.below(300)) });
@@ -822,7 +822,7 @@ test('30,000 random frames cause no exception or leak', {
       next += 2;
       return next - 2;
     };
-    for (let left = 50; left > 0 && !peer.connection.ended; left--) {
+    for (let left = 50; left > 0 && !client.connection.ended; left--) {
       const frames = Array.from({ length: random.between(1, 4) }, () => {
         const id = !sendsGarbage || random.chance(0.9) ? Math.max(1, next - 2 - 2 * random.below(4)) : random.below(50);
         const body = Buffer.alloc(random.below(300), random.below(256));
@@ -847,22 +847,22 @@ test('30,000 random frames cause no exception or leak', {
         return frame;
       });
       const bytes = Buffer.concat(frames);
-      for (let at = 0; at < bytes.length; ) {
-        const end = Math.min(bytes.length, at + 1 + random.below(random.chance(0.2) ? 20 : 2_000));
-        peer.connection.read(bytes.subarray(at, end), peer.nowMs);
-        at = end;
-        if (random.chance(0.5)) peer.receive();
+      for (let i = 0; i < bytes.length; ) {
+        const end = Math.min(bytes.length, i + 1 + random.below(random.chance(0.2) ? 20 : 2_000));
+        client.connection.read(bytes.subarray(i, end), client.nowMs);
+        i = end;
+        if (random.chance(0.5)) client.receive();
       }
-      if (random.chance(0.1)) peer.connection.resetLingering();
+      if (random.chance(0.1)) client.connection.resetLingering();
     }
-    responses += peer.received.filter(({ type }) => type === 1).length;
-    if (peer.connection.ended) ended++;
-    else peer.connection.abortStreams();
+    responses += client.received.filter(({ type }) => type === 1).length;
+    if (client.connection.ended) ended++;
+    else client.connection.abortStreams();
     expect(
-      [peer.connection.streamCount, peer.connection.bufferedBytes],
+      [client.connection.streamCount, client.connection.bufferedBytes],
       `seed ${seed}, connection ${connection}`,
     ).toEqual([0, 0]);
-    for (const call of peer.calls) expect(call.stream.closed, `seed ${seed}, connection ${connection}`).toBe(true);
+    for (const call of client.calls) expect(call.stream.closed, `seed ${seed}, connection ${connection}`).toBe(true);
   }
   expect(ended).toBeGreaterThan(50);
   expect(ended).toBeLessThan(600);
@@ -870,25 +870,25 @@ test('30,000 random frames cause no exception or leak', {
 });
 
 test('DATA on a closed stream is a stream error, unless the server has reset the stream', () => {
-  const peer = Http2Client.connect();
-  peer.send(headers(1), reset(1), data(1, Buffer.of(1)), headers(3));
-  lastCall(peer).stream.reset(8);
-  peer.send(data(3, Buffer.of(1)), headers(3, true, Buffer.of()));
-  expect(peer.resets).toEqual([
+  const client = Http2Client.connect();
+  client.send(headers(1), reset(1), data(1, Buffer.of(1)), headers(3));
+  lastCall(client).stream.reset(8);
+  client.send(data(3, Buffer.of(1)), headers(3, true, Buffer.of()));
+  expect(client.resets).toEqual([
     [1, codes.streamClosed],
     [3, 8],
   ]);
-  expect(peer.goAwayCode).toBeUndefined();
+  expect(client.goAwayCode).toBeUndefined();
 });
 
 test('each chunk of an HTTP body has its own DATA frame, and the last one ends the stream', () => {
-  const peer = Http2Client.connect();
-  peer.send(headers(1, true));
-  const { stream } = lastCall(peer);
+  const client = Http2Client.connect();
+  client.send(headers(1, true));
+  const { stream } = lastCall(client);
   stream.respond(200);
   for (const byte of [1, 2]) stream.sendRaw(Buffer.of(byte));
   stream.endBody();
-  peer.receive();
-  expect(peer.takeFrames().slice(1)).toEqual(['0/0 1: 01', '0/1 1: 02']);
-  expect([peer.connection.streamCount, peer.connection.bufferedBytes]).toEqual([0, 0]);
+  client.receive();
+  expect(client.takeFrames().slice(1)).toEqual(['0/0 1: 01', '0/1 1: 02']);
+  expect([client.connection.streamCount, client.connection.bufferedBytes]).toEqual([0, 0]);
 });

@@ -12,37 +12,37 @@ const trySend = (stream: Stream, bytes: Buffer): boolean =>
   stream.trySend(new DataView(bytes.buffer, bytes.byteOffset), bytes.length);
 
 /** Opens stream 1 and sends its response headers and first byte. */
-function startResponse(windowBytes = 65_535): { readonly peer: Http2Client; readonly stream: Stream } {
-  const peer = Http2Client.connect();
-  peer.send(settings([4, windowBytes]), headers(1));
-  const { stream } = peer.calls[0] as RecordingHandler;
+function startResponse(windowBytes = 65_535): { readonly client: Http2Client; readonly stream: Stream } {
+  const client = Http2Client.connect();
+  client.send(settings([4, windowBytes]), headers(1));
+  const { stream } = client.calls[0] as RecordingHandler;
   expect(trySend(stream, Buffer.of(1)), 'before the head').toBe(false);
   stream.sendRaw(Buffer.of(1));
-  peer.receive();
-  peer.takeFrames();
-  return { peer, stream };
+  client.receive();
+  client.takeFrames();
+  return { client, stream };
 }
 
 test('the message is copied and sent with the next write', () => {
-  const { peer, stream } = startResponse();
-  const [bytes, wantsSend] = [Buffer.of(7, 8), peer.sendRequests];
+  const { client, stream } = startResponse();
+  const [bytes, sendRequestsBefore] = [Buffer.of(7, 8), client.sendRequests];
   expect(trySend(stream, bytes)).toBe(true);
   bytes.fill(0);
-  expect([peer.sendRequests - wantsSend, peer.connection.bufferedBytes]).toEqual([1, 0]);
-  peer.receive();
-  expect(peer.takeFrames()).toEqual(['0/0 1: 0708']);
+  expect([client.sendRequests - sendRequestsBefore, client.connection.bufferedBytes]).toEqual([1, 0]);
+  client.receive();
+  expect(client.takeFrames()).toEqual(['0/0 1: 0708']);
 });
 
 test('it precedes a reset, and fails on an ended stream', () => {
-  const { peer, stream } = startResponse();
+  const { client, stream } = startResponse();
   trySend(stream, Buffer.of(7));
   stream.reset(8);
   expect(trySend(stream, Buffer.of(8))).toBe(false);
-  peer.receive();
-  expect(peer.takeFrames()).toEqual(['0/0 1: 07', '3/0 1: 00000008']);
+  client.receive();
+  expect(client.takeFrames()).toEqual(['0/0 1: 07', '3/0 1: 00000008']);
   const [ended, cancelled] = [startResponse(), startResponse()];
   ended.stream.end({ code: 0, text: '' });
-  cancelled.peer.send(reset(1));
+  cancelled.client.send(reset(1));
   expect([ended, cancelled].map((each) => trySend(each.stream, Buffer.of(8)))).toEqual([false, false]);
 });
 
@@ -53,13 +53,13 @@ test('the bypass is bounded for a client that does not read', () => {
 });
 
 test('it leaves the shared window to a stream that waits for it', () => {
-  const { peer, stream } = startResponse(1_000_000);
-  peer.send(headers(3));
-  peer.calls[1]?.stream.sendRaw(Buffer.alloc(100_000));
-  peer.receive();
-  peer.connection.read(windowUpdate(0, 100), peer.nowMs);
+  const { client, stream } = startResponse(1_000_000);
+  client.send(headers(3));
+  client.calls[1]?.stream.sendRaw(Buffer.alloc(100_000));
+  client.receive();
+  client.connection.read(windowUpdate(0, 100), client.nowMs);
   expect(trySend(stream, Buffer.of(7))).toBe(false);
-  peer.send(windowUpdate(0, 100_000));
+  client.send(windowUpdate(0, 100_000));
   expect(trySend(stream, Buffer.of(7))).toBe(true);
 });
 
@@ -69,11 +69,11 @@ test('it stays in order with queued messages and within both windows', () => {
     fc.integer({ min: 1, max: 40 }),
   );
   const trial = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
-    // One byte and these leave 20 of each window.
-    const { peer, stream } = startResponse();
+    // Together with the first byte, this leaves 20 bytes in each window.
+    const { client, stream } = startResponse();
     stream.sendRaw(Buffer.alloc(65_535 - 21));
-    peer.receive();
-    peer.takeFrames();
+    client.receive();
+    client.takeFrames();
     const windows = { own: 20, shared: 20 };
     const all: Buffer[] = [];
     for (const [kind, count] of steps) {
@@ -83,12 +83,12 @@ test('it stays in order with queued messages and within both windows', () => {
         if (kind === 'queue' || !trySend(stream, bytes)) stream.sendRaw(bytes);
         continue;
       }
-      if (kind === 'write') peer.receive();
+      if (kind === 'write') client.receive();
       else {
         windows[kind] += count;
-        peer.send(windowUpdate(kind === 'own' ? 1 : 0, count));
+        client.send(windowUpdate(kind === 'own' ? 1 : 0, count));
       }
-      expect(peer.responseBody(1)).toEqual(Buffer.concat(all).subarray(0, Math.min(windows.own, windows.shared)));
+      expect(client.responseBody(1)).toEqual(Buffer.concat(all).subarray(0, Math.min(windows.own, windows.shared)));
     }
   });
   fc.assert(trial, { numRuns: 300 });

@@ -14,7 +14,7 @@ class FakeDns {
   /** Each lookup waits for this. */
   gate: () => Promise<void> = () => Promise.resolve();
 
-  readonly lookUp: DnsLookup = async (host) => {
+  readonly lookup: DnsLookup = async (host) => {
     this.lookups.push(host);
     this.waitingMax = Math.max(this.waitingMax, ++this.waiting);
     try {
@@ -32,11 +32,11 @@ const short = { connectMs: 100, handshakeMs: 100, fallbackDelayMs: 10 };
 
 /** Members 1 and 2 that know each other by name. */
 async function pairByName(dns: FakeDns, options: MemberOptions = {}) {
-  const more = { lookup: dns.lookUp, ...options.overrides };
-  const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { ...options, overrides: more });
+  const overrides = { lookup: dns.lookup, ...options.overrides };
+  const a = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { ...options, overrides });
   const b = await TestMember.listening(2n, [{ member: 1n, url: `http://n1.test:${a.port}` }], {
     ...options,
-    overrides: more,
+    overrides,
   });
   a.peers.setPeers([{ member: 2n, url: `http://n2.test:${b.port}` }]);
   return { a, b };
@@ -67,12 +67,12 @@ test('hanging lookups do not accumulate, and the cached address is used', async 
   await until('the link', () => a.outgoing(2n).up);
   const lookups = dns.lookups.length;
   dns.gate = () => new Promise(() => {});
-  for (let again = 1; again <= 3; again++) {
+  for (let attempt = 1; attempt <= 3; attempt++) {
     // The peer drops its connections, which breaks the link.
     b.peers.setPeers([]);
-    await until('broken', () => !a.outgoing(2n).up || a.outgoing(2n).reconnects >= again);
+    await until('broken', () => !a.outgoing(2n).up || a.outgoing(2n).reconnects >= attempt);
     b.peers.setPeers([{ member: 1n, url: `http://n1.test:${a.port}` }]);
-    await until('reconnected by the last address', () => a.outgoing(2n).up && a.outgoing(2n).reconnects >= again);
+    await until('reconnected by the last address', () => a.outgoing(2n).up && a.outgoing(2n).reconnects >= attempt);
   }
   expect(dns.lookups.slice(lookups).filter((host) => host === 'n2.test')).toHaveLength(1);
 });
@@ -88,8 +88,8 @@ test('the cached address is used when a lookup fails', async () => {
   await until('broken', () => !a.outgoing(2n).up);
   b.peers.setPeers([{ member: 1n, url: `http://n1.test:${a.port}` }]);
   await until('reconnected', () => a.outgoing(2n).up);
-  const still = 'looking up n2.test failed (ENOTFOUND), using the cached address 127.0.0.1';
-  expect(a.dnsWarnings).toEqual([`${still}; correct its peer URL or the name servers`]);
+  const warning = 'looking up n2.test failed (ENOTFOUND), using the cached address 127.0.0.1';
+  expect(a.dnsWarnings).toEqual([`${warning}; correct its peer URL or the name servers`]);
 });
 
 /** Creates member 1 at an address that is known only from its hello. */
@@ -107,7 +107,7 @@ test('a member that has moved is dialed at its advertised URL', async () => {
   const foreign = await TestMember.listening(1n, [{ member: 2n, url: unreachableUrl }], { clusterId: 5n });
   foreign.peers.start(1);
   for (const old of [unreachableUrl, foreign.address.url, 'http://n1.test:1']) {
-    const other = await TestMember.listening(2n, [{ member: 1n, url: old }], { overrides: { lookup: hung.lookUp } });
+    const other = await TestMember.listening(2n, [{ member: 1n, url: old }], { overrides: { lookup: hung.lookup } });
     other.peers.start(1);
     const moved = await listenAtAdvertisedUrl([other.address]);
     moved.peers.start(2);
@@ -139,14 +139,14 @@ test('a member whose second URL has changed is dialed there, and its connection 
   const a = await TestMember.listening(1n, []);
   const b = await TestMember.listening(2n, [a.address]);
   const [before, after] = [await proxyTo(b), await proxyTo(b)];
-  const at = ({ port }: { readonly port: number }): PeerAddress => {
+  const addressVia = ({ port }: { readonly port: number }): PeerAddress => {
     return { member: 2n, url: unreachableUrl, otherUrls: [`http://127.0.0.1:${port}`] };
   };
-  a.peers.setPeers([at(before)]);
+  a.peers.setPeers([addressVia(before)]);
   a.peers.start(1);
   b.peers.start(1);
   await until('the link', () => a.outgoing(2n).up);
-  a.peers.setPeers([at(after)]);
+  a.peers.setPeers([addressVia(after)]);
   expect(a.outgoing(2n)).toMatchObject({ up: true, reconnects: 0 });
   await before.close();
   await until('the link by the new URL', () => a.outgoing(2n).up && a.outgoing(2n).reconnects > 0);

@@ -61,8 +61,8 @@ test('an append with a maximum-size entry arrives intact', async () => {
   for (let i = 0; i < payload.length; i += 4096) payload[i] = i >> 12;
   a.peers.send(2n, append(1n, 2n, payload));
   await until('the append', () => b.messages.length === 1);
-  const got = b.messages[0]!;
-  expect(got.type === 'append' && Buffer.compare(got.entries[0]!.payload, payload)).toBe(0);
+  const received = b.messages[0]!;
+  expect(received.type === 'append' && Buffer.compare(received.entries[0]!.payload, payload)).toBe(0);
 });
 
 test('a long turn fills the socket once, and the rest follows', async () => {
@@ -84,8 +84,8 @@ test('a heartbeat overtakes appends that wait', async () => {
   a.peers.send(2n, { type: 'heartbeat', from: 1n, to: 2n, term: 1, commit: 0, round: 9 });
   ab.heal();
   await until('all messages', () => b.messages.length === 25);
-  const at = b.messages.findIndex((message) => message.type === 'heartbeat');
-  expect(at).toBeLessThan(24);
+  const heartbeatIndex = b.messages.findIndex((message) => message.type === 'heartbeat');
+  expect(heartbeatIndex).toBeLessThan(24);
   expect(b.messages.filter((message) => message.type === 'append').length).toBe(24);
 });
 
@@ -120,8 +120,8 @@ test('while disconnected, the queue is small and is dropped when an attempt fail
 
 test('an oversized message is dropped and counted', async () => {
   const { a, b } = await startPair();
-  const some = new Uint8Array(1024 * 1024);
-  const commands = Array.from({ length: peerReassembledBytesMax / some.length + 1 }, () => some);
+  const command = new Uint8Array(1024 * 1024);
+  const commands = Array.from({ length: peerReassembledBytesMax / command.length + 1 }, () => command);
   a.peers.send(2n, { type: 'forwardCommands', from: 1n, to: 2n, term: 1, boot: 1, batch: 1, commands });
   a.sendNumber(2n, 5);
   await until('the next message', () => b.messages.length === 1);

@@ -16,13 +16,13 @@ export const messageTypes: readonly PeerMessage['type'][] = [
   'roundRequest',
   'roundReply',
   'forwardCommands',
-  'forwardRefused',
+  'forwardRejection',
   'forwardQueries',
   'forwardReplies',
-  'askDigest',
-  'tellDigest',
-  'otherDigest',
-  'handOver',
+  'digestRequest',
+  'digestResponse',
+  'digestMismatch',
+  'ttlTransfer',
   'health',
 ];
 
@@ -95,7 +95,7 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
       return { ...envelope, type, boot: number(), context: number(), index: number() };
     case 'forwardCommands':
       return { ...envelope, type, boot: number(), batch: number(), commands: list(prng, 5, () => anyBytes(prng, 80)) };
-    case 'forwardRefused':
+    case 'forwardRejection':
       return {
         ...envelope,
         type,
@@ -104,20 +104,20 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
         seqs: list(prng, 8, number),
       };
     case 'forwardQueries': {
-      const questions = list(prng, 8, () => ({
+      const queries = list(prng, 8, () => ({
         seq: number(),
         kind: prng.pick(['keepAlive', 'timeToLive'] as const),
         id: BigInt.asIntN(64, prng.uint64()),
       }));
-      return { ...envelope, type, boot: number(), queries: questions };
+      return { ...envelope, type, boot: number(), queries };
     }
     case 'forwardReplies':
       return { ...envelope, type, boot: number(), responses: list(prng, 8, () => anyReply(prng)) };
-    case 'askDigest':
+    case 'digestRequest':
       return { ...envelope, type, index: number() };
-    case 'tellDigest':
+    case 'digestResponse':
       return { ...envelope, type, index: number(), entryTerm: number(), digest: anyDigest(prng) };
-    case 'otherDigest':
+    case 'digestMismatch':
       return { ...envelope, type, index: number(), digest: anyDigest(prng), agreed: flag() };
     case 'health': {
       const times = ['sentMs', 'echoMs', 'echoDelayMs', 'diskMs', 'diskPendingMs', 'linkMs'].map((name) => [
@@ -127,7 +127,7 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
       const flags = { isCoolingDown: flag(), wantsResponse: flag() };
       return { ...envelope, type, leader: prng.uint64(), ...Object.fromEntries(times), ...flags };
     }
-    case 'handOver':
+    case 'ttlTransfer':
       return { ...envelope, type, index: number(), entryTerm: number(), leases: anyBytes(prng, 100) };
   }
 }

@@ -9,7 +9,7 @@ import { readHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { type Frame, FrameParser } from '../../../src/transport/peer/wire/frame.ts';
 import { encodeHello } from './raw.ts';
 
-export async function olderMember(): Promise<{ readonly frames: Frame[]; readonly url: string }> {
+export async function startOlderMember(): Promise<{ readonly frames: Frame[]; readonly url: string }> {
   const frames: Frame[] = [];
   const server = createServer((socket: Socket) => {
     const parser = new FrameParser(peerFrameBytesMax);

@@ -23,7 +23,7 @@ function receivedHello(raw: RawPeer): Hello {
 }
 
 /** Emulates member 2 of release 0.1, which rejects protocol 2. */
-async function oldMember() {
+async function startRelease01Member() {
   const types: string[] = [];
   const protocols: number[] = [];
   const server = createServer((socket: Socket) => {
@@ -72,7 +72,7 @@ test('a protocol 1 hello gets a protocol 1 response', async () => {
 });
 
 test('the dialer falls back to protocol 1 in the same attempt, and skips unsupported messages', async () => {
-  const old = await oldMember();
+  const old = await startRelease01Member();
   const a = await TestMember.listening(1n, [old.address], { timings: { backoffMsMin: 60_000, backoffMsMax: 60_000 } });
   a.peers.start(1);
   await until('the link', () => a.outgoing(2n).up);
@@ -85,7 +85,7 @@ test('the dialer falls back to protocol 1 in the same attempt, and skips unsuppo
 });
 
 test('a newer data format rejects release 0.1 in both directions, with a reason that it knows', async () => {
-  const old = await oldMember();
+  const old = await startRelease01Member();
   const options = { overrides: { dataFormat: () => 2 }, timings: { logIntervalMs: 0 } };
   const a = await TestMember.listening(1n, [old.address], options);
   a.peers.start(1);
@@ -110,7 +110,7 @@ test('a newer data format rejects release 0.1 in both directions, with a reason 
 });
 
 test('raising the data format disconnects members that do not support it', async () => {
-  const old = await oldMember();
+  const old = await startRelease01Member();
   let dataFormat = 1;
   const a = await TestMember.listening(1n, [old.address], { overrides: { dataFormat: () => dataFormat } });
   a.peers.start(1);

@@ -12,7 +12,7 @@ import {
 } from '../../../src/transport/peer/wire/snapshot-codec.ts';
 import { encodePack, parsePacks, recordsWithValues, recordText } from '../../state/support/packs.ts';
 import { startPair, TestMember, until } from './member.ts';
-import { olderMember } from './older-member.ts';
+import { startOlderMember } from './older-member.ts';
 
 const header = {
   from: 1n,
@@ -36,7 +36,7 @@ test('R11: packs arrive as packs, also one that is longer than a frame', async (
 });
 
 test('a peer without pack support gets each record with its checksum', async () => {
-  const { url, frames } = await olderMember();
+  const { url, frames } = await startOlderMember();
   const a = await TestMember.listening(1n, [{ member: 2n, url }]);
   a.peers.start(1);
   const snapshot = recordsWithValues(Array<number>(2_000).fill(200));

@@ -32,7 +32,7 @@ function makeRecords(prng: Prng, count: number, valueBytesMax: number): BackendR
 }
 
 async function* toChunks(records: readonly BackendRecord[], size: number): AsyncGenerator<readonly BackendRecord[]> {
-  for (let at = 0; at < records.length; at += size) yield records.slice(at, at + size);
+  for (let i = 0; i < records.length; i += size) yield records.slice(i, i + size);
 }
 
 /** An endless source of chunks that counts how many were pulled. */
@@ -51,10 +51,10 @@ function endless(valueBytes: number) {
   return { state, chunks: chunks() };
 }
 
-function sameRecords(got: readonly BackendRecord[], sent: readonly BackendRecord[]): boolean {
+function sameRecords(received: readonly BackendRecord[], sent: readonly BackendRecord[]): boolean {
   return (
-    got.length === sent.length &&
-    got.every(
+    received.length === sent.length &&
+    received.every(
       (record, i) =>
         Buffer.compare(record.key, sent[i]!.key) === 0 && Buffer.compare(record.value, sent[i]!.value) === 0,
     )
@@ -102,13 +102,13 @@ test('a stream interrupted at any byte is discarded, and the sender sees the fai
     // The proxy counts the bytes of all connections, including pings, so the offset is approximate.
     const bytes = round < 5 ? 60 + round * 20 : prng.between(200, 30_000);
     const begun = b.receiver.log.filter((line) => line === 'begin').length;
-    const whole = b.receiver.log.filter((line) => line === 'end').length;
+    const completed = b.receiver.log.filter((line) => line === 'end').length;
     ab.cutAfter('up', bytes);
     const sent = await a.peers.sendSnapshot(makeHeader(1n, 2n, 10 + round), toChunks(records, 10));
     if (sent.ok) continue;
     const opened = b.receiver.log.filter((line) => line === 'begin').length > begun;
     if (opened) await until(`forgotten, seed ${seed} round ${round}`, () => b.receiver.log.at(-1) === 'abort');
-    expect(b.receiver.log.filter((line) => line === 'end').length).toBe(whole);
+    expect(b.receiver.log.filter((line) => line === 'end').length).toBe(completed);
     await until('the link is back', () => a.outgoing(2n).up);
   }
   expect(b.receiver.log.filter((line) => line === 'abort').length).toBeGreaterThan(5);

@@ -10,14 +10,14 @@ import { connectTo } from '../../../src/transport/peer/connect.ts';
 import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { type KeyPair, newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
-import { revocation } from '../../support/revocation.ts';
+import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
 import { chain, intermediate, issue, loopback } from '../tls/pki.ts';
 import { TestMember, until } from './member.ts';
 
-const home = tempDir('leasehold-peer-tls-');
+const directory = tempDir('leasehold-peer-tls-');
 const ca = newAuthority('members', 10, Date.now());
-const path = (name: string): string => join(home, name);
+const path = (name: string): string => join(directory, name);
 writeFileSync(path('ca.pem'), ca.cert);
 const hostCertificate = (host: string, from: KeyPair = ca): KeyPair =>
   newCertificate(from, { purpose: 'host', name: 'a member', hosts: [host], days: 10 }, Date.now());
@@ -34,7 +34,7 @@ async function openAcceptor(name: string, pair: KeyPair, overrides: Partial<TlsS
     caFile: path('ca.pem'),
     crlFile: undefined,
   };
-  const caller = { clientCertFile: undefined, clientKeyFile: undefined };
+  const clientFiles = { clientCertFile: undefined, clientKeyFile: undefined };
   const rules = {
     requiresClientCert: true,
     hostsAllowed: [],
@@ -44,7 +44,7 @@ async function openAcceptor(name: string, pair: KeyPair, overrides: Partial<TlsS
   };
   const versions = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3', ciphers: undefined } as const;
   const tls = await TlsAcceptor.open(
-    { prefix: 'peer-', ...files, ...caller, ...rules, ...versions, ...overrides },
+    { prefix: 'peer-', ...files, ...clientFiles, ...rules, ...versions, ...overrides },
     { info: recordLog, warn: recordLog },
   );
   onTestFinished(() => tls.close());
@@ -57,9 +57,9 @@ async function pair(acceptors: readonly (TlsAcceptor | undefined)[], plain = fal
   const first = new TestMember(1n, [], { overrides: { tls: one } });
   first.port = await first.peers.listen('127.0.0.1', 0, { plain, secure: one !== undefined });
   onTestFinished(() => first.peers.close());
-  const at = (member: bigint, port: number): PeerAddress => ({ member, url: `${scheme}://127.0.0.1:${port}` });
-  const second = new TestMember(2n, [at(1n, first.port)], { overrides: { tls: two } });
-  first.peers.setPeers([at(2n, 1)]);
+  const peerAddress = (member: bigint, port: number): PeerAddress => ({ member, url: `${scheme}://127.0.0.1:${port}` });
+  const second = new TestMember(2n, [peerAddress(1n, first.port)], { overrides: { tls: two } });
+  first.peers.setPeers([peerAddress(2n, 1)]);
   onTestFinished(() => second.peers.close());
   first.peers.start(1);
   second.peers.start(1);
@@ -140,11 +140,11 @@ test('allow lists and CRLs also apply to outgoing connections', async () => {
   const own = hostCertificate('127.0.0.1');
   expect(await dial(await openAcceptor('b', own, { namesAllowed: ['other'] }))).toContain('no allowed common name');
   expect(await dial(await openAcceptor('b', own, { hostsAllowed: ['other'] }))).toContain('no allowed host name');
-  writeFileSync(path('crl'), revocation());
+  writeFileSync(path('crl'), createCrl());
   const tls = await openAcceptor('b', own, { crlFile: path('crl') });
   const socket = await dial(tls);
   if (typeof socket === 'string') throw new Error(socket);
-  writeFileSync(path('crl'), revocation(target));
+  writeFileSync(path('crl'), createCrl(target));
   await Promise.all([once(socket, 'close'), tls.reload()]);
   expect(await dial(tls)).toContain('revoked');
 });

@@ -12,24 +12,24 @@ import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import { type KeyPair, newAuthority, newCertificate, type Purpose } from '../../../src/transport/tls/authority.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
 import { Fixture, until } from '../../api/wire-client.ts';
-import { revocation } from '../../support/revocation.ts';
+import { createCrl } from '../../support/revocation.ts';
 import { tempDir } from '../../support/temp.ts';
 import { defaultTls } from '../../support/tls-settings.ts';
 
-const home = tempDir('leasehold-tls-');
+const directory = tempDir('leasehold-tls-');
 const ca = newAuthority('CA', 10, Date.now());
 const otherCa = newAuthority('other CA', 10, Date.now());
-const make = (name: string, purpose: Purpose, from = ca, days = 60): KeyPair =>
+const issue = (name: string, purpose: Purpose, from = ca, days = 60): KeyPair =>
   newCertificate(from, { purpose, name, hosts: purpose === 'host' ? ['127.0.0.1', name] : [name], days }, Date.now());
-const member = make('n1', 'host');
-const client = make('worker.example', 'client');
+const member = issue('n1', 'host');
+const client = issue('worker.example', 'client');
 
-const path = (name: string): string => join(home, name);
-const put = (name: string, text: string | Uint8Array): void => writeFileSync(path(name), text);
-put('ca.pem', ca.cert);
-put('cert.pem', member.cert);
-put('key.pem', member.key);
-put('crl.pem', revocation());
+const path = (name: string): string => join(directory, name);
+const writeFile = (name: string, text: string | Uint8Array): void => writeFileSync(path(name), text);
+writeFile('ca.pem', ca.cert);
+writeFile('cert.pem', member.cert);
+writeFile('key.pem', member.key);
+writeFile('crl.pem', createCrl());
 
 const settings: TlsSettings = {
   certFile: path('cert.pem'),
@@ -57,7 +57,7 @@ afterEach(async () => {
 });
 
 /** Requests /health over TLS. Returns the body, or '' if the connection was closed. */
-async function health(pair: KeyPair | undefined, options: object = {}): Promise<string> {
+async function fetchHealth(pair: KeyPair | undefined, options: object = {}): Promise<string> {
   return await new Promise((resolve) => {
     const call = request(
       { host: '127.0.0.1', port: fixture.port, path: '/health', ca: ca.cert, ...pair, ...options, agent: false },
@@ -76,7 +76,7 @@ async function health(pair: KeyPair | undefined, options: object = {}): Promise<
 
 test('a certificate from the CA is accepted for gRPC and HTTP', async () => {
   await start();
-  expect(await health(client)).toContain('"health":"true"');
+  expect(await fetchHealth(client)).toContain('"health":"true"');
   const grpcClient = new Client({
     endpoints: [`https://localhost:${fixture.port}`],
     tls: { ca: ca.cert, ...client, serverName: 'n1' },
@@ -91,23 +91,23 @@ test('a certificate from the CA is accepted for gRPC and HTTP', async () => {
 test('other certificates are rejected, and the reason is logged', async () => {
   const expectRejected = async (pair: KeyPair | undefined, reason: string): Promise<void> => {
     await start({ hostsAllowed: ['worker.example'] });
-    expect(await health(pair)).toBe('');
+    expect(await fetchHealth(pair)).toBe('');
     await until(() => logLines.length > 0, 'a log line');
     expect(logLines.join('\n')).toContain(reason);
     await fixture.stop();
     acceptor.close();
   };
   await expectRejected(undefined, 'no certificate was presented');
-  await expectRejected(make('worker.example', 'client', otherCa), 'it is not issued by a trusted CA');
-  await expectRejected(make('worker.example', 'client', ca, -1), 'it has expired');
-  await expectRejected(make('stranger.example', 'client'), 'it has no allowed host name');
+  await expectRejected(issue('worker.example', 'client', otherCa), 'it is not issued by a trusted CA');
+  await expectRejected(issue('worker.example', 'client', ca, -1), 'it has expired');
+  await expectRejected(issue('stranger.example', 'client'), 'it has no allowed host name');
   await start({ hostsAllowed: ['worker.example'] });
-  expect(await health(client)).toContain('true');
+  expect(await fetchHealth(client)).toContain('true');
   await fixture.stop();
   acceptor.close();
   await start({ namesAllowed: ['boss.example', 'worker.example'] });
-  expect(await health(client)).toContain('true');
-  expect(await health(make('stranger.example', 'client'))).toBe('');
+  expect(await fetchHealth(client)).toContain('true');
+  expect(await fetchHealth(issue('stranger.example', 'client'))).toBe('');
 });
 
 test.each([
@@ -133,7 +133,7 @@ test('sessions are not resumed, so each connection presents its certificate', as
   const second = open(session);
   await once(second, 'secureConnect');
   expect(second.isSessionReused()).toBe(false);
-  expect(await health(undefined, { session })).toBe('');
+  expect(await fetchHealth(undefined, { session })).toBe('');
   for (const socket of [first, second]) socket.destroy();
 });
 
@@ -151,12 +151,12 @@ test('a stalled or trickling handshake times out', async () => {
   sockets[1]?.write(hello.subarray(0, hello.length / 2));
   sockets[2]?.write(hello);
   for (const socket of sockets) socket.resume();
-  let at = 0;
-  const drip = setInterval(() => sockets[3]?.write(hello.subarray(at, ++at)), 20);
+  let offset = 0;
+  const drip = setInterval(() => sockets[3]?.write(hello.subarray(offset, ++offset)), 20);
   await until(() => sockets.every(({ closed }) => closed), 'all are closed', 5_000);
   clearInterval(drip);
   expect(fixture.listener.count).toBe(0);
-  expect(await health(client)).toContain('true');
+  expect(await fetchHealth(client)).toContain('true');
 });
 
 test('a TLS-only port rejects plaintext with an explanation, and a mixed port accepts both', async () => {
@@ -175,7 +175,7 @@ test('a TLS-only port rejects plaintext with an explanation, and a mixed port ac
   acceptor.close();
   await start({}, false);
   expect(await plain()).toContain('"health":"true"');
-  expect(await health(client)).toContain('"health":"true"');
+  expect(await fetchHealth(client)).toContain('"health":"true"');
 });
 
 test('new files are reloaded without a restart, and invalid ones are ignored', async () => {
@@ -189,16 +189,16 @@ test('new files are reloaded without a restart, and invalid ones are ignored', a
       socket.on('error', reject);
     });
   expect(await serverSubject()).toBe('CN=n1');
-  const next = make('n2', 'host');
-  put('cert.pem', next.cert);
+  const next = issue('n2', 'host');
+  writeFile('cert.pem', next.cert);
   await acceptor.reload();
   expect(logLines.at(-1)).toContain('does not match the private key');
   expect(await serverSubject()).toBe('CN=n1');
-  put('key.pem', next.key);
+  writeFile('key.pem', next.key);
   await acceptor.reload();
   expect(await serverSubject()).toBe('CN=n2');
-  put('cert.pem', member.cert);
-  put('key.pem', member.key);
+  writeFile('cert.pem', member.cert);
+  writeFile('key.pem', member.key);
 });
 
 test('expiry times are reported per file, with an advance warning', async () => {
@@ -210,41 +210,41 @@ test('expiry times are reported per file, with an advance warning', async () => 
   expect(ends()).toEqual({ 'cert-file': days(60), 'trusted-ca-file': days(10) });
   expect(lastWarning()).toContain('the certificate of --trusted-ca-file expires in 9 days');
   // A chain expires with its earliest certificate, and a CA bundle with its latest.
-  put('cert.pem', `${member.cert}${newAuthority('between', 5, Date.now()).cert}`);
-  put('ca.pem', `${ca.cert}${newAuthority('next CA', 400, Date.now()).cert}`);
+  writeFile('cert.pem', `${member.cert}${newAuthority('between', 5, Date.now()).cert}`);
+  writeFile('ca.pem', `${ca.cert}${newAuthority('next CA', 400, Date.now()).cert}`);
   await acceptor.reload();
   expect(ends()).toEqual({ 'cert-file': days(5), 'trusted-ca-file': days(400) });
   expect(lastWarning()).toContain('the certificate of --cert-file expires in 4 days');
-  put('cert.pem', member.cert);
-  put('ca.pem', ca.cert);
+  writeFile('cert.pem', member.cert);
+  writeFile('ca.pem', ca.cert);
 });
 
 test('a revoked certificate ends open connections', async () => {
   await start();
-  const revoked = make('worker.example', 'client');
+  const revoked = issue('worker.example', 'client');
   const open = connect({ port: fixture.port, host: '127.0.0.1', ca: ca.cert, ...revoked });
   open.on('error', () => undefined);
   const closed = new Promise((resolve) => open.once('close', resolve));
   open.write('GET /health HTTP/1.1\r\nHost: n1\r\n\r\n');
   await new Promise((resolve) => open.once('data', resolve));
-  put('crl.pem', revocation(revoked));
+  writeFile('crl.pem', createCrl(revoked));
   await acceptor.reload();
   await closed;
-  expect(await health(revoked)).toBe('');
-  expect(await health(client)).toContain('true');
-  put('crl.pem', revocation());
+  expect(await fetchHealth(revoked)).toBe('');
+  expect(await fetchHealth(client)).toContain('true');
+  writeFile('crl.pem', createCrl());
 });
 
 test('a failure to regenerate the auto-tls certificate keeps the old one', async () => {
-  const made = { hosts: ['127.0.0.1'], days: 1 };
-  const auto = { caFile: undefined, crlFile: undefined, requiresClientCert: false, selfSigned: made };
+  const selfSigned = { hosts: ['127.0.0.1'], days: 1 };
+  const auto = { caFile: undefined, crlFile: undefined, requiresClientCert: false, selfSigned };
   await start({ ...auto, certFile: path('auto/cert.pem'), keyFile: path('auto/key.pem') });
-  expect(await health(undefined, { rejectUnauthorized: false })).toContain('true');
+  expect(await fetchHealth(undefined, { rejectUnauthorized: false })).toContain('true');
   rmSync(path('auto'), { recursive: true });
-  put('auto', 'a file in the place of the folder');
+  writeFile('auto', 'a file in the place of the folder');
   await acceptor.reload();
   expect(logLines.at(-1)).toContain('--auto-tls: cannot make');
-  expect(await health(undefined, { rejectUnauthorized: false })).toContain('true');
+  expect(await fetchHealth(undefined, { rejectUnauthorized: false })).toContain('true');
 });
 
 test('the error for a missing or invalid file names its flag', async () => {
@@ -266,11 +266,11 @@ test.each(['', 'peer-'] as const)('--%scert-file: renegotiation is refused, also
       socket.renegotiate({}, (error) => resolve(error ?? 'renegotiated'));
     }).finally(() => socket.destroy());
   };
-  put('reloaded.pem', `${member.cert}${member.key}`);
+  writeFile('reloaded.pem', `${member.cert}${member.key}`);
   await start({ prefix, certFile: path('reloaded.pem'), keyFile: path('reloaded.pem') });
   expect(String(await renegotiate())).toContain('no renegotiation');
-  const next = make('n2', 'host');
-  put('reloaded.pem', `${next.cert}${next.key}`);
+  const next = issue('n2', 'host');
+  writeFile('reloaded.pem', `${next.cert}${next.key}`);
   await acceptor.reload();
   expect(logLines.join('\n')).toContain('reloaded TLS files');
   expect(String(await renegotiate())).toContain('no renegotiation');

@@ -1,7 +1,7 @@
 /** Which client certificates each configuration admits. The same table runs against leasehold and against etcd. */
 import { get, type RequestOptions } from 'node:https';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
-import { revocation } from '../../support/revocation.ts';
+import { createCrl } from '../../support/revocation.ts';
 import { chain, intermediate, issue, loopback, root } from './pki.ts';
 
 interface AdmissionCase {
@@ -22,17 +22,17 @@ const otherRoot = issue('other root', undefined, { isCa: true });
 const expiredCa = issue('expired', root, { isCa: true, days: [-9, -1] });
 const serverCa = issue('servers', root, { isCa: true, only: 'serverAuth' });
 const app = issue('app', root);
-const below = issue('app', intermediate);
-const named = (...hosts: string[]) => issue('other', root, { hosts });
+const viaIntermediate = issue('app', intermediate);
+const issueForHosts = (...hosts: string[]) => issue('other', root, { hosts });
 const tls12 = (ciphers: string) => ({ ...app, maxVersion: 'TLSv1.2' as const, ciphers });
 
 export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'a root CA',
-    admitted: { direct: app, 'with its intermediate': chain(below, intermediate) },
+    admitted: { direct: app, 'with its intermediate': chain(viaIntermediate, intermediate) },
     rejected: {
       'no certificate': {},
-      'without its intermediate': below,
+      'without its intermediate': viaIntermediate,
       'another root': chain(issue('app', otherRoot), otherRoot),
       'self-signed': issue('app', undefined),
       expired: issue('app', root, { days: [-9, -1] }),
@@ -44,7 +44,7 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'an intermediate CA alone',
     ca: intermediate,
-    admitted: { leaf: below, 'full chain': chain(below, intermediate, root) },
+    admitted: { leaf: viaIntermediate, 'full chain': chain(viaIntermediate, intermediate, root) },
     rejected: {
       'issued by the root': chain(app, root),
       'issued by a sibling': chain(issue('app', sibling), sibling, root),
@@ -54,7 +54,7 @@ export const admissionCases: readonly AdmissionCase[] = [
   {
     title: 'a bundle of CAs',
     ca: chain(otherRoot, expiredCa, serverCa, intermediate),
-    admitted: { first: issue('app', otherRoot), last: below },
+    admitted: { first: issue('app', otherRoot), last: viaIntermediate },
     rejected: { 'expired CA': issue('app', expiredCa), 'CA for servers': issue('app', serverCa) },
   },
   {
@@ -67,7 +67,7 @@ export const admissionCases: readonly AdmissionCase[] = [
       'last of two': issue(['other', 'app'], root),
     },
     rejected: {
-      'only as DNS name': named('app'),
+      'only as DNS name': issueForHosts('app'),
       'upper case': issue('APP', root),
       'part before the comma': issue('Billing', root),
       'first of two': issue(['app', 'other'], root),
@@ -85,31 +85,31 @@ export const admissionCases: readonly AdmissionCase[] = [
     title: 'allowed-hostname',
     security: { 'allowed-hostname': ['app.db.example', 'web.local.', '.corp.example', '10.0.0.1', '[fd00::1]'] },
     admitted: {
-      exact: named('x.example', 'app.db.example'),
-      'upper case': named('APP.db.example'),
-      wildcard: named('*.db.example'),
-      'short wildcard': named('*.local'),
-      IPv4: named('10.0.0.1'),
-      IPv6: named('fd00::1'),
+      exact: issueForHosts('x.example', 'app.db.example'),
+      'upper case': issueForHosts('APP.db.example'),
+      wildcard: issueForHosts('*.db.example'),
+      'short wildcard': issueForHosts('*.local'),
+      IPv4: issueForHosts('10.0.0.1'),
+      IPv6: issueForHosts('fd00::1'),
     },
     rejected: {
       'only as common name': issue('app.db.example', root),
-      'partial wildcard': named('a*.db.example'),
-      'wildcard for two labels': named('*.example'),
-      subdomain: named('x.corp.example'),
-      'within another name': named('x, DNS:app.db.example, DNS:y'),
-      'another address': named('10.0.0.2'),
+      'partial wildcard': issueForHosts('a*.db.example'),
+      'wildcard for two labels': issueForHosts('*.example'),
+      subdomain: issueForHosts('x.corp.example'),
+      'within another name': issueForHosts('x, DNS:app.db.example, DNS:y'),
+      'another address': issueForHosts('10.0.0.2'),
     },
   },
   {
     title: 'a CRL',
-    crl: revocation(app, intermediate),
-    admitted: { 'not listed': named('app') },
+    crl: createCrl(app, intermediate),
+    admitted: { 'not listed': issueForHosts('app') },
     rejected: {
       listed: app,
-      'issuer listed': chain(below, intermediate),
+      'issuer listed': chain(viaIntermediate, intermediate),
       'issuer listed, after its expired predecessor': chain(
-        below,
+        viaIntermediate,
         issue('intermediate', root, { isCa: true, days: [-9, -1] }),
         intermediate,
       ),

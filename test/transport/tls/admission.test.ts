@@ -7,7 +7,7 @@ import { loadCredentials } from '../../../src/server/network/credentials.ts';
 import type { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { KeyPair } from '../../../src/transport/tls/authority.ts';
 import { Fixture } from '../../api/wire-client.ts';
-import { crlPem, revocation } from '../../support/revocation.ts';
+import { createCrl, crlPem } from '../../support/revocation.ts';
 import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';
 import { chain, intermediate, issue, loopback, root, scratch } from './pki.ts';
 
@@ -15,7 +15,7 @@ const { save } = scratch();
 
 function configure(argv: readonly string[]) {
   const read = readConfig(argv, {});
-  if (read.type !== 'run') throw new Error(read.type === 'refused' ? read.line : read.text);
+  if (read.type !== 'run') throw new Error(read.type === 'error' ? read.line : read.text);
   return read.config;
 }
 
@@ -41,7 +41,7 @@ test.each(admissionCases)('$title admits the same clients as in etcd', async (ea
 
 test('every CRL of a reloaded file applies, even while the key file is invalid', async () => {
   const admitted = { a: issue('a', intermediate), b: issue('b', intermediate), c: issue('c', intermediate) };
-  const crl = save(revocation());
+  const crl = save(createCrl());
   const each = { title: '', security: { 'crl-file': crl }, admitted, rejected: {} };
   const config = buildConfig(each, save);
   const files = config['client-transport-security'];
@@ -53,9 +53,9 @@ test('every CRL of a reloaded file applies, even while the key file is invalid',
   };
   expect(await after(files['trusted-ca-file'], intermediate.cert)).toEqual(['a', 'b', 'c']);
   expect(await after(files['key-file'], '')).toEqual(['a', 'b', 'c']);
-  expect(await after(crl, crlPem(revocation(admitted.a)) + crlPem(revocation(admitted.c)))).toEqual(['b']);
+  expect(await after(crl, crlPem(createCrl(admitted.a)) + crlPem(createCrl(admitted.c)))).toEqual(['b']);
   expect(await after(crl, '')).toEqual(['b']);
-  expect(await after(crl, crlPem(revocation(intermediate)))).toEqual([]);
+  expect(await after(crl, crlPem(createCrl(intermediate)))).toEqual([]);
 });
 
 describe.each([

@@ -1,9 +1,9 @@
-/** Certificates that we make, and revocation lists that OpenSSL makes. */
+/** Tests issuing certificates and reading revocation lists. */
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { newAuthority, newCertificate } from '../../../src/transport/tls/authority.ts';
 import { parseSerial, readRevokedSerials } from '../../../src/transport/tls/crl.ts';
-import { crlPem, revocation, revocationOfSerials } from '../../support/revocation.ts';
+import { createCrl, createCrlForSerials, crlPem } from '../../support/revocation.ts';
 
 const nowMs = Date.parse('2049-12-31T12:00:00Z');
 const ca = newAuthority('leasehold CA', 3650, nowMs);
@@ -23,7 +23,7 @@ test('a host certificate is signed by its CA and names its hosts', () => {
   expect(certificate.checkHost('other.example')).toBeUndefined();
   for (const ip of ['10.1.2.3', '::1', 'fd00::12:3', '::ffff:1.2.3.4']) expect(certificate.checkIP(ip)).toBe(ip);
   expect(certificate.checkIP('10.1.2.4')).toBeUndefined();
-  // Written with two digits of the year, and with four.
+  // The start is encoded with a two-digit year, and the end (in 2050) with four digits.
   expect(Date.parse(certificate.validFrom)).toBe(nowMs - 3_600_000);
   expect(Date.parse(certificate.validTo)).toBe(nowMs + 86_400_000);
 });
@@ -46,10 +46,10 @@ const der = Buffer.from(crl.replace(/-----.*-----/g, ''), 'base64');
 const serials = async (data: string | Buffer) => [...(await readRevokedSerials({ name: 'file', data }))];
 
 test('all CRLs of a file are read, in PEM and in DER', async () => {
-  const second = revocationOfSerials([Uint8Array.of(0, 0xff).buffer, Uint8Array.of(0xfe).buffer], '2050-01-01');
+  const second = createCrlForSerials([Uint8Array.of(0, 0xff).buffer, Uint8Array.of(0xfe).buffer], '2050-01-01');
   const expected = [0x729d6dda0ce1438382caf2603b4e3bcan, 255n, -2n];
-  expect(await serials(crl + ca.cert + crlPem(revocation()) + crlPem(second))).toEqual(expected);
-  expect(await serials(Buffer.concat([der, revocation(), second]))).toEqual(expected);
+  expect(await serials(crl + ca.cert + crlPem(createCrl()) + crlPem(second))).toEqual(expected);
+  expect(await serials(Buffer.concat([der, createCrl(), second]))).toEqual(expected);
   expect(['00FF', '-02'].map(parseSerial)).toEqual([255n, -2n]);
 });
 
@@ -69,7 +69,7 @@ test.each([
 
 test('a large CRL is read without blocking the event loop', async () => {
   const numbers = Array.from({ length: 4_000 }, (_, index) => Uint8Array.of(1, index >> 8, index).buffer);
-  const reading = serials(revocationOfSerials(numbers));
+  const reading = serials(createCrlForSerials(numbers));
   expect(await Promise.race([reading, new Promise((resolve) => setImmediate(resolve, 'other work'))])).toBe(
     'other work',
   );

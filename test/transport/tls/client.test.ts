@@ -13,7 +13,7 @@ import { TlsAcceptor } from '../../../src/transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../../src/transport/tls/settings.ts';
 import { Fixture } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { revocation } from '../../support/revocation.ts';
+import { createCrl } from '../../support/revocation.ts';
 import { defaultTls } from '../../support/tls-settings.ts';
 import { chain, intermediate, issue, loopback, root, scratch } from './pki.ts';
 
@@ -104,7 +104,7 @@ test.each<['ca' | 'cert' | 'key', string, string | Buffer]>([
 });
 
 test.each(['TLSv1.2', 'TLSv1.3'] as const)('a rejected client learns the reason over %s', async (maxVersion) => {
-  const endpoint = await serve(host, { maxVersion, namesAllowed: ['app'], crlFile: save(revocation(revoked)) });
+  const endpoint = await serve(host, { maxVersion, namesAllowed: ['app'], crlFile: save(createCrl(revoked)) });
   for (const [pair, reason] of [
     [{}, 'requires a client certificate; set tls.cert and tls.key'],
     [expired, 'rejected the client certificate (tls.cert): it has expired'],

@@ -5,14 +5,15 @@ import { expect, test } from 'vitest';
 import { HandshakeScheduler } from '../../../src/transport/tls/handshake-scheduler.ts';
 
 /** A fake socket with this remote address. */
-const from = (address: string): Socket => Object.defineProperty(new Socket(), 'remoteAddress', { value: address });
-const none = (): void => undefined;
+const socketFrom = (address: string): Socket =>
+  Object.defineProperty(new Socket(), 'remoteAddress', { value: address });
+const ignore = (): void => undefined;
 
 test('starts a limited batch per event loop iteration, and fewer if handshakes are slow', async () => {
   const scheduler = new HandshakeScheduler();
   let started = 0;
   for (let n = 0; n < 60; n++)
-    scheduler.add(from(`10.0.0.${n}`), () => {
+    scheduler.add(socketFrom(`10.0.0.${n}`), () => {
       started++;
       for (const endMs = performance.now() + 10; n >= 40 && performance.now() < endMs; );
     });
@@ -30,10 +31,10 @@ test('starts a limited batch per event loop iteration, and fewer if handshakes a
 test('limits concurrent handshakes per address, and admits more as they finish or close', async () => {
   const scheduler = new HandshakeScheduler();
   const doneCallbacks: (() => void)[] = [];
-  const sockets = Array.from({ length: 100 }, () => from('10.0.0.1'));
+  const sockets = Array.from({ length: 100 }, () => socketFrom('10.0.0.1'));
   for (const socket of sockets) scheduler.add(socket, (done) => doneCallbacks.push(done));
   let other = false;
-  scheduler.add(from('10.0.0.2'), () => {
+  scheduler.add(socketFrom('10.0.0.2'), () => {
     other = true;
   });
   const settle = async (): Promise<void> => {
@@ -49,7 +50,7 @@ test('limits concurrent handshakes per address, and admits more as they finish o
   sockets[25]?.destroy();
   await settle();
   expect(doneCallbacks).toHaveLength(27);
-  for (const socket of sockets) socket.destroy(undefined).on('error', none);
+  for (const socket of sockets) socket.destroy(undefined).on('error', ignore);
   await settle();
   expect(doneCallbacks).toHaveLength(27);
 });

@@ -21,8 +21,7 @@ const hasCfssl = spawnSync('cfssl', ['version']).status === 0;
 const run = (program: string, ...args: string[]) => execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' });
 const concat = (...paths: string[]) => save(paths.map((path) => readFileSync(path, 'utf8')).join(''));
 
-/** Paths. */
-interface Pair {
+interface KeyPairPaths {
   readonly cert: string;
   readonly key: string;
 }
@@ -41,7 +40,7 @@ async function startCluster([program = '', ...args]: readonly string[], size: nu
       'advertise-client-urls': url,
       'listen-peer-urls': peer,
       'initial-advertise-peer-urls': peer,
-      'initial-cluster': peers.map((each, at) => `m${at}=${each}`).join(','),
+      'initial-cluster': peers.map((each, i) => `m${i}=${each}`).join(','),
       ...config,
     };
     const child = spawn(program, [...args, `--config-file=${save(JSON.stringify(file))}`]);
@@ -62,7 +61,7 @@ const put = (port: number, ...flags: string[]) =>
   runLeasectl([`--endpoints=https://127.0.0.1:${port}`, '--command-timeout=30s', ...flags, 'put', 'a', 'b']);
 
 /** A write to a cluster of two needs the client port and both peer connections. */
-async function expectWorkingCluster({ cert, key }: Pair, ca: string) {
+async function expectWorkingCluster({ cert, key }: KeyPairPaths, ca: string) {
   const security = { 'cert-file': cert, 'key-file': key, 'trusted-ca-file': ca };
   const { port, log } = await startCluster(leasehold, 2, {
     'client-transport-security': security,
@@ -85,7 +84,7 @@ test.for(admissionCases)('etcd agrees with the admission table: $title', async (
 const caExtensions = ['basicConstraints=critical,CA:TRUE', 'keyUsage=keyCertSign,cRLSign'];
 const keyTypes = ['rsa:2048', 'ec -pkeyopt ec_paramgen_curve:P-384', 'ed25519'];
 
-function openssl(keyType: string, name: string, extensions: readonly string[], ca?: Pair): Pair {
+function openssl(keyType: string, name: string, extensions: readonly string[], ca?: KeyPairPaths): KeyPairPaths {
   const [cert, key] = [newPath(), newPath()];
   run(
     'openssl',
@@ -109,11 +108,11 @@ test.for([
   { algo: 'ecdsa', size: 521 },
 ])('a cluster works with a chain and a CA bundle from cfssl: $algo', async (key, ctx) => {
   if (!hasCfssl) ctx.skip('cfssl is not installed');
-  const generate = (CN: string, ...flags: string[]): Pair => {
+  const generate = (CN: string, ...flags: string[]): KeyPairPaths => {
     const result = JSON.parse(run('cfssl', 'gencert', ...flags, save(JSON.stringify({ CN, key }))));
     return { cert: save(result.cert), key: save(result.key) };
   };
-  const by = (ca: Pair) => [`-ca=${ca.cert}`, `-ca-key=${ca.key}`];
+  const by = (ca: KeyPairPaths) => [`-ca=${ca.cert}`, `-ca-key=${ca.key}`];
   const signing = { default: { expiry: '8760h', usages: ['cert sign'], ca_constraint: { is_ca: true } } };
   const root = generate('root', '-initca');
   const ca = generate('issuing', ...by(root), `-config=${save(JSON.stringify({ signing }))}`);
@@ -132,7 +131,7 @@ test('a cluster works with auto-tls', async () => {
   expect(await put(port, '--insecure-skip-tls-verify')).toMatchObject({ code: 0 });
 });
 
-async function issueWith(ca: Pair) {
+async function issueWith(ca: KeyPairPaths) {
   const out = newPath();
   mkdirSync(join(out, 'authority'), { recursive: true });
   copyFileSync(ca.cert, join(out, 'authority/clients-ca.crt'));

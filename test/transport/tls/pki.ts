@@ -38,7 +38,7 @@ export function issue(names: string | readonly string[], ca: KeyPair | undefined
       publicKey.export({ type: 'spki', format: 'der' }),
       x509.SubjectPublicKeyInfo,
     ),
-    extensions: extensionsOf(profile),
+    extensions: buildExtensions(profile),
   });
   const signed = sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), ca?.key ?? privateKey);
   const certificate = new x509.Certificate({
@@ -58,7 +58,7 @@ function attribute(type: string, utf8String: string) {
   ]);
 }
 
-function extensionsOf({ isCa = false, hosts, keyUsage, only }: Profile) {
+function buildExtensions({ isCa = false, hosts, keyUsage, only }: Profile) {
   const names = hosts?.map((host) => new x509.GeneralName(isIP(host) ? { iPAddress: host } : { dNSName: host }));
   const values = {
     [x509.id_ce_basicConstraints]: new x509.BasicConstraints({ cA: isCa }),
@@ -82,9 +82,9 @@ export function chain(leaf: KeyPair, ...others: readonly KeyPair[]): KeyPair {
 
 /** New paths in a directory that is removed after the test file. */
 export function scratch() {
-  const home = tempDir('leasehold-tls-');
+  const directory = tempDir('leasehold-tls-');
   let count = 0;
-  const newPath = () => join(home, `file-${++count}`);
+  const newPath = () => join(directory, `file-${++count}`);
   const save = (data: string | Uint8Array) => {
     const path = newPath();
     writeFileSync(path, data);

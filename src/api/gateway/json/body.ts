@@ -7,13 +7,13 @@ import type { Account } from '../../../base/shared-limit.ts';
 import { InputBuffer } from '../../../transport/grpc/input-buffer.ts';
 import { JsonScanner, type ScanResult } from './scanner.ts';
 
-/** `bad`, `empty` and `refused` are final: no further value comes. */
+/** `more` means that more input is needed. `bad`, `empty` and `rejected` are final: no further value follows. */
 export type NextValue =
   | { readonly type: 'more' }
   | { readonly type: 'value'; readonly json: Buffer }
   | { readonly type: 'bad'; readonly reason: string }
   | { readonly type: 'empty' }
-  | { readonly type: 'refused'; readonly cause: 'tooLong' | 'tooMany' };
+  | { readonly type: 'rejected'; readonly cause: 'tooLong' | 'tooMany' };
 
 export class JsonBody {
   readonly #budget: Account;
@@ -70,15 +70,16 @@ export class JsonBody {
     // White space between values is not kept.
     if (!this.#scanner.started || chunk.length === 0) return { type: 'more' };
     if (this.#partialBytes + chunk.length > this.#valueBytesMax)
-      return this.#end({ type: 'refused', cause: 'tooLong' });
-    if (!this.#budget.acquire(chunk.length)) return this.#end({ type: 'refused', cause: 'tooMany' });
+      return this.#end({ type: 'rejected', cause: 'tooLong' });
+    if (!this.#budget.acquire(chunk.length)) return this.#end({ type: 'rejected', cause: 'tooMany' });
     this.#partial = (this.#partial ?? new InputBuffer()).add(chunk, 0, chunk.length);
     this.#partialBytes += chunk.length;
     return { type: 'more' };
   }
 
   #completeValue(last: Buffer): NextValue {
-    if (this.#partialBytes + last.length > this.#valueBytesMax) return this.#end({ type: 'refused', cause: 'tooLong' });
+    if (this.#partialBytes + last.length > this.#valueBytesMax)
+      return this.#end({ type: 'rejected', cause: 'tooLong' });
     const json = this.#partial?.add(last, 0, last.length).bytes ?? last;
     this.#release();
     return { type: 'value', json };

@@ -9,7 +9,7 @@ import { type Int, toBigInt } from '../../wire/int64.ts';
 import { jsonString } from './go-quote.ts';
 import type { JsonField, JsonMessage } from './schema.ts';
 
-/** Throws `answerTooLarge` if the JSON would exceed the size limit. */
+/** Throws `responseTooLarge` if the JSON would exceed the size limit. */
 export function protobufToJson(message: JsonMessage, bytes: Uint8Array): string {
   return formatMessage(message, message.type.decode(asBuffer(bytes)));
 }
@@ -38,7 +38,7 @@ function formatList(field: JsonField, values: readonly unknown[]): string | unde
 
 /** Returns `more`, or throws if appending it to `text` would exceed the size limit. */
 function checkLength(more: string, text: string): string {
-  if (text.length + more.length > jsonResponseCharsMax) throw rpcError('answerTooLarge');
+  if (text.length + more.length > jsonResponseCharsMax) throw rpcError('responseTooLarge');
   return more;
 }
 

@@ -3,7 +3,7 @@ import { responsePartBytes } from '../../../base/limits.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
 import { putCopy, putHalvesField, putLength } from './fields.ts';
-import { putBytesPrefix, putNumbers, putVersion, versionSize } from './version.ts';
+import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
 import { putVersionFast } from './version-fast-path.ts';
 
 /** Limits the fields per chunk, and so the time to encode it: 30,000 could fit otherwise. */
@@ -86,7 +86,7 @@ export class ChunkWriter {
     this.offset = putBytesPrefix(this.buffer, this.offset, 1, fields.keyLength);
     yield* this.#writeSplit(fields.keyLength, (from, to) => version.copyKey(this.buffer, this.offset, from, to));
     if (this.freeBytes < versionOverheadBytesMax) yield this.take();
-    this.offset = putBytesPrefix(this.buffer, putNumbers(this.buffer, this.offset, fields), 5, valueLength);
+    this.offset = putBytesPrefix(this.buffer, putRevisionFields(this.buffer, this.offset, fields), 5, valueLength);
     yield* this.#writeSplit(valueLength, (from, to) => version.copyValue(this.buffer, this.offset, from, to));
     if (this.freeBytes < versionOverheadBytesMax) yield this.take();
     this.offset = putHalvesField(this.buffer, this.offset, 6, fields.leaseHigh, fields.leaseLow);

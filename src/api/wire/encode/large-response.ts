@@ -37,8 +37,8 @@ export interface LazyMessages {
   readonly build: (index: number) => readonly Piece[];
 }
 
-/** Versions and fields whose sizes are added up in one step. */
-const sizesPerStep = 256;
+/** The numbers of versions and of pieces that are measured per step. */
+const versionsPerStep = 256;
 const piecesPerStep = 256;
 
 export class LargeResponse {
@@ -98,8 +98,8 @@ export class LargeResponse {
         }
       } else {
         const { length } = piece.found.versions;
-        for (let from = 0; from < length; from += sizesPerStep) {
-          size += versionsSize(piece.found, from, Math.min(from + sizesPerStep, length));
+        for (let from = 0; from < length; from += versionsPerStep) {
+          size += versionsSize(piece.found, from, Math.min(from + versionsPerStep, length));
           yield false;
         }
       }

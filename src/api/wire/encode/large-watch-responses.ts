@@ -12,11 +12,11 @@ import type { Outgoing } from '../transport.ts';
 import { lengthFieldSize, numberFieldSize, putNumberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
-import { eventsNumber, fragmentNumber, frameSize, type ResponseFrame } from './watch-responses.ts';
+import { eventsFieldNumber, fragmentFieldNumber, frameSize, type ResponseFrame } from './watch-responses.ts';
 
 const eventsPerStep = 128;
 const deleteTypeField = numberField(1, 1);
-const fragmentField = numberField(fragmentNumber, 1);
+const fragmentField = numberField(fragmentFieldNumber, 1);
 
 /**
  * Reads the events and builds their response, or none if there are no events. With `bytesMax`, the response is fragmented as by
@@ -85,9 +85,9 @@ function* buildResponse(
   fragment: boolean,
 ): Steps<LargeResponse> {
   const build = (index: number): readonly Piece[] => eventPieces(events, from + index);
-  const list = { field: eventsNumber, count: to - from, build };
-  const endingAt = (index: number): DeleteInfo | undefined => events.changes.at(from + index)?.deleteInfo;
-  const causes = frame.withCauses === true ? yield* encodeCauses(to - from, endingAt) : noCauses;
+  const list = { field: eventsFieldNumber, count: to - from, build };
+  const getDeleteInfo = (index: number): DeleteInfo | undefined => events.changes.at(from + index)?.deleteInfo;
+  const causes = frame.withCauses === true ? yield* encodeCauses(to - from, getDeleteInfo) : noCauses;
   return new LargeResponse([frame.header, frame.watchId, ...(fragment ? [fragmentField] : []), causes, list]);
 }
 

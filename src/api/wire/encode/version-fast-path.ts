@@ -34,14 +34,14 @@ export function fastVersionSize({ words }: Block, at: number, withValue: boolean
   const flags = (words[at + 2] as number) >>> 24;
   const keyLength = narrowKeyLength(words[at + 3] as number);
   const valueLength = withValue ? narrowValueLength(words[at + 3] as number) : 0;
-  const modSize = smallSize(words[at + 1] as number);
+  const modSize = smallFieldSize(words[at + 1] as number);
   const leaseAt = at + HEADER_WORDS;
-  const countsAt = leaseAt + (flags & FLAG.lease);
-  let size = smallSize(keyLength) + keyLength + modSize;
+  const countersAt = leaseAt + (flags & FLAG.lease);
+  let size = smallFieldSize(keyLength) + keyLength + modSize;
   if ((flags & FLAG.counters) === 0) size += modSize + 2;
-  else size += smallSize(words[countsAt] as number) + smallSize(words[countsAt + 2] as number);
-  if (valueLength > 0) size += smallSize(valueLength) + valueLength;
-  if (countsAt === leaseAt) return size;
+  else size += smallFieldSize(words[countersAt] as number) + smallFieldSize(words[countersAt + 2] as number);
+  if (valueLength > 0) size += smallFieldSize(valueLength) + valueLength;
+  if (countersAt === leaseAt) return size;
   return size + 1 + halvesSize((words[leaseAt + 1] as number) | 0, words[leaseAt] as number);
 }
 
@@ -67,34 +67,39 @@ export function putVersionFast(to: OutputBuffer, field: number, block: Block, at
   const flags = (words[at + 2] as number) >>> 24;
   const modRevision = (words[at + 1] as number) | 0;
   const leaseAt = at + HEADER_WORDS;
-  const countsAt = leaseAt + (flags & FLAG.lease);
-  const isCounted = (flags & FLAG.counters) !== 0;
-  const keyStart = 4 * (countsAt + (flags & FLAG.counters));
+  const countersAt = leaseAt + (flags & FLAG.lease);
+  const hasCounters = (flags & FLAG.counters) !== 0;
+  const keyStart = 4 * (countersAt + (flags & FLAG.counters));
   // The size is written last. It takes one byte or two.
   const isShort =
     length + overheadBytesMin < 0x80 &&
     (length + overheadBytesMax < 0x80 || fastVersionSize(block, at, withValue) < 0x80);
   const first = start + (isShort ? 2 : 3);
-  let end = putSmall(bytes, first, TAG.key, keyLength);
+  let end = putSmallField(bytes, first, TAG.key, keyLength);
   // This may copy up to three extra bytes, which is safe: blocks hold whole words, and the next fields overwrite them.
   for (let i = 0; i < keyLength; i += 4) view.setInt32(end + i, from.getInt32(keyStart + i, true), true);
-  end = putSmall(bytes, end + keyLength, TAG.createRevision, isCounted ? (words[countsAt] as number) | 0 : modRevision);
-  end = putSmall(bytes, end, TAG.modRevision, modRevision);
-  end = putSmall(bytes, end, TAG.version, isCounted ? (words[countsAt + 2] as number) | 0 : 1);
+  end = putSmallField(
+    bytes,
+    end + keyLength,
+    TAG.createRevision,
+    hasCounters ? (words[countersAt] as number) | 0 : modRevision,
+  );
+  end = putSmallField(bytes, end, TAG.modRevision, modRevision);
+  end = putSmallField(bytes, end, TAG.version, hasCounters ? (words[countersAt + 2] as number) | 0 : 1);
   if (valueLength > 0)
-    end = copyWords(from, keyStart + keyLength, valueLength, view, putSmall(bytes, end, TAG.value, valueLength));
-  if (countsAt > leaseAt) {
+    end = copyWords(from, keyStart + keyLength, valueLength, view, putSmallField(bytes, end, TAG.value, valueLength));
+  if (countersAt > leaseAt) {
     bytes[end] = TAG.lease;
     end = putHalves(bytes, end + 1, (words[leaseAt + 1] as number) | 0, (words[leaseAt] as number) | 0);
   }
-  putSmall(bytes, start, (field << 3) | bytesType, end - first);
+  putSmallField(bytes, start, (field << 3) | bytesType, end - first);
   return end;
 }
 
 function isFastPath(words: Uint32Array, at: number): boolean {
-  const third = words[at + 2] as number;
-  if ((third & SLOW_PATH_MASK) !== 0 || ((words[at + 1] as number) | 0) <= 0) return false;
-  const flags = third >>> 24;
+  const flagsWord = words[at + 2] as number;
+  if ((flagsWord & SLOW_PATH_MASK) !== 0 || ((words[at + 1] as number) | 0) <= 0) return false;
+  const flags = flagsWord >>> 24;
   if (narrowKeyLength(words[at + 3] as number) === 0) return false;
   return (flags & FLAG.counters) === 0 || areSmall(words, at + HEADER_WORDS + (flags & FLAG.lease));
 }
@@ -106,12 +111,12 @@ function areSmall(words: Uint32Array, at: number): boolean {
 }
 
 /** Returns the size of a tag and a varint from 1 to 2^31 - 1. Multiplying by 37 / 256 divides the bit count by 7. */
-export function smallSize(value: number): number {
+export function smallFieldSize(value: number): number {
   return 2 + (((31 - Math.clz32(value)) * 37) >>> 8);
 }
 
 /** Writes a tag and such a varint, and returns the end offset. */
-function putSmall(bytes: Uint8Array, start: number, tag: number, value: number): number {
+function putSmallField(bytes: Uint8Array, start: number, tag: number, value: number): number {
   let offset = start + 1;
   let rest = value;
   bytes[start] = tag;

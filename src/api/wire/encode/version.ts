@@ -11,7 +11,7 @@ import {
   putLength,
   putNumberField,
 } from './fields.ts';
-import { fastVersionSize, smallSize } from './version-fast-path.ts';
+import { fastVersionSize, smallFieldSize } from './version-fast-path.ts';
 
 /** Scratch space for the version being measured or written. It must not be relied on across a yield. */
 const fields = new VersionFields();
@@ -19,7 +19,7 @@ const fields = new VersionFields();
 /** Size of the field that holds a version. */
 export function versionFieldSize(version: KeyVersion, withValue: boolean): number {
   const size = fastVersionSize(version.block, version.at, withValue);
-  return size > 0 ? smallSize(size) + size : lengthFieldSize(versionSize(fields.read(version), withValue));
+  return size > 0 ? smallFieldSize(size) + size : lengthFieldSize(versionSize(fields.read(version), withValue));
 }
 
 export function versionSize(source: VersionFields, withValue: boolean): number {
@@ -46,7 +46,7 @@ export function putVersion(
   if (keyLength + (withValue ? valueLength : 0) > wordCopyBytesMax) return putFields(bytes, offset, version, withValue);
   const from = version.block.view;
   offset = copyWords(from, keyStart, keyLength, view, putBytesPrefix(bytes, offset, 1, keyLength));
-  offset = putNumbers(bytes, offset, fields);
+  offset = putRevisionFields(bytes, offset, fields);
   if (withValue)
     offset = copyWords(from, keyStart + keyLength, valueLength, view, putBytesPrefix(bytes, offset, 5, valueLength));
   return putHalvesField(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
@@ -71,7 +71,11 @@ export function encodeSingleKeyResponse(
 
 /** Writes the KeyValue fields of a version, which must already have been read into `fields`. */
 function putFields(bytes: Buffer, start: number, version: KeyVersion, withValue: boolean): number {
-  let offset = putNumbers(bytes, version.copyKey(bytes, putBytesPrefix(bytes, start, 1, fields.keyLength)), fields);
+  let offset = putRevisionFields(
+    bytes,
+    version.copyKey(bytes, putBytesPrefix(bytes, start, 1, fields.keyLength)),
+    fields,
+  );
   if (withValue) offset = version.copyValue(bytes, putBytesPrefix(bytes, offset, 5, fields.valueLength));
   return putHalvesField(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
 }
@@ -84,7 +88,7 @@ export function putBytesPrefix(bytes: Buffer, offset: number, field: number, len
   return length === 0 ? offset : putLength(bytes, offset, field, length);
 }
 
-export function putNumbers(bytes: Buffer, start: number, source: VersionFields): number {
+export function putRevisionFields(bytes: Buffer, start: number, source: VersionFields): number {
   let offset = putNumberField(bytes, start, 2, source.createRevision);
   offset = putNumberField(bytes, offset, 3, source.modRevision);
   return putNumberField(bytes, offset, 4, source.version);

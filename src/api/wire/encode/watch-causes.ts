@@ -1,12 +1,12 @@
 /**
  * Encodes the two fields that `leasehold.v1.Watch` adds to etcd's WatchResponse: for each event, why its key was deleted and which lease
- * ended. They are omitted if no event of the response has a cause.
+ * expired or was revoked. They are omitted if no event of the response has a cause.
  */
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
 import { bytesType, halvesSize, putHalves, putVarint, splitInt64 } from './fields.ts';
 
-const [causesNumber, endedLeasesNumber] = [100, 101];
+const [causesFieldNumber, endedLeasesFieldNumber] = [100, 101];
 /** Maximum size of both fields per event. */
 export const causeBytesMax = 11;
 const prefixBytes = 2 * (2 + 4);
@@ -14,25 +14,28 @@ const eventsPerStep = 2_048;
 export const noCauses = new Uint8Array(0);
 
 /** Encodes both fields for `count` events, in steps. */
-export function* encodeCauses(count: number, endingAt: (index: number) => DeleteInfo | undefined): Steps<Uint8Array> {
+export function* encodeCauses(
+  count: number,
+  getDeleteInfo: (index: number) => DeleteInfo | undefined,
+): Steps<Uint8Array> {
   const pauses = new PauseCounter(eventsPerStep);
   let hasCause = false;
   let leasesSize = 0;
   for (let i = 0; i < count; i++) {
-    const ending = endingAt(i);
-    hasCause ||= ending !== undefined;
-    const { hi, lo } = splitInt64(ending?.lease ?? 0n);
+    const deleteInfo = getDeleteInfo(i);
+    hasCause ||= deleteInfo !== undefined;
+    const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
     leasesSize += halvesSize(hi, lo);
     if (pauses.due()) yield false;
   }
   if (!hasCause) return noCauses;
   const bytes = new Uint8Array(prefixBytes + count + leasesSize);
-  let offset = putPrefix(bytes, 0, causesNumber, count);
-  let leaseOffset = putPrefix(bytes, offset + count, endedLeasesNumber, leasesSize);
+  let offset = putPrefix(bytes, 0, causesFieldNumber, count);
+  let leaseOffset = putPrefix(bytes, offset + count, endedLeasesFieldNumber, leasesSize);
   for (let i = 0; i < count; i++) {
-    const ending = endingAt(i);
-    bytes[offset++] = ending?.cause ?? 0;
-    const { hi, lo } = splitInt64(ending?.lease ?? 0n);
+    const deleteInfo = getDeleteInfo(i);
+    bytes[offset++] = deleteInfo?.cause ?? 0;
+    const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
     leaseOffset = putHalves(bytes, leaseOffset, hi, lo);
     if (pauses.due()) yield false;
   }

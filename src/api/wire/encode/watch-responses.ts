@@ -13,8 +13,8 @@ import { halvesFieldSize, putCopy, putHalvesField, putNumberField, splitInt64 } 
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
-/** Events of one pull, encoded as WatchResponse's fields `events`, with tags and lengths. */
-export class EventRun {
+/** The events of one pull, each encoded as an `events` field of WatchResponse with its tag and length. */
+export class EncodedEvents {
   readonly events: readonly EventView[];
   /** One for each event. */
   readonly pieces: readonly Uint8Array[];
@@ -57,7 +57,7 @@ export class EventRun {
   }
 }
 
-const noEvents = new EventRun([], []);
+const noEvents = new EncodedEvents([], []);
 /** With more entries, the cache would outlive V8's young generation. */
 const cachedEventsMax = 4_096;
 
@@ -84,12 +84,12 @@ export class EventCache {
   }
 
   /** Encodes the events of a pull. Watchers that got the same list from the hub share the result. */
-  run(events: readonly EventView[]): EventRun {
+  run(events: readonly EventView[]): EncodedEvents {
     if (events === this.#lastEvents) {
       this.#lastRun.join();
       return this.#lastRun;
     }
-    const run = new EventRun(
+    const run = new EncodedEvents(
       events.map((event) => this.#encodeEvent(event)),
       events,
     );
@@ -102,7 +102,7 @@ export class EventCache {
   #encodeEvent(event: EventView): Uint8Array {
     const cached = this.#cache.get(event);
     if (cached !== undefined) return cached;
-    const bytes = encodeEventField(eventsNumber, event);
+    const bytes = encodeEventField(eventsFieldNumber, event);
     this.#encoded++;
     if (this.#cachedBytes + bytes.length > this.#cachedBytesMax || this.#encoded % cachedEventsMax === 0) {
       // Clearing the whole cache is cheap: old events are not needed again, and recent ones are quickly re-encoded.
@@ -123,7 +123,7 @@ export type FieldBytes = Uint8Array;
 export function watchIdField(id: bigint): FieldBytes {
   const { hi, lo } = splitInt64(id);
   const bytes = new Uint8Array(halvesFieldSize(hi, lo));
-  putHalvesField(bytes, 0, watchIdNumber, hi, lo);
+  putHalvesField(bytes, 0, watchIdFieldNumber, hi, lo);
   return bytes;
 }
 
@@ -140,20 +140,20 @@ export interface ResponseFrame {
 /** A response that is not yet written, with the events `[from, to)` of a run. */
 interface PendingResponse {
   readonly frame: ResponseFrame;
-  readonly run: EventRun;
+  readonly run: EncodedEvents;
   readonly from: number;
   readonly to: number;
   readonly fragment: boolean;
   readonly causes: FieldBytes;
 }
 
-const watchIdNumber = 2;
-export const fragmentNumber = 7;
-export const eventsNumber = 11;
+const watchIdFieldNumber = 2;
+export const fragmentFieldNumber = 7;
+export const eventsFieldNumber = 11;
 
-/** Responses of one stream that go out together. */
+/** Collects the responses of one stream so that they are sent together. */
 export class WatchResponses {
-  #parts: PendingResponse[] = [];
+  #pending: PendingResponse[] = [];
   #bytes = 0;
 
   /** The size of the pending responses, including their gRPC prefixes. */
@@ -162,15 +162,15 @@ export class WatchResponses {
   }
 
   /** Adds one response with all events of the run. */
-  add(frame: ResponseFrame, run: EventRun): void {
+  add(frame: ResponseFrame, run: EncodedEvents): void {
     this.#add(frame, run, 0, run.pieces.length, false, run.bytes);
   }
 
   /**
-   * Adds the response split as in etcd (v3rpc/watch.go): whole if it is smaller than `bytesMax` or has one event. Otherwise each part takes
-   * events while it stays below, at least one, and all but the last are marked.
+   * Adds a response, fragmented as in etcd (v3rpc/watch.go). It stays whole if it is smaller than `bytesMax` or has one event. Otherwise
+   * each fragment takes as many events as keep it below that size, but at least one. All but the last have `fragment` set.
    */
-  addFragmented(frame: ResponseFrame, run: EventRun, bytesMax: number): void {
+  addFragmented(frame: ResponseFrame, run: EncodedEvents, bytesMax: number): void {
     const { pieces } = run;
     const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
     if (frameSize(frame, false) + run.bytes + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
@@ -191,22 +191,29 @@ export class WatchResponses {
     this.#add(frame, run, from, pieces.length, false, partBytes);
   }
 
-  /** Writes all responses; undefined if there are none. */
+  /** Encodes and removes the pending responses. Returns undefined if there are none. */
   take(): FramedMessages | undefined {
-    if (this.#parts.length === 0) return undefined;
+    if (this.#pending.length === 0) return undefined;
     let sharedBytes = 0;
-    for (const part of this.#parts) sharedBytes += sharedEvents(part)?.length ?? 0;
+    for (const response of this.#pending) sharedBytes += sharedEvents(response)?.length ?? 0;
     const messages = new FramedMessages(this.#bytes - sharedBytes);
-    for (const part of this.#parts) putResponse(messages, part);
-    this.#parts = [];
+    for (const response of this.#pending) putResponse(messages, response);
+    this.#pending = [];
     this.#bytes = 0;
     return messages;
   }
 
-  #add(frame: ResponseFrame, run: EventRun, from: number, to: number, fragment: boolean, eventBytes: number): void {
-    const endingAt = (index: number): DeleteInfo | undefined => run.events[from + index]?.deleteInfo;
-    const causes = frame.withCauses === true ? runToCompletion(encodeCauses(to - from, endingAt)) : noCauses;
-    this.#parts.push({ frame, run, from, to, fragment, causes });
+  #add(
+    frame: ResponseFrame,
+    run: EncodedEvents,
+    from: number,
+    to: number,
+    fragment: boolean,
+    eventBytes: number,
+  ): void {
+    const getDeleteInfo = (index: number): DeleteInfo | undefined => run.events[from + index]?.deleteInfo;
+    const causes = frame.withCauses === true ? runToCompletion(encodeCauses(to - from, getDeleteInfo)) : noCauses;
+    this.#pending.push({ frame, run, from, to, fragment, causes });
     this.#bytes += grpcPrefixBytes + frameSize(frame, fragment) + causes.length + eventBytes;
   }
 }
@@ -220,14 +227,14 @@ function sharedEvents({ run, from, to }: PendingResponse): Uint8Array | undefine
   return run.bytes >= sharedBytesMin && to - from === run.pieces.length ? run.joined : undefined;
 }
 
-function putResponse(messages: FramedMessages, part: PendingResponse): void {
-  const { frame, run, from, to, fragment, causes } = part;
+function putResponse(messages: FramedMessages, response: PendingResponse): void {
+  const { frame, run, from, to, fragment, causes } = response;
   const { bytes } = messages;
   let offset = putCopy(bytes, messages.offset, frame.header);
   offset = putCopy(bytes, offset, frame.watchId);
-  if (fragment) offset = putNumberField(bytes, offset, fragmentNumber, 1);
+  if (fragment) offset = putNumberField(bytes, offset, fragmentFieldNumber, 1);
   offset = putCopy(bytes, offset, causes);
-  const shared = sharedEvents(part);
-  if (shared !== undefined) messages.closeWith(offset, shared);
-  else messages.close(run.put(bytes, offset, from, to));
+  const shared = sharedEvents(response);
+  if (shared !== undefined) messages.endMessageWith(offset, shared);
+  else messages.endMessage(run.put(bytes, offset, from, to));
 }

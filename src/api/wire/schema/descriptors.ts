@@ -1,5 +1,5 @@
 /** Descriptors of the files in `proto/`, for server reflection. */
-import { declared } from './protos.ts';
+import { loadProtos } from './protos.ts';
 
 /** One file: its encoded `google.protobuf.FileDescriptorProto`, and the files whose types it names. */
 export interface FileDescriptor {
@@ -18,7 +18,7 @@ export interface Descriptors {
 
 /** Returns the descriptors of all files. They are rebuilt on every call, so cache the result. */
 export function describeProtos(): Descriptors {
-  const { files, symbols, messages } = declared('descriptors');
+  const { files, symbols, messages } = loadProtos('descriptors');
   return {
     files: new Map(files.map((file) => [file.path, { ...file, encoded: Buffer.from(file.encoded, 'base64') }])),
     symbols: new Map(Object.entries(symbols)),

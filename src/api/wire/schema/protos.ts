@@ -6,7 +6,7 @@ import { type Protos, readProtoFiles } from './proto-files.ts';
 
 let cached: Protos | undefined;
 
-export function declared<Part extends keyof Protos>(part: Part): Protos[Part] {
+export function loadProtos<Part extends keyof Protos>(part: Part): Protos[Part] {
   cached ??= readProtoFiles();
   return cached[part];
 }

@@ -3,7 +3,7 @@ import { leaseTtlSecondsMax, requestBytesMax, streamsPerConnectionMax, txnOpsMax
 import { type MemberFlag, namesAndAliases, used } from './definition.ts';
 import { gateFlags } from './feature-gates.ts';
 import { securityFlags } from './security.ts';
-import { etcdFlags } from './unsupported.ts';
+import { unsupportedFlags } from './unsupported.ts';
 
 const usedFlags: readonly MemberFlag[] = [
   used('name', 'default', 'Name of this member'),
@@ -129,7 +129,7 @@ const usedFlags: readonly MemberFlag[] = [
 ];
 
 /** All tables together. */
-export const memberFlags: readonly MemberFlag[] = [...usedFlags, ...gateFlags, ...etcdFlags, ...securityFlags];
+export const memberFlags: readonly MemberFlag[] = [...usedFlags, ...gateFlags, ...unsupportedFlags, ...securityFlags];
 
 const byName = new Map(memberFlags.flatMap((flag) => namesAndAliases(flag).map((name) => [name, flag] as const)));
 

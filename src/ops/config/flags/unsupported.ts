@@ -7,9 +7,9 @@ import { type MemberFlag, unused } from './definition.ts';
 const off: readonly string[] = ['false'];
 const on: readonly string[] = ['true'];
 
-const storage = 'leasehold uses a different storage engine';
-const compared = 'members always compare their states';
-const proxy = 'there is no proxy';
+const otherStorageEngine = 'leasehold uses a different storage engine';
+const alwaysCompared = 'members always compare their states';
+const noProxy = 'there is no proxy';
 const noV2 = 'there is no v2 API';
 
 const storageFlags: readonly MemberFlag[] = [
@@ -20,11 +20,14 @@ const storageFlags: readonly MemberFlag[] = [
   }),
   ...unused('warned', 'the log is truncated by size', 'experimental-snapshot-catch-up-entries', { harmless: ['5000'] }),
   ...unused('warned', 'the log is kept under --data-dir', 'wal-dir'),
-  ...unused('warned', storage, 'max-snapshots max-wals', { harmless: ['5'] }),
-  ...unused('warned', storage, 'backend-batch-interval', { kind: 'duration', harmless: ['0', '0s'] }),
-  ...unused('warned', storage, 'backend-batch-limit', { harmless: ['0'] }),
-  ...unused('warned', storage, 'backend-bbolt-freelist-type', { experimental: true, harmless: ['map'] }),
-  ...unused('warned', storage, 'bootstrap-defrag-threshold-megabytes', { experimental: true, harmless: ['0'] }),
+  ...unused('warned', otherStorageEngine, 'max-snapshots max-wals', { harmless: ['5'] }),
+  ...unused('warned', otherStorageEngine, 'backend-batch-interval', { kind: 'duration', harmless: ['0', '0s'] }),
+  ...unused('warned', otherStorageEngine, 'backend-batch-limit', { harmless: ['0'] }),
+  ...unused('warned', otherStorageEngine, 'backend-bbolt-freelist-type', { experimental: true, harmless: ['map'] }),
+  ...unused('warned', otherStorageEngine, 'bootstrap-defrag-threshold-megabytes', {
+    experimental: true,
+    harmless: ['0'],
+  }),
   ...unused('warned', 'memory is not locked', 'memory-mlock', {
     kind: 'switch',
     experimental: true,
@@ -39,12 +42,16 @@ const storageFlags: readonly MemberFlag[] = [
     experimental: true,
     harmless: ['0', '0s', '10ms'],
   }),
-  ...unused('warned', compared, 'corrupt-check-time', {
+  ...unused('warned', alwaysCompared, 'corrupt-check-time', {
     kind: 'duration',
     experimental: true,
     harmless: ['0', '0s'],
   }),
-  ...unused('warned', compared, 'compact-hash-check-time', { kind: 'duration', experimental: true, harmless: ['1m'] }),
+  ...unused('warned', alwaysCompared, 'compact-hash-check-time', {
+    kind: 'duration',
+    experimental: true,
+    harmless: ['1m'],
+  }),
   ...unused('warned', 'data is always synced', 'unsafe-no-fsync', { kind: 'switch', harmless: off }),
 ];
 
@@ -77,12 +84,12 @@ const clusterFlags: readonly MemberFlag[] = [
   }),
   ...unused('warned', 'it applies only to --discovery', 'discovery-proxy'),
   ...unused('warned', 'it applies only to --discovery', 'discovery-fallback', { harmless: ['exit', 'proxy'] }),
-  ...unused('rejected', proxy, 'proxy', { harmless: ['off'] }),
-  ...unused('warned', proxy, 'proxy-failure-wait', { harmless: ['5000'] }),
-  ...unused('warned', proxy, 'proxy-refresh-interval', { harmless: ['30000'] }),
-  ...unused('warned', proxy, 'proxy-dial-timeout', { harmless: ['1000'] }),
-  ...unused('warned', proxy, 'proxy-write-timeout', { harmless: ['5000'] }),
-  ...unused('warned', proxy, 'proxy-read-timeout', { harmless: ['0'] }),
+  ...unused('rejected', noProxy, 'proxy', { harmless: ['off'] }),
+  ...unused('warned', noProxy, 'proxy-failure-wait', { harmless: ['5000'] }),
+  ...unused('warned', noProxy, 'proxy-refresh-interval', { harmless: ['30000'] }),
+  ...unused('warned', noProxy, 'proxy-dial-timeout', { harmless: ['1000'] }),
+  ...unused('warned', noProxy, 'proxy-write-timeout', { harmless: ['5000'] }),
+  ...unused('warned', noProxy, 'proxy-read-timeout', { harmless: ['0'] }),
 ];
 
 const clientFlags: readonly MemberFlag[] = [
@@ -152,7 +159,7 @@ const obsoleteFlags: readonly MemberFlag[] = unused(
   { kind: 'obsolete' },
 );
 
-export const etcdFlags: readonly MemberFlag[] = [
+export const unsupportedFlags: readonly MemberFlag[] = [
   ...storageFlags,
   ...clusterFlags,
   ...clientFlags,

@@ -1,6 +1,6 @@
 /**
- * The key versions that exist at one point in time, without a copy of them. Blocks are append-only except for the `freed` flag, so it is
- * enough to keep the blocks, their lengths, and which versions were freed later.
+ * A point-in-time view of all key versions that does not copy them. Blocks are append-only except for the `freed` flag, so it is enough to
+ * record the blocks, their lengths, and which versions were freed later.
  */
 import { type Block, FIRST_WORD, FLAG, flagsAt, wordsAt } from './block.ts';
 import { KeyVersion } from './key-version.ts';
@@ -16,7 +16,7 @@ interface Run {
 
 export class BlocksSnapshot {
   readonly #ends = new Map<Block, number>();
-  /** One bit for each pair of words. */
+  /** For each block, a bitmap of the versions freed since the snapshot, with one bit per pair of words. */
   readonly #freedLater = new Map<Block, Uint8Array>();
 
   constructor(blocks: readonly (Block | undefined)[]) {

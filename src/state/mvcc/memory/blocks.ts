@@ -29,11 +29,11 @@ export class Blocks {
   readonly snapshots = new Set<BlocksSnapshot>();
   /** Indexed by block number. Unused numbers are undefined. */
   readonly #blocks: (Block | undefined)[] = [];
-  readonly #unused: number[] = [];
+  readonly #freeNumbers: number[] = [];
   /** Numbers of blocks that are mostly freed. */
   readonly #sparse = new Set<number>();
   /** Number of the block being appended to, or -1. */
-  #open = -1;
+  #openNumber = -1;
   #bytes = 0;
   readonly #scratch = new BufferView(Buffer.alloc(wordCopyBytesMax));
   readonly #blockBytesMin: number;
@@ -54,7 +54,7 @@ export class Blocks {
 
   /** Remaining address space, minus a reserve for defragmentation and in-flight writes. */
   get availableBytes(): number {
-    return (blocksMax * 0.875 - this.#blocks.length + this.#unused.length) * blockBytesMax;
+    return (blocksMax * 0.875 - this.#blocks.length + this.#freeNumbers.length) * blockBytesMax;
   }
 
   at(address: VersionAddress): KeyVersion {
@@ -83,7 +83,7 @@ export class Blocks {
 
   /** Registers a block, which may already contain versions, and returns its number. */
   adopt(block: Block): number {
-    const number = this.#unused.pop() ?? this.#blocks.length;
+    const number = this.#freeNumbers.pop() ?? this.#blocks.length;
     assert(number < blocksMax, 'S5: a member holds at most 32 GiB of keys and small values');
     this.#blocks[number] = block;
     this.#bytes += block.bytes.length;
@@ -110,7 +110,7 @@ export class Blocks {
   /** Returns the number of a mostly free block, if any. The caller must move its versions and drop it. */
   nextSparse(): number | undefined {
     const [number] = this.#sparse;
-    if (number === this.#open) this.#open = -1;
+    if (number === this.#openNumber) this.#openNumber = -1;
     return number;
   }
 
@@ -148,25 +148,25 @@ export class Blocks {
   /** Releases a block whose versions are all freed. Readers may still hold it. */
   drop(number: number): void {
     const block = this.#blocks[number] as Block;
-    assert(block.usedBytes === 0 && number !== this.#open, 'K6: only an empty block is dropped');
+    assert(block.usedBytes === 0 && number !== this.#openNumber, 'K6: only an empty block is dropped');
     this.#bytes -= block.bytes.length;
     this.releasedBytes += block.bytes.length;
     this.#blocks[number] = undefined;
-    this.#unused.push(number);
+    this.#freeNumbers.push(number);
     this.#sparse.delete(number);
   }
 
   /** Returns the number of a block with space for `words`, allocating one if needed. */
   #blockWithSpace(words: number): number {
     // A negative index would permanently deoptimize this access.
-    const open = this.#open < 0 ? undefined : this.#blocks[this.#open];
-    if (open !== undefined && open.end + words <= open.words.length) return this.#open;
+    const open = this.#openNumber < 0 ? undefined : this.#blocks[this.#openNumber];
+    if (open !== undefined && open.end + words <= open.words.length) return this.#openNumber;
     const bytes = Math.min(blockBytesMax, Math.max(this.#blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
     // A large version gets its own block, so that the open block is not closed while mostly empty.
     const isDedicated = words * 4 > bytes / 4;
     const block = new Block(allocBlockMemory(isDedicated ? (FIRST_WORD + words) * 4 : bytes));
     const number = this.adopt(block);
-    if (!isDedicated) this.#open = number;
+    if (!isDedicated) this.#openNumber = number;
     return number;
   }
 }

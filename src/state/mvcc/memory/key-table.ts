@@ -22,7 +22,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   /** The `NumberLists` handle of each key's older versions. For a free slot, the next free slot plus 1. */
   readonly #older = new Int32Column();
   readonly #lists = new NumberLists();
-  #free = 0;
+  #freeHead = 0;
   #slotCount = 0;
   #keyCount = 0;
   /** The space needed to write a tombstone for every key. */
@@ -42,9 +42,9 @@ export class KeyTable implements SlotKeys, KeyMatcher {
 
   /** Allocates a slot. The caller must add a version immediately. */
   newSlot(): KeySlot {
-    if (this.#free === 0) return this.#slotCount++;
-    const slot = this.#free - 1;
-    this.#free = this.#older.get(slot);
+    if (this.#freeHead === 0) return this.#slotCount++;
+    const slot = this.#freeHead - 1;
+    this.#freeHead = this.#older.get(slot);
     this.#older.set(slot, 0);
     return slot;
   }
@@ -105,9 +105,9 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   /** Adds the newest version of a key. */
   add(slot: KeySlot, content: VersionContent): VersionAddress {
     const address = this.blocks.add(slot, content);
-    const before = this.#newestAddress(slot);
-    if (before === 0) this.#countKey(content.key.length, 1);
-    else this.addOlder(slot, before);
+    const previous = this.#newestAddress(slot);
+    if (previous === 0) this.#countKey(content.key.length, 1);
+    else this.addOlder(slot, previous);
     this.#newest.set(slot, address);
     return address;
   }
@@ -140,14 +140,14 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   removeOldest(slot: KeySlot, count: number): void {
     for (let i = 0; i < count; i++) this.blocks.free(this.#addressAt(slot, i));
     const older = this.#older.get(slot);
-    const listed = Math.min(count, this.#lists.length(older));
-    if (listed > 0) this.#older.set(slot, this.#lists.dropFirst(older, listed));
-    if (listed === count) return;
-    assert(listed === count - 1, 'K6: count does not exceed the number of versions');
+    const olderCount = Math.min(count, this.#lists.length(older));
+    if (olderCount > 0) this.#older.set(slot, this.#lists.dropFirst(older, olderCount));
+    if (olderCount === count) return;
+    assert(olderCount === count - 1, 'K6: count does not exceed the number of versions');
     this.#countKey(this.newest(slot).keyLength, -1);
     this.#newest.set(slot, 0);
-    this.#older.set(slot, this.#free);
-    this.#free = slot + 1;
+    this.#older.set(slot, this.#freeHead);
+    this.#freeHead = slot + 1;
   }
 
   /** Updates the address of a version that has been moved. */

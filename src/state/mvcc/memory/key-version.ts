@@ -42,7 +42,7 @@ export interface VersionContent {
   readonly lease: LeaseId;
 }
 
-const HIGH = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 
 /** Immutable, and remains readable after the store has removed it. A tombstone has `version` 0. */
 export class KeyVersion {
@@ -62,7 +62,7 @@ export class KeyVersion {
 
   get modRevision(): number {
     const high = this.#word(2) & 0xff_ffff;
-    return high === 0 ? this.#word(1) : high * HIGH + this.#word(1);
+    return high === 0 ? this.#word(1) : high * TWO_POW_32 + this.#word(1);
   }
 
   get sub(): number {
@@ -201,6 +201,6 @@ export class KeyVersion {
 
   #uint64(index: number): number {
     const high = this.#word(index + 1);
-    return high === 0 ? this.#word(index) : high * HIGH + this.#word(index);
+    return high === 0 ? this.#word(index) : high * TWO_POW_32 + this.#word(index);
   }
 }

@@ -5,7 +5,7 @@
 import { FLAG, HEADER_WORDS, keyLengthAt, keyStartAt, valueLengthAt } from './block.ts';
 import type { KeyVersion } from './key-version.ts';
 
-const HIGH = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 
 export class VersionFields {
   createRevision = 0;
@@ -45,5 +45,5 @@ export class VersionFields {
 }
 
 function fromHalves(low: number, high: number): number {
-  return high === 0 ? low : high * HIGH + low;
+  return high === 0 ? low : high * TWO_POW_32 + low;
 }

@@ -21,7 +21,7 @@ import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts'
 
 type HeaderFields = Pick<VersionContent, 'modRevision' | 'sub' | 'createRevision' | 'version'>;
 
-const HIGH = 2 ** 32;
+const TWO_POW_32 = 2 ** 32;
 /** Larger values are stored out of line. */
 const inlineBytesMax = 128 * 1024;
 
@@ -106,14 +106,14 @@ function writeHeader(
   const { words, end: at } = block;
   const { modRevision, sub } = fields;
   words[at + 1] = modRevision;
-  words[at + 2] = ((flags << 24) | Math.floor(modRevision / HIGH)) >>> 0;
+  words[at + 2] = ((flags << 24) | Math.floor(modRevision / TWO_POW_32)) >>> 0;
   words[at + 3] = (flags & FLAG.wide) === 0 ? narrowWord(keyLength, valueLength, sub) : keyLength;
   let next = at + HEADER_WORDS + (flags & FLAG.lease);
   if ((flags & FLAG.counters) !== 0) {
     words[next++] = fields.createRevision;
-    words[next++] = Math.floor(fields.createRevision / HIGH);
+    words[next++] = Math.floor(fields.createRevision / TWO_POW_32);
     words[next++] = fields.version;
-    words[next++] = Math.floor(fields.version / HIGH);
+    words[next++] = Math.floor(fields.version / TWO_POW_32);
   }
   if ((flags & FLAG.wide) !== 0) {
     words[next++] = valueLength;

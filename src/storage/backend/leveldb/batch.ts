@@ -18,14 +18,14 @@ export type LevelSnapshot = ReturnType<Database['snapshot']>;
 type Batch = ReturnType<Database['batch']>;
 
 /** Methods that the types of `level` lack, as they also cover other stores. */
-interface Native {
+interface NativeMethods {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
   getProperty(name: string): string;
 }
 
-export function asNative(store: Database): Native {
+export function asNative(store: Database): NativeMethods {
   assert('compactRange' in store && 'getProperty' in store, 'backend: the store is classic-level');
-  return store as Native;
+  return store as NativeMethods;
 }
 
 /** The size of each write of a split batch. */

@@ -20,10 +20,10 @@ interface MetaVersion {
 }
 
 /** LevelDB's code for a deletion. */
-const deletion = 0;
+const deletionKind = 0;
 const batchHeaderBytes = 12;
-/** Enough of a table for its first entry, if members have short names. */
-const startBytes = 64 * 1024;
+/** This much of a table contains its first entry, unless the member list is unusually large. */
+const prefixBytes = 64 * 1024;
 const metaKey = Uint8Array.of(0);
 
 /** The current meta record; undefined if it is missing or unreadable. Throws file system errors. */
@@ -51,7 +51,7 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
   const file = await open(path, 'r');
   try {
     const { size } = await file.stat();
-    for (const length of [startBytes, size]) {
+    for (const length of [prefixBytes, size]) {
       const bytes = Buffer.alloc(Math.min(length, size));
       await file.read(bytes, 0, bytes.length, 0);
       const reader = new VarintReader(bytes, 0, bytes.length);
@@ -62,7 +62,7 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
       const value = reader.bytes(valueBytes);
       if (key === undefined || key[0] !== 0) return [];
       const sequence = key.readUIntLE(metaKey.length + 1, 6);
-      if (key[metaKey.length] === deletion) return [{ sequence, value: undefined }];
+      if (key[metaKey.length] === deletionKind) return [{ sequence, value: undefined }];
       if (value !== undefined) return [{ sequence, value }];
     }
     return [];
@@ -81,8 +81,8 @@ function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
     for (; !reader.finished; sequence++) {
       const kind = reader.bytes(1)?.[0];
       const key = reader.bytes(reader.varint());
-      const value = kind === deletion ? undefined : reader.bytes(reader.varint());
-      if (key === undefined || (kind !== deletion && value === undefined)) return versions;
+      const value = kind === deletionKind ? undefined : reader.bytes(reader.varint());
+      if (key === undefined || (kind !== deletionKind && value === undefined)) return versions;
       if (key.length === metaKey.length && key[0] === 0) versions.push({ sequence, value });
       yield valueCost(value?.length ?? 0);
     }

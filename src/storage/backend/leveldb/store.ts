@@ -10,7 +10,7 @@ import { backendScanRecordsMax } from '../../../base/limits.ts';
 import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
 import type { BackendBatch, BackendRecord } from '../../format/backend.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
-import type { ExpectedStore } from '../../scrub/level-metadata.ts';
+import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
 import {
   asNative,
   type Database,
@@ -30,16 +30,16 @@ export interface LevelStoreHook {
 }
 
 /** A consistent view of the backend, without later writes. Close it: LevelDB keeps old files for it until then. */
-export interface BackendSnapshot<Piece = BackendRecord> {
+export interface BackendSnapshot<Item = BackendRecord> {
   /** All records in key order, in chunks of limited size. One reader at a time. */
-  chunks(): AsyncIterable<Piece[]>;
+  chunks(): AsyncIterable<Item[]>;
   close(): Promise<void>;
 }
 
 /** Upper bound on the record families; a key begins with its family's number. */
 const familiesMax = 16;
 /** If the list of tables is still outdated after this many attempts, LevelDB reads the tables instead. */
-const listTriesMax = 10;
+const listAttemptsMax = 10;
 
 type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
 
@@ -50,19 +50,19 @@ export class LevelStore {
   readonly #directoryHandle: DirectoryHandle;
   readonly #hook: LevelStoreHook | undefined;
   /** The write in flight. Never rejects. */
-  #outstanding: Promise<void> | undefined;
+  #pendingWrite: Promise<void> | undefined;
   /** The state that readers see while a batch is written in parts. */
   #preBatchSnapshot: SharedSnapshot | undefined;
   /** Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table when it opens. */
   #isInTables = true;
   /** The end of LevelDB's newest log. Unknown around a manual compaction, which starts an empty one. */
   #lastWritten: Uint8Array | undefined;
-  #compactions = 0;
+  #activeCompactions = 0;
 
-  private constructor(store: Database, directory: string, names: DirectoryHandle, hook: LevelStoreHook | undefined) {
+  private constructor(store: Database, directory: string, handle: DirectoryHandle, hook: LevelStoreHook | undefined) {
     this.#store = store;
     this.#directory = directory;
-    this.#directoryHandle = names;
+    this.#directoryHandle = handle;
     this.#hook = hook;
   }
 
@@ -112,18 +112,18 @@ export class LevelStore {
 
   /** Writes and syncs a batch. Write nothing after one has failed. */
   async commit(batch: Batch): Promise<void> {
-    assert(this.#outstanding === undefined, 'backend: at most one write outstanding');
+    assert(this.#pendingWrite === undefined, 'backend: at most one write outstanding');
     this.#isInTables = false;
     const written = this.#writeIsolated(batch).finally(() => {
-      this.#outstanding = undefined;
+      this.#pendingWrite = undefined;
     });
-    this.#outstanding = written.catch(() => undefined);
+    this.#pendingWrite = written.catch(() => undefined);
     await written;
   }
 
   /** Describes what the files must contain, for scrubbing. Call it between writes. */
-  expected(): ExpectedStore {
-    const lastWritten = this.#compactions > 0 ? undefined : this.#lastWritten;
+  expectedFiles(): ExpectedFiles {
+    const lastWritten = this.#activeCompactions > 0 ? undefined : this.#lastWritten;
     return { directory: this.#directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
   }
 
@@ -181,20 +181,20 @@ export class LevelStore {
    */
   async compact(): Promise<void> {
     const store = asNative(this.#store);
-    this.#compactions++;
+    this.#activeCompactions++;
     try {
       for (let family = 0; family < familiesMax && this.isOpen; family++)
         await store.compactRange(Uint8Array.of(family), Uint8Array.of(family + 1));
     } finally {
-      await this.#outstanding;
+      await this.#pendingWrite;
       this.#lastWritten = undefined;
-      this.#compactions--;
+      this.#activeCompactions--;
     }
   }
 
   /** Waits for the pending write and closes. The store's lock is free afterwards. */
   async close(): Promise<void> {
-    await this.#outstanding;
+    await this.#pendingWrite;
     await this.#store.close();
     await this.#directoryHandle.close();
   }
@@ -236,10 +236,10 @@ interface PinnedTables {
  * list can change at any time.
  */
 async function pinTables(store: Database): Promise<PinnedTables> {
-  for (let triesLeft = listTriesMax; ; triesLeft--) {
+  for (let attemptsLeft = listAttemptsMax; ; attemptsLeft--) {
     const before = listTables(store);
     const iterator = store.iterator({ limit: 1, fillCache: false });
-    if (listTables(store) === before || triesLeft === 1) return { iterator, names: parseTableNames(before) };
+    if (listTables(store) === before || attemptsLeft === 1) return { iterator, names: parseTableNames(before) };
     await iterator.close();
   }
 }

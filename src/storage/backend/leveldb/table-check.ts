@@ -10,7 +10,7 @@ import { FileReader } from '../../fs/file-reader.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { maskedCrc32c } from './crc32c.ts';
 import { footerBytes, parseIndexBlock } from './table.ts';
-import { type Block, VarintReader } from './varint-reader.ts';
+import { type BlockHandle, VarintReader } from './varint-reader.ts';
 
 const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
@@ -45,18 +45,18 @@ export function* checkTableInSteps(file: Buffer): Generator<undefined, string | 
   const end = file.length - footerBytes;
   if (!hasTableMagic(file)) return undefined;
   const footer = new VarintReader(file, end, end + 40);
-  const metaIndex = footer.block();
-  const index = footer.block();
+  const metaIndex = footer.blockHandle();
+  const index = footer.blockHandle();
   if (metaIndex === undefined || index === undefined || !footer.onlyZerosLeft()) return 'its footer cannot be read';
-  for (const directory of [index, metaIndex]) {
-    const damage = checkBlock(file, directory);
+  for (const indexBlock of [index, metaIndex]) {
+    const damage = checkBlock(file, indexBlock);
     if (damage !== undefined) return damage;
-    const blocks = parseIndexBlock(file, directory);
-    if (blocks === undefined) return `the index at byte ${directory.offset} cannot be read`;
+    const blocks = parseIndexBlock(file, indexBlock);
+    if (blocks === undefined) return `the index at byte ${indexBlock.offset} cannot be read`;
     let bytes = 0;
     for (const block of blocks) {
-      const inner = checkBlock(file, block);
-      if (inner !== undefined) return inner;
+      const blockDamage = checkBlock(file, block);
+      if (blockDamage !== undefined) return blockDamage;
       bytes += block.size;
       if (bytes < stepBytes) continue;
       bytes = 0;
@@ -67,11 +67,13 @@ export function* checkTableInSteps(file: Buffer): Generator<undefined, string | 
 }
 
 export function hasTableMagic(file: Buffer): boolean {
-  const at = file.length - 8;
-  return file.length >= footerBytes && file.readUInt32LE(at) === magicLow && file.readUInt32LE(at + 4) === magicHigh;
+  const offset = file.length - 8;
+  return (
+    file.length >= footerBytes && file.readUInt32LE(offset) === magicLow && file.readUInt32LE(offset + 4) === magicHigh
+  );
 }
 
-function checkBlock(file: Buffer, { offset, size }: Block): string | undefined {
+function checkBlock(file: Buffer, { offset, size }: BlockHandle): string | undefined {
   const end = offset + size;
   if (end + trailerBytes > file.length - footerBytes) return `a block at byte ${offset} reaches beyond the file`;
   if (file[end] !== 0) return `the block at byte ${offset} has an unsupported type`;

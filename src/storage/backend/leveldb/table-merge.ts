@@ -68,17 +68,17 @@ async function* mergeInSteps(
     )
     .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
-  const merge = new Merge(visit, shouldPause, (file) => files.release(file));
+  const merger = new TableMerger(visit, shouldPause, (file) => files.release(file));
   // A table is read when its first key is due, so only those that overlap are in memory together.
   for (const [, { lowest }] of tables) {
-    while (!merge.visitBelow(lowest)) yield;
+    while (!merger.visitBelow(lowest)) yield;
     const cursor = new TableCursor(await files.next());
-    while (!merge.add(cursor, from)) yield;
+    while (!merger.add(cursor, from)) yield;
   }
-  while (!merge.visitBelow(to)) yield;
+  while (!merger.visitBelow(to)) yield;
 }
 
-class Merge {
+class TableMerger {
   readonly #visit: RecordVisitor;
   readonly #shouldPause: () => boolean;
   readonly #onTableEnd: (file: Buffer) => void;
@@ -127,12 +127,12 @@ class Merge {
       this.#onTableEnd(cursor.file);
       return;
     }
-    let at = cursors.length - 1;
-    for (; at > 0; at--) {
-      const other = cursors[at - 1] as TableCursor;
+    let index = cursors.length - 1;
+    for (; index > 0; index--) {
+      const other = cursors[index - 1] as TableCursor;
       if ((cursor.compare(other.key, other.keyLength) || other.sequence - cursor.sequence) < 0) break;
-      cursors[at] = other;
+      cursors[index] = other;
     }
-    cursors[at] = cursor;
+    cursors[index] = cursor;
   }
 }

@@ -4,31 +4,31 @@ import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
 import { compareViews } from '../../../base/binary/key-order.ts';
 import { ContiguousRecord } from '../../format/contiguous-record.ts';
 import { keyTagBytes } from './manifest.ts';
-import { type Block, VarintReader } from './varint-reader.ts';
+import { type BlockHandle, VarintReader } from './varint-reader.ts';
 
 export const footerBytes = 48;
 
 export class MalformedTableError extends Error {}
 
 /**
- * The blocks that an index block points to. Its entries are (shared length, rest length, value length, rest of the key, value). The restart
- * points follow, 4 bytes each, and then their count.
+ * Returns the blocks that an index block points to. Its entries are (shared key length, unshared key length, value length, key suffix,
+ * value). The restart points follow, 4 bytes each, and then their count.
  */
-export function parseIndexBlock(file: Buffer, { offset, size }: Block): Block[] | undefined {
+export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): BlockHandle[] | undefined {
   if (size < 4) return undefined;
   const end = offset + size;
   const restarts = end - 4 - 4 * file.readUInt32LE(end - 4);
   if (restarts < offset) return undefined;
-  const blocks: Block[] = [];
+  const blocks: BlockHandle[] = [];
   const reader = new VarintReader(file, offset, restarts);
   while (!reader.finished) {
     const shared = reader.varint();
-    const rest = reader.varint();
+    const unshared = reader.varint();
     const valueLength = reader.varint();
-    if (shared === undefined || rest === undefined || valueLength === undefined) return undefined;
-    reader.skip(rest);
+    if (shared === undefined || unshared === undefined || valueLength === undefined) return undefined;
+    reader.skip(unshared);
     const value = reader.take(valueLength);
-    const block = value?.block();
+    const block = value?.blockHandle();
     if (block === undefined) return undefined;
     blocks.push(block);
   }
@@ -42,7 +42,7 @@ export class TableCursor {
   key = new BufferView(Buffer.alloc(64));
   keyLength = 0;
   readonly #fileView: BufferView;
-  readonly #blocks: Iterator<Block>;
+  readonly #blocks: Iterator<BlockHandle>;
   #valueStart = 0;
   /** End of this entry, and of the last one in its block. */
   #offset = 0;
@@ -53,8 +53,8 @@ export class TableCursor {
     this.file = file;
     this.#fileView = new BufferView(file);
     const footer = new VarintReader(file, file.length - footerBytes, file.length);
-    const index = footer.block() && footer.block();
-    const isInside = ({ offset, size }: Block): boolean => size >= 4 && offset + size <= file.length;
+    const index = footer.blockHandle() && footer.blockHandle();
+    const isInside = ({ offset, size }: BlockHandle): boolean => size >= 4 && offset + size <= file.length;
     const blocks = index !== undefined && isInside(index) ? parseIndexBlock(file, index) : undefined;
     if (blocks === undefined || !blocks.every(isInside)) throw new MalformedTableError('no index');
     this.#blocks = blocks.values();

@@ -1,7 +1,7 @@
 /** Decodes the varints and block handles in LevelDB's files. */
 
 /** A block's position in the file, excluding its trailer. */
-export interface Block {
+export interface BlockHandle {
   readonly offset: number;
   readonly size: number;
 }
@@ -22,14 +22,14 @@ export class VarintReader {
     return this.#offset >= this.#end;
   }
 
-  /** A number below 2^49, more than any file's size, in its shortest form. */
+  /** Reads a varint, which must be in its shortest form and below 2^49. That exceeds any file's size. */
   varint(): number | undefined {
     let value = 0;
     for (let unit = 1; unit < 2 ** 49; unit *= 128) {
       const byte = this.#offset < this.#end ? this.#file[this.#offset++] : undefined;
       if (byte === undefined) return undefined;
       value += (byte & 0x7f) * unit;
-      // A trailing byte of 0 is a longer form of the same number, which LevelDB never writes: a flipped bit.
+      // A trailing zero byte is a non-canonical encoding. LevelDB never writes one, so it indicates corruption.
       if (byte < 128) return byte === 0 && unit > 1 ? undefined : value;
     }
     return undefined;
@@ -40,7 +40,7 @@ export class VarintReader {
     return this.#file.subarray(this.#offset, this.#end).every((byte) => byte === 0);
   }
 
-  block(): Block | undefined {
+  blockHandle(): BlockHandle | undefined {
     const offset = this.varint();
     const size = this.varint();
     return offset === undefined || size === undefined ? undefined : { offset, size };

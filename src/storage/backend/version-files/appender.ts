@@ -31,10 +31,10 @@ export class Appender {
     const { file } = this;
     this.#handle ??= await this.#create();
     const bytes = run.take();
-    for (let at = 0; at < bytes.length; ) {
-      const { bytesWritten } = await this.#handle.write(bytes, at, bytes.length - at, file.length + at);
+    for (let offset = 0; offset < bytes.length; ) {
+      const { bytesWritten } = await this.#handle.write(bytes, offset, bytes.length - offset, file.length + offset);
       if (bytesWritten === 0) throw new Error('the write made no progress');
-      at += bytesWritten;
+      offset += bytesWritten;
     }
     if (needsSyncAfterWrite) await this.#handle.sync();
     if (file.length === 0) await this.#level.syncDirectory();

@@ -1,12 +1,12 @@
 /**
- * The catalog: records in LevelDB that list the backend's version files, and the versions swept from each. They sort after
- * the versions that LevelDB holds itself, and never leave the member. Layouts are frozen (see the golden test); each ends in a CRC-32 as
- * those of `state/schema/records.ts` do. Invariants: S2, D3.
+ * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
+ * each. The records sort after the versions that LevelDB holds itself, and never leave the member. A golden test freezes their layouts.
+ * Each ends in a CRC-32, like those of `state/schema/records.ts`. Invariants: S2, D3.
  *
  *     swept   02 ff first · n u32        | (revision u64 · sub u32) for each; n counts the file's lists from 0
  *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · lists u32
  *
- * `first` is a revision and sub. A file holds the versions from its own `first` up to that of the next file.
+ * `first` is a revision and sub-revision. A file holds the versions from its own `first` up to that of the next file.
  */
 import { CRC_BYTES, readUint64, writeUint64 } from '../../../state/schema/fields.ts';
 import { RecordChecker } from '../../../state/schema/record-checker.ts';
@@ -17,12 +17,12 @@ import { VersionFileError } from '../errors.ts';
 
 /** The catalog's keys are in [from, to). */
 export const catalogRange = { from: Uint8Array.of(VERSION_FAMILY, 0xff), to: Uint8Array.of(VERSION_FAMILY + 1) };
-/** Size of revision and sub. */
+/** The size of a version's position: its revision and sub-revision. */
 export const POSITION_BYTES = VERSION_KEY_BYTES - 1;
 const LIST_NUMBER_OFFSET = 2 + POSITION_BYTES;
 const KEY_BYTES = LIST_NUMBER_OFFSET + 4;
 const FILE_RECORD_NUMBER = 0xffff_ffff;
-const FILE_BYTES = 28;
+const FILE_RECORD_BYTES = 28;
 
 export interface VersionFile {
   /** 0 until the file is created. */
@@ -62,7 +62,7 @@ export function fileKeyRange(file: VersionFile): typeof catalogRange {
 }
 
 export function encodeFileRecord(file: VersionFile): BackendRecord {
-  const bytes = allocateRecord(file, FILE_RECORD_NUMBER, FILE_BYTES + CRC_BYTES);
+  const bytes = allocateRecord(file, FILE_RECORD_NUMBER, FILE_RECORD_BYTES + CRC_BYTES);
   writeUint64(bytes, file.number, KEY_BYTES);
   writeUint64(bytes, file.length, KEY_BYTES + 8);
   writeUint64(bytes, file.liveBytes, KEY_BYTES + 16);
@@ -112,12 +112,12 @@ function allocateRecord({ firstKey }: VersionFile, n: number, extraBytes: number
 }
 
 export class CatalogReader {
-  readonly #opener = new RecordChecker();
+  readonly #checker = new RecordChecker();
   #swept: Uint8Array[] = [];
 
   /** Consumes the next record in key order, without retaining it. Returns a file after its last record. Throws `VersionFileError`. */
   add(record: BackendRecord): CatalogEntry | undefined {
-    const bytes = isCatalogRecord(record) ? this.#opener.verify(record)?.bytes : undefined;
+    const bytes = isCatalogRecord(record) ? this.#checker.verify(record)?.bytes : undefined;
     if (bytes === undefined) throw catalogError(record);
     const [n, body, swept] = [
       bytes.readUInt32BE(LIST_NUMBER_OFFSET),
@@ -125,7 +125,7 @@ export class CatalogReader {
       this.#swept,
     ];
     if (n === swept.length && body.length % POSITION_BYTES === 0) return void swept.push(new Uint8Array(body));
-    if (n !== FILE_RECORD_NUMBER || body.length !== FILE_BYTES || body.readUInt32BE(24) !== swept.length)
+    if (n !== FILE_RECORD_NUMBER || body.length !== FILE_RECORD_BYTES || body.readUInt32BE(24) !== swept.length)
       throw catalogError(record);
     this.#swept = [];
     const file = {

@@ -32,19 +32,19 @@ type PackVisitor = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
- * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `isDigested` if the caller
- * verifies the backend's digest before using any record; the checksums of files without swept versions are then skipped.
+ * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `verifiesDigest` if the
+ * caller verifies the backend's digest before using any record; the checksums of files without swept versions are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,
   visit: PackVisitor,
-  isDigested = false,
+  verifiesDigest = false,
 ): Promise<boolean> {
   const slice = new TimeSlice();
   const window = new FileWindow();
   for (const { file, swept } of files) {
     const name = fileName(file.number);
-    const versions = new LiveVersions(name, window, await decodePositions(swept), !isDigested || swept.length > 0);
+    const versions = new LiveVersions(name, window, await decodePositions(swept), !verifiesDigest || swept.length > 0);
     const scan = (): Promise<boolean> => runInSlices(versions.visitInSteps(visit), slice);
     const result = window.withFile(join(directory, name), file.length, scan);
     if (!(await result.catch((error: unknown) => Promise.reject(asDamage(name, error))))) return false;
@@ -57,10 +57,10 @@ export async function* readVersionChunks(
   { directory, files }: VersionFileSet,
   read?: ReadFile,
 ): AsyncGenerator<RecordPack[]> {
-  const pathOf = ({ file }: CatalogEntry): string => join(directory, fileName(file.number));
-  const reader = new FileReader(files.map(pathOf));
+  const filePath = ({ file }: CatalogEntry): string => join(directory, fileName(file.number));
+  const reader = new FileReader(files.map(filePath));
   for (const entry of files) {
-    const versions = await openVersions(entry, read?.(pathOf(entry)) ?? reader.next());
+    const versions = await openVersions(entry, read?.(filePath(entry)) ?? reader.next());
     for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
       if (chunk.length > 0) yield chunk;
       // Nothing else in this loop yields to the event loop.
@@ -109,8 +109,8 @@ async function decodePositions(lists: CatalogEntry['swept']): Promise<Positions>
   const slice = new TimeSlice();
   for (const list of lists) {
     const positions = asBuffer(list);
-    for (let at = 0; at < positions.length; at += POSITION_BYTES) {
-      all.add(positionAt(positions, at));
+    for (let offset = 0; offset < positions.length; offset += POSITION_BYTES) {
+      all.add(positionAt(positions, offset));
       if (slice.isOver()) await slice.next();
     }
   }
@@ -123,10 +123,9 @@ class LiveVersions {
   readonly #runs: RunReader;
   readonly #swept: Positions;
 
-  /** See `RunReader` for `verifies`. */
-  constructor(name: string, file: FileBytes, swept: Positions, verifies: boolean) {
+  constructor(name: string, file: FileBytes, swept: Positions, verifiesChecksums: boolean) {
     this.#file = file;
-    this.#runs = new RunReader(name, file, verifies);
+    this.#runs = new RunReader(name, file, verifiesChecksums);
     this.#swept = swept;
   }
 
@@ -161,8 +160,8 @@ class LiveVersions {
 }
 
 /** Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change. */
-function positionAt(bytes: Buffer, at: number): number | string {
-  const revision = readUint64(bytes, at);
-  const sub = readWord(bytes, at + 8);
+function positionAt(bytes: Buffer, offset: number): number | string {
+  const revision = readUint64(bytes, offset);
+  const sub = readWord(bytes, offset + 8);
   return sub === 0 ? revision : `${revision}.${sub}`;
 }

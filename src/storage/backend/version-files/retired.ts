@@ -17,7 +17,7 @@ export class RetiredFiles {
   readonly #holds = new Set<Hold>();
   #waiting: { readonly number: number; readonly holds: readonly Hold[] }[] = [];
   /** Never rejects. */
-  #removed: Promise<void> = Promise.resolve();
+  #removals: Promise<void> = Promise.resolve();
 
   /** See `BackendOwner.guard`. */
   constructor(directory: string, guard: () => Promise<void>) {
@@ -38,30 +38,30 @@ export class RetiredFiles {
 
   release(hold: Hold): void {
     this.#holds.delete(hold);
-    this.#remove();
+    this.#removeUnused();
   }
 
   /** Retires files that are no longer in the catalog on disk. `holds` belong to the readers that may still use them. */
   add(numbers: readonly number[], holds = [...this.#holds]): void {
     for (const number of numbers) this.#waiting.push({ number, holds });
-    this.#remove();
+    this.#removeUnused();
   }
 
   /** Resolves when all retired files without readers have been deleted. */
   settled(): Promise<void> {
-    return this.#removed;
+    return this.#removals;
   }
 
   /** Schedules no more deletions, because another backend may soon use the directory. */
   close(): Promise<void> {
     this.#waiting = [];
-    return this.#removed;
+    return this.#removals;
   }
 
-  #remove(): void {
+  #removeUnused(): void {
     for (const file of this.#waiting.splice(0)) {
       if (file.holds.some((hold) => this.#holds.has(hold) && file.number <= hold.upTo)) this.#waiting.push(file);
-      else this.#removed = this.#removed.then(() => this.#unlink(file.number)).catch(() => undefined);
+      else this.#removals = this.#removals.then(() => this.#unlink(file.number)).catch(() => undefined);
     }
   }
 

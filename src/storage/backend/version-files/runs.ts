@@ -42,16 +42,16 @@ export class RunWriter {
   }
 
   /** Appends a copy of a record or a pack, without verifying it. */
-  add(piece: RecordOrPack): void {
-    const at = this.#offset;
-    const end = at + recordsByteLength(piece);
+  add(item: RecordOrPack): void {
+    const offset = this.#offset;
+    const end = offset + recordsByteLength(item);
     if (end + CRC_BYTES > this.#buffer.bytes.length) this.#grow(roundUpToPage(end + CRC_BYTES));
     const { bytes, view } = this.#buffer;
-    if (piece instanceof RecordPack) bytes.set(piece.bytes, at);
+    if (item instanceof RecordPack) bytes.set(item.bytes, offset);
     else {
-      view.setUint32(at, end - at);
-      bytes.set(piece.key, at + SIZE_BYTES);
-      bytes.set(piece.value, at + SIZE_BYTES + VERSION_KEY_BYTES);
+      view.setUint32(offset, end - offset);
+      bytes.set(item.key, offset + SIZE_BYTES);
+      bytes.set(item.value, offset + SIZE_BYTES + VERSION_KEY_BYTES);
     }
     this.#offset = end;
   }
@@ -77,17 +77,17 @@ export class RunWriter {
 export class RunReader {
   readonly #name: string;
   readonly #file: FileBytes;
-  readonly #verifies: boolean;
+  readonly #verifiesChecksums: boolean;
   /** The offset of the next record. */
   #offset = 0;
   /** End of this run's records, and start of the next run. */
   #end = 0;
   #next = 0;
 
-  /** Set `verifies` to false to skip checksums if the caller has a stronger check of every record. */
-  constructor(name: string, file: FileBytes, verifies = true) {
+  /** Turn `verifiesChecksums` off only if the caller has a stronger check of every record. */
+  constructor(name: string, file: FileBytes, verifiesChecksums = true) {
     this.#name = name;
-    this.#verifies = verifies;
+    this.#verifiesChecksums = verifiesChecksums;
     this.#file = file;
   }
 
@@ -95,16 +95,16 @@ export class RunReader {
    * Returns the next pack as a view of the file's buffer, the size of a skipped record, or undefined at the end. See `readPack` for the
    * arguments.
    */
-  next(skips?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
+  next(shouldSkip?: (keyStart: number) => boolean, countMax?: number): RecordPack | number | undefined {
     if (this.#offset === this.#end && !this.#nextRun()) return undefined;
     const file = this.#file;
     if (this.#offset + SIZE_BYTES <= this.#end)
       file.load(this.#offset, Math.min(this.#end, this.#offset + this.#wordAt(this.#offset)));
     const from = this.#offset - file.start;
     const to = Math.min(this.#end, file.end) - file.start;
-    const pack = readPack(file.buffer, from, to, skips, countMax);
+    const pack = readPack(file.buffer, from, to, shouldSkip, countMax);
     const end = pack?.end ?? versionEnd(file.buffer, from, to);
-    if (end < 0) throw this.#damage('record', 'has the wrong size');
+    if (end < 0) throw this.#corruptionError('record', 'has the wrong size');
     this.#offset += end - from;
     return pack ?? end - from;
   }
@@ -115,11 +115,11 @@ export class RunReader {
     if (start + PAGE_BYTES > file.length) return false;
     const end = start + this.#wordAt(start);
     this.#offset = start;
-    if (end + CRC_BYTES > file.length) throw this.#damage('run', 'reaches beyond the file');
-    if (this.#verifies) {
+    if (end + CRC_BYTES > file.length) throw this.#corruptionError('run', 'reaches beyond the file');
+    if (this.#verifiesChecksums) {
       file.load(start, end + CRC_BYTES);
-      const sum = crc32(file.buffer.subarray(start - file.start, end - file.start));
-      if (sum !== this.#wordAt(end)) throw this.#damage('run', 'does not match its checksum');
+      const checksum = crc32(file.buffer.subarray(start - file.start, end - file.start));
+      if (checksum !== this.#wordAt(end)) throw this.#corruptionError('run', 'does not match its checksum');
     }
     this.#offset += SIZE_BYTES;
     this.#end = end;
@@ -127,13 +127,13 @@ export class RunReader {
     return true;
   }
 
-  #wordAt(at: number): number {
+  #wordAt(offset: number): number {
     const file = this.#file;
-    file.load(at, at + SIZE_BYTES);
-    return file.buffer.view.getUint32(at - file.start);
+    file.load(offset, offset + SIZE_BYTES);
+    return file.buffer.view.getUint32(offset - file.start);
   }
 
-  #damage(subject: string, description: string): VersionFileError {
+  #corruptionError(subject: string, description: string): VersionFileError {
     return new VersionFileError(`${this.#name}: the ${subject} at byte ${this.#offset} ${description}`);
   }
 }

@@ -52,7 +52,7 @@ export interface BackendOwner {
   /** Rejects if another process has taken over the directory. */
   guard(): Promise<void>;
   /** Reports damage. Merges report each unreadable file once, and again on defragmentation. */
-  damaged(description: string): void;
+  onDamage(description: string): void;
 }
 
 export class VersionFiles {
@@ -161,7 +161,7 @@ export class VersionFiles {
       // Delete the partial output now. It has no readers, and the next write may need the space.
       if (merged.file.number > 0) this.#retired.add([merged.file.number], []);
       await this.#retired.settled();
-      if (error instanceof VersionFileError) owner.damaged(error.message);
+      if (error instanceof VersionFileError) owner.onDamage(error.message);
       else if (isNoSpace(error) || isOutOfDescriptors(error)) this.#nextMergeMs = performance.now() + mergeRetryMs;
       else throw error;
       return error instanceof VersionFileError;
@@ -210,8 +210,10 @@ export class VersionFiles {
     if (performance.now() < this.#nextMergeMs) return false;
     // If space cannot be measured, attempt the merge anyway.
     const space = await measureSpace(this.#level.directory).catch(() => undefined);
-    const left = this.#retired.isHeld ? freeBytesMin.withReaders : freeBytesMin.withoutReaders;
-    return space === undefined || space.freeBytes >= group.reduce((sum, { liveBytes }) => sum + liveBytes, left);
+    const reserveBytes = this.#retired.isHeld ? freeBytesMin.withReaders : freeBytesMin.withoutReaders;
+    return (
+      space === undefined || space.freeBytes >= group.reduce((sum, { liveBytes }) => sum + liveBytes, reserveBytes)
+    );
   }
 
   async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {
@@ -266,9 +268,9 @@ function findFile(files: readonly VersionFile[], key: Uint8Array): VersionFile |
   while (low < high) {
     const middle = (low + high) >>> 1;
     const { firstKey } = files[middle] as VersionFile;
-    let at = 0;
-    while (at < VERSION_KEY_BYTES - 1 && firstKey[at] === key[at]) at++;
-    if ((firstKey[at] as number) <= (key[at] as number)) low = middle + 1;
+    let i = 0;
+    while (i < VERSION_KEY_BYTES - 1 && firstKey[i] === key[i]) i++;
+    if ((firstKey[i] as number) <= (key[i] as number)) low = middle + 1;
     else high = middle;
   }
   return low === 0 ? undefined : files[low - 1];

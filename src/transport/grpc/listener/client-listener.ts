@@ -42,7 +42,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   #deadlineMs = 0;
   #onTimeout: (() => void) | undefined;
   readonly #sendBudget: SendBudget;
-  #count: () => number = () => 0;
+  #countBufferedBytes: () => number = () => 0;
 
   constructor(socket: Socket, sendBudget: SendBudget) {
     this.#sendBudget = sendBudget;
@@ -58,7 +58,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   }
 
   trackBufferedBytes(count: () => number): void {
-    this.#count = count;
+    this.#countBufferedBytes = count;
     this.#sendBudget.add(this);
   }
 
@@ -71,7 +71,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   }
 
   bufferedBytes(): number {
-    return this.#count();
+    return this.#countBufferedBytes();
   }
 
   destroy(): void {

@@ -82,7 +82,7 @@ export function checkSecrets(
   presented: SecretMap | undefined,
   remoteHello: Hello | undefined,
   { known }: PeerSecrets,
-  checks: Pick<HandshakeContext, 'isMember'>,
+  local: Pick<HandshakeContext, 'isMember'>,
 ): Rejection | undefined {
   const secret = known.get(member);
   if (secret !== undefined) {
@@ -95,7 +95,7 @@ export function checkSecrets(
       ? undefined
       : authenticationFailure(member);
   }
-  if (checks.isMember(member) || known.size <= 1) return undefined;
+  if (local.isMember(member) || known.size <= 1) return undefined;
   // The dialer is only in a newer member list. Knowing one of our secrets shows that some member has accepted it.
   const isVouchedFor = [...(presented ?? [])].some(([id, value]) => secretsEqual(known.get(id), value));
   return isVouchedFor ? undefined : authenticationFailure(member);

@@ -33,13 +33,13 @@ const tags: Readonly<Record<PeerMessage['type'], number>> = {
   roundRequest: 10,
   roundReply: 11,
   forwardCommands: 12,
-  forwardRefused: 13,
+  forwardRejection: 13,
   forwardQueries: 14,
   forwardReplies: 15,
-  askDigest: 16,
-  tellDigest: 17,
-  otherDigest: 18,
-  handOver: 19,
+  digestRequest: 16,
+  digestResponse: 17,
+  digestMismatch: 18,
+  ttlTransfer: 19,
   health: 20,
 };
 const types: readonly (PeerMessage['type'] | undefined)[] = [
@@ -122,7 +122,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.varint(message.commands.length);
       for (const command of message.commands) writer.bytes(command);
       return;
-    case 'forwardRefused':
+    case 'forwardRejection':
       writer.varint(message.boot);
       writer.u8(rejectionReasons.indexOf(message.reason));
       writer.varint(message.seqs.length);
@@ -184,8 +184,8 @@ export function estimateMessageBytes(message: PeerMessage): number {
   else if (message.type === 'forwardCommands') for (const command of message.commands) bytes += 4 + command.byteLength;
   else if (message.type === 'forwardQueries') bytes += message.queries.length * 14;
   else if (message.type === 'forwardReplies') bytes += message.responses.length * 22;
-  else if (message.type === 'forwardRefused') bytes += message.seqs.length * 8;
-  else if (message.type === 'handOver') bytes += message.leases.length;
+  else if (message.type === 'forwardRejection') bytes += message.seqs.length * 8;
+  else if (message.type === 'ttlTransfer') bytes += message.leases.length;
   return bytes;
 }
 
@@ -257,11 +257,19 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
       const batch = reader.varint();
       return { type, from, to, term, boot, batch, commands: reader.list(1, () => reader.bytes()) };
     }
-    case 'forwardRefused': {
+    case 'forwardRejection': {
       const boot = reader.varint();
-      const why = rejectionReasons[reader.u8()];
-      if (why === undefined) reader.fail();
-      return { type, from, to, term, boot, reason: why ?? 'overloaded', seqs: reader.list(1, () => reader.varint()) };
+      const reason = rejectionReasons[reader.u8()];
+      if (reason === undefined) reader.fail();
+      return {
+        type,
+        from,
+        to,
+        term,
+        boot,
+        reason: reason ?? 'overloaded',
+        seqs: reader.list(1, () => reader.varint()),
+      };
     }
     case 'forwardQueries': {
       const boot = reader.varint();
@@ -343,13 +351,13 @@ type Format2Message = DigestMessage | TtlTransfer;
 
 function writeFormat2(writer: ByteWriter, message: Format2Message): void {
   writer.varint(message.index);
-  if (message.type === 'handOver') {
+  if (message.type === 'ttlTransfer') {
     writer.varint(message.entryTerm);
     writer.bytes(message.leases);
     return;
   }
-  if (message.type === 'askDigest') return;
-  if (message.type === 'tellDigest') writer.varint(message.entryTerm);
+  if (message.type === 'digestRequest') return;
+  if (message.type === 'digestResponse') writer.varint(message.entryTerm);
   else writer.bool(message.agreed);
   writer.bytes(Buffer.from(message.digest, 'hex'));
 }
@@ -361,9 +369,9 @@ function readFormat2(
   envelope: Pick<Format2Message, 'from' | 'to' | 'term'>,
 ): Format2Message {
   const index = reader.varint();
-  if (type === 'handOver') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
-  if (type === 'askDigest') return { type, ...envelope, index };
-  if (type === 'otherDigest') return { type, ...envelope, index, agreed: reader.bool(), digest: readDigest(reader) };
+  if (type === 'ttlTransfer') return { type, ...envelope, index, entryTerm: reader.varint(), leases: reader.bytes() };
+  if (type === 'digestRequest') return { type, ...envelope, index };
+  if (type === 'digestMismatch') return { type, ...envelope, index, agreed: reader.bool(), digest: readDigest(reader) };
   return { type, ...envelope, index, entryTerm: reader.varint(), digest: readDigest(reader) };
 }
 

@@ -17,13 +17,13 @@ const formats: Readonly<Record<PeerMessage['type'], number>> = {
   roundRequest: 1,
   roundReply: 1,
   forwardCommands: 1,
-  forwardRefused: 1,
+  forwardRejection: 1,
   forwardQueries: 1,
   forwardReplies: 1,
-  askDigest: 2,
-  tellDigest: 2,
-  otherDigest: 2,
-  handOver: 2,
+  digestRequest: 2,
+  digestResponse: 2,
+  digestMismatch: 2,
+  ttlTransfer: 2,
   // Sent only to members whose hello sets `reportsHealth`.
   health: 2,
 };

@@ -24,7 +24,7 @@ const names = [...declaredMethods().keys()].flatMap((name) => Object.values(meth
 describe('the scanner', () => {
   test(`agrees with JSON.parse on ${count} random texts`, { tags: ['slow'] }, () => {
     const random = new Prng(seed, 'scan');
-    for (let at = 0; at < count; at++) {
+    for (let i = 0; i < count; i++) {
       const whole = randomJson(random, 4);
       const text = random.chance(0.5) ? whole : mutateText(whole, random);
       let parsed = true;
@@ -33,7 +33,7 @@ describe('the scanner', () => {
       } catch {
         parsed = false;
       }
-      expect(findSyntaxError(Buffer.from(text)) === undefined, `seed ${seed}, ${at}: ${JSON.stringify(text)}`).toBe(
+      expect(findSyntaxError(Buffer.from(text)) === undefined, `seed ${seed}, ${i}: ${JSON.stringify(text)}`).toBe(
         parsed,
       );
     }
@@ -86,7 +86,7 @@ describe('bodies', () => {
 
   test('yield the same values however they are split, and release all bytes', () => {
     const random = new Prng(seed, 'pieces');
-    for (let at = 0; at < count / 20; at++) {
+    for (let i = 0; i < count / 20; i++) {
       const text = Array.from({ length: random.below(5) }, () => randomJson(random, 3)).join(
         random.pick(['', ' ', '\n']),
       );
@@ -101,7 +101,7 @@ describe('bodies', () => {
       // The final result repeats on every later call, so duplicates are removed.
       const distinct = (values: unknown[]): unknown[] =>
         values.filter((value, index) => index === 0 || typeof value === 'string' || value !== values[index - 1]);
-      expect(distinct(readValues(pieces, budget)), `seed ${seed}, ${at}: ${text}`).toEqual(
+      expect(distinct(readValues(pieces, budget)), `seed ${seed}, ${i}: ${text}`).toEqual(
         distinct(readValues([bytes])),
       );
       expect(budget.used).toBe(0);
@@ -110,9 +110,9 @@ describe('bodies', () => {
 
   test('are rejected above the size limit or the shared budget', () => {
     const pieces = Array.from({ length: 20 }, () => Buffer.from('[[[[['));
-    expect(readValues(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'refused', cause: 'tooLong' });
+    expect(readValues(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'rejected', cause: 'tooLong' });
     const budget = new SharedLimit(50).account('');
-    expect(readValues(pieces, budget)[0]).toEqual({ type: 'refused', cause: 'tooMany' });
+    expect(readValues(pieces, budget)[0]).toEqual({ type: 'rejected', cause: 'tooMany' });
     expect(budget.used).toBe(0);
   });
 });
@@ -120,7 +120,7 @@ describe('bodies', () => {
 describe('messages', () => {
   test(`${count} random messages round-trip exactly`, { tags: ['slow'] }, () => {
     const random = new Prng(seed, 'back');
-    for (let at = 0; at < count; at++) {
+    for (let i = 0; i < count; i++) {
       const name = random.pick(names);
       const message = types.lookup(name);
       let wire: Uint8Array;
@@ -134,7 +134,7 @@ describe('messages', () => {
       const json = protobufToJson(message, wire);
       JSON.parse(json);
       // Printed again, as protobuf's encoding of zeros is not unique.
-      expect(protobufToJson(message, jsonToProtobuf(message, Buffer.from(json))), `seed ${seed}, ${at}: ${name}`).toBe(
+      expect(protobufToJson(message, jsonToProtobuf(message, Buffer.from(json))), `seed ${seed}, ${i}: ${name}`).toBe(
         json,
       );
     }
@@ -142,7 +142,7 @@ describe('messages', () => {
 
   test(`${count} random bodies either decode or raise a client error`, () => {
     const random = new Prng(seed, 'any');
-    for (let at = 0; at < count; at++) {
+    for (let i = 0; i < count; i++) {
       const message = types.lookup(random.pick(names));
       const fields = message.fields.map((field) => random.pick([field.name, field.camelName]));
       const text = randomJson(random, 4, fields);
@@ -151,7 +151,7 @@ describe('messages', () => {
         jsonToProtobuf(message, Buffer.from(text));
       } catch (error) {
         if (!(error instanceof JsonError) && !(error instanceof RpcError))
-          throw new Error(`seed ${seed}, ${at}: ${text}`, { cause: error });
+          throw new Error(`seed ${seed}, ${i}: ${text}`, { cause: error });
       }
     }
   });
@@ -184,8 +184,8 @@ describe('messages', () => {
     ['RangeRequest', '{"sort_order":"up","limit":1}', '{"limit":"1"}'],
     ['PutRequest', ' null', '{}'],
     ['PutRequest', '{"prev_kv":null,"x":{"y":["}","\\"]",{"z":[]}]},"lease":3}', '{"lease":"3"}'],
-  ])('%s %s', (name, json, same) => {
-    expect(read(name, json)).toBe(same);
+  ])('%s %s', (name, json, expected) => {
+    expect(read(name, json)).toBe(expected);
   });
 
   test.each([

@@ -8,13 +8,13 @@ import { LargeResponse } from '../../../../src/api/wire/encode/large-response.ts
 import { responsePartBytes } from '../../../../src/base/limits.ts';
 
 const header = { revision: 7, raftTerm: 2 };
-const many = <T>(item: (at: number) => T): T[] => Array.from({ length: 30_000 }, (_, at) => item(at));
+const many = <T>(item: (i: number) => T): T[] => Array.from({ length: 30_000 }, (_, i) => item(i));
 
 test.each([
-  ['LeaseTimeToLiveResponse', { header, ID: 5, TTL: 9, keys: many((at) => Buffer.from(`k${at}`.slice(0, at % 9))) }],
-  ['LeaseLeasesResponse', { leases: many((at) => ({ ID: at })) }],
-  ['AuthUserListResponse', { header, users: many((at) => `[${at}]`) }],
-  ['RangeResponse', { header, kvs: many((at) => ({ version: at })), more: true, count: 3 }],
+  ['LeaseTimeToLiveResponse', { header, ID: 5, TTL: 9, keys: many((i) => Buffer.from(`k${i}`.slice(0, i % 9))) }],
+  ['LeaseLeasesResponse', { leases: many((i) => ({ ID: i })) }],
+  ['AuthUserListResponse', { header, users: many((i) => `[${i}]`) }],
+  ['RangeResponse', { header, kvs: many((i) => ({ version: i })), more: true, count: 3 }],
 ])('%s', (name, message) => {
   const bytes = wireType<object>(`etcdserverpb.${name}`).encode(message);
   const type = new JsonTypes().lookup(`etcdserverpb.${name}`);

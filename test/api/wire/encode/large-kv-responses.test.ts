@@ -20,7 +20,7 @@ import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version
 import { toKeyValues } from '../../../../src/state/mvcc/results.ts';
 import { FakeMember } from '../../fake-member.ts';
 
-const texts = fc.oneof(
+const byteArrays = fc.oneof(
   fc.uint8Array({ maxLength: 30 }),
   // Lengths at which the copy strategy changes, or that just fit a chunk.
   fc
@@ -33,12 +33,12 @@ const texts = fc.oneof(
 );
 const numbers = fc.oneof(fc.constant(0), fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }));
 const contents = fc.record({
-  key: texts,
+  key: byteArrays,
   sub: fc.nat(2),
   createRevision: numbers,
   modRevision: numbers,
   version: numbers,
-  value: texts,
+  value: byteArrays,
   lease: fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })),
 });
 /** Values at the boundaries of varint lengths, since random numbers are nearly all long. */
@@ -48,10 +48,10 @@ const common = fc.tuple(contents, edges, edges, edges).map(([content, a, b, vers
 });
 const versions: fc.Arbitrary<KeyVersion> = fc.oneof(contents, common).map(createDetachedVersion);
 const lists = fc.array(versions, { maxLength: 12 });
-const founds: fc.Arbitrary<VersionRefs> = fc.record({ versions: lists, withValues: fc.boolean() });
+const versionRefs: fc.Arbitrary<VersionRefs> = fc.record({ versions: lists, withValues: fc.boolean() });
 const results = fc.letrec<{ result: TxnOpResult; one: TxnOpResult; txn: TxnOpResult }>((tie) => ({
   one: fc.oneof(
-    fc.tuple(founds, fc.boolean(), numbers, fc.boolean()).map(([found, more, count, long]): TxnOpResult => {
+    fc.tuple(versionRefs, fc.boolean(), numbers, fc.boolean()).map(([found, more, count, long]): TxnOpResult => {
       return { type: 'range', kvs: toKeyValues(found), more, count, ...(long ? { found } : {}) };
     }),
     versions.map((version): TxnOpResult => {

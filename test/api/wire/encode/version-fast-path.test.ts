@@ -1,19 +1,19 @@
 /** Compares the fast path for key versions with protobufjs, across all varint length boundaries. */
 import { expect, test } from 'vitest';
 import { rangeResponse } from '../../../../src/api/wire/convert.ts';
-import { fastVersionSize, putVersionFast, smallSize } from '../../../../src/api/wire/encode/version-fast-path.ts';
+import { fastVersionSize, putVersionFast, smallFieldSize } from '../../../../src/api/wire/encode/version-fast-path.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import type { KeyVersion, VersionContent } from '../../../../src/state/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
 import { toKeyValue } from '../../../../src/state/mvcc/results.ts';
 
-const most = 2 ** 31 - 1;
+const int32Max = 2 ** 31 - 1;
 const start = 5;
 const filler = 0xaa;
 
 const text = (length: number): Uint8Array => Uint8Array.from({ length }, (_, at) => 1 + (at % 251));
 const defaults = { key: text(9), value: text(20), sub: 0, createRevision: 7, modRevision: 7, version: 1, lease: 0n };
-const versionOf = (more: Partial<VersionContent>): KeyVersion => createDetachedVersion({ ...defaults, ...more });
+const createVersion = (more: Partial<VersionContent>): KeyVersion => createDetachedVersion({ ...defaults, ...more });
 
 /** Returns the encoded field, if any, and checks that no other byte changed. */
 function encodeFast({ block, at }: KeyVersion, withValue = true, capacity = 1_000): Buffer | undefined {
@@ -31,13 +31,13 @@ function expectSame(version: KeyVersion, withValue = true): void {
   );
   const theirs = Buffer.from(wire.RangeResponse.encode({ kvs }));
   const size = fastVersionSize(version.block, version.at, withValue);
-  expect([smallSize(size) + size, encodeFast(version, withValue)?.toString('hex')]).toEqual([
+  expect([smallFieldSize(size) + size, encodeFast(version, withValue)?.toString('hex')]).toEqual([
     theirs.length,
     theirs.toString('hex'),
   ]);
 }
 
-const longest = { createRevision: most - 1, modRevision: most, version: most, lease: -1n };
+const longest = { createRevision: int32Max - 1, modRevision: int32Max, version: int32Max, lease: -1n };
 
 test.each([
   ['shortest', {}],
@@ -46,17 +46,17 @@ test.each([
   ['leased', { lease: 0xffff_ffffn }],
 ])('keys and values of all lengths match protobufjs, with the %s numbers', (_, numbers) => {
   for (let length = 1; length <= 511; length++) {
-    for (const withValue of [true, false]) expectSame(versionOf({ ...numbers, key: text(length) }), withValue);
+    for (const withValue of [true, false]) expectSame(createVersion({ ...numbers, key: text(length) }), withValue);
   }
-  for (let length = 0; length <= 759; length++) expectSame(versionOf({ ...numbers, value: text(length) }));
+  for (let length = 0; length <= 759; length++) expectSame(createVersion({ ...numbers, value: text(length) }));
 });
 
 test('numbers of all lengths match protobufjs', () => {
   for (let bits = 1; bits <= 31; bits++) {
     for (const number of [2 ** (bits - 1), 2 ** bits - 1]) {
-      expectSame(versionOf({ createRevision: number, modRevision: number }));
+      expectSame(createVersion({ createRevision: number, modRevision: number }));
       expectSame(
-        versionOf({ createRevision: number, modRevision: most, version: number, lease: BigInt(number) << 32n }),
+        createVersion({ createRevision: number, modRevision: int32Max, version: number, lease: BigInt(number) << 32n }),
       );
     }
   }
@@ -68,19 +68,19 @@ test.each<readonly [string, Partial<VersionContent>]>([
   ['a long key', { key: text(512) }],
   ['a long value', { value: text(65_536) }],
   ['a late change of a txn', { sub: 128 }],
-  ...[0, most + 1, 2 ** 32 + 1].flatMap((number): (readonly [string, Partial<VersionContent>])[] => [
+  ...[0, int32Max + 1, 2 ** 32 + 1].flatMap((number): (readonly [string, Partial<VersionContent>])[] => [
     [`the revision ${number}`, { modRevision: number }],
     [`a creation at ${number}`, { createRevision: number }],
   ]),
-  ['a version of 32 bits', { version: most + 1 }],
+  ['a version of 32 bits', { version: int32Max + 1 }],
   ['a version of 33 bits', { version: 2 ** 32 + 1 }],
 ])('%s falls back to the general encoder', (_, more) => {
-  const version = versionOf(more);
+  const version = createVersion(more);
   expect([fastVersionSize(version.block, version.at, true), encodeFast(version)]).toEqual([0, undefined]);
 });
 
 test('nothing is written where it does not fit', () => {
-  const version = versionOf({ ...longest, key: text(130), value: text(130) });
+  const version = createVersion({ ...longest, key: text(130), value: text(130) });
   const { length } = encodeFast(version) as Buffer;
   expect([encodeFast(version, true, length)?.length, encodeFast(version, true, length - 1)]).toEqual([
     length,

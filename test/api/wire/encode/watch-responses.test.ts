@@ -56,13 +56,13 @@ function generateCase(random: Prng): TestCase {
   };
 }
 
-function frameOf({ clusterId, memberId, watchId, revision, term }: TestCase): ResponseFrame {
+function createFrame({ clusterId, memberId, watchId, revision, term }: TestCase): ResponseFrame {
   const header = encodeHeaderField(splitInt64(clusterId), splitInt64(memberId), revision, term);
   return { header, watchId: watchIdField(watchId) };
 }
 
 /** Encodes with protobufjs. Default values are omitted, because it would write them. */
-function byProtobufjs(input: TestCase, events: readonly EventView[], fragment: boolean): Uint8Array {
+function encodeWithProtobufjs(input: TestCase, events: readonly EventView[], fragment: boolean): Uint8Array {
   const wide = (value: bigint) => (value === 0n ? undefined : toInt64(value));
   const number = (value: number) => (value === 0 ? undefined : value);
   const bytes = (value: Uint8Array) => (value.length === 0 ? undefined : value);
@@ -100,8 +100,8 @@ function takeMessages(responses: WatchResponses): Uint8Array[] {
   return each;
 }
 
-const expectSame = (ours: Uint8Array, theirs: Uint8Array, why: string) =>
-  expect(Buffer.compare(ours, theirs), why).toBe(0);
+const expectSame = (ours: Uint8Array, theirs: Uint8Array, label: string) =>
+  expect(Buffer.compare(ours, theirs), label).toBe(0);
 
 test('a response is encoded exactly as by protobufjs', () => {
   const random = new Prng(20_261_125, 'watch-encode');
@@ -109,17 +109,21 @@ test('a response is encoded exactly as by protobufjs', () => {
     const input = generateCase(random);
     const events = new EventCache();
     const responses = new WatchResponses();
-    responses.add(frameOf(input), events.run(input.events));
+    responses.add(createFrame(input), events.run(input.events));
     // The second and third watchers of the same events get the joined buffer.
-    responses.add(frameOf(input), events.run(input.events));
-    responses.add(frameOf(input), events.run(input.events));
-    responses.add(frameOf(input), events.run(input.events.slice(0, 1)));
+    responses.add(createFrame(input), events.run(input.events));
+    responses.add(createFrame(input), events.run(input.events));
+    responses.add(createFrame(input), events.run(input.events.slice(0, 1)));
     expect(responses.bytes).toBeGreaterThan(0);
     const [whole, second, third, one] = takeMessages(responses);
-    expectSame(whole as Uint8Array, byProtobufjs(input, input.events, false), `round ${round}`);
+    expectSame(whole as Uint8Array, encodeWithProtobufjs(input, input.events, false), `round ${round}`);
     expectSame(second as Uint8Array, whole as Uint8Array, `round ${round}, once more`);
     expectSame(third as Uint8Array, whole as Uint8Array, `round ${round}, and again`);
-    expectSame(one as Uint8Array, byProtobufjs(input, input.events.slice(0, 1), false), `round ${round}, one event`);
+    expectSame(
+      one as Uint8Array,
+      encodeWithProtobufjs(input, input.events.slice(0, 1), false),
+      `round ${round}, one event`,
+    );
     expect(responses.bytes).toBe(0);
     expect(responses.take()).toBeUndefined();
   }
@@ -135,18 +139,18 @@ test('W4: as in etcd, fragments stay below the limit, have at least one event, a
     const responses = new WatchResponses();
     // Cover both shared and unshared runs.
     for (let others = random.below(3); others > 0; others--) events.run(input.events);
-    responses.addFragmented(frameOf(input), events.run(input.events), bytesMax);
+    responses.addFragmented(createFrame(input), events.run(input.events), bytesMax);
     const parts = takeMessages(responses);
     let from = 0;
     for (const [at, part] of parts.entries()) {
       const isLast = at === parts.length - 1;
       const { length } = wire.WatchResponse.decode(part).events;
       const mine = input.events.slice(from, from + length);
-      expectSame(part, byProtobufjs(input, mine, !isLast), `round ${round}, part ${at}`);
+      expectSame(part, encodeWithProtobufjs(input, mine, !isLast), `round ${round}, part ${at}`);
       if (length > 1 && parts.length > 1) expect(part.length).toBeLessThan(bytesMax);
       // One event more would have been too much.
       const more = input.events.slice(from, from + length + 1);
-      if (!isLast) expect(byProtobufjs(input, more, true).length).toBeGreaterThanOrEqual(bytesMax);
+      if (!isLast) expect(encodeWithProtobufjs(input, more, true).length).toBeGreaterThanOrEqual(bytesMax);
       from += length;
     }
     expect(from).toBe(input.events.length);
@@ -189,19 +193,19 @@ test('W12: an event is encoded once while it is cached, and the cache is bounded
     prevKv: undefined,
   });
   const events = new EventCache(10_000);
-  const of = (event: EventView): Uint8Array => events.run([event]).pieces[0] as Uint8Array;
+  const encode = (event: EventView): Uint8Array => events.run([event]).pieces[0] as Uint8Array;
   const first = view(0, 100);
-  expect(of(first)).toBe(of(first));
+  expect(encode(first)).toBe(encode(first));
   expect(events.encoded).toBe(1);
   for (let at = 1; at < 1_000; at++) {
-    of(view(at, 100));
+    encode(view(at, 100));
     expect(events.cachedBytes).toBeLessThanOrEqual(10_000);
   }
   // The event was evicted, so it is encoded again.
-  expect(of(first).length).toBe(of(first).length);
+  expect(encode(first).length).toBe(encode(first).length);
   expect(events.encoded).toBe(1_001);
   // An event larger than the cache is encoded but not cached.
   const huge = view(1, 20_000);
-  expect(of(huge).length).toBeGreaterThan(20_000);
+  expect(encode(huge).length).toBeGreaterThan(20_000);
   expect(events.cachedBytes).toBeLessThanOrEqual(10_000);
 });

@@ -16,10 +16,10 @@ export interface Verdict {
 }
 
 interface Hold {
-  readonly who: string;
+  readonly holder: string;
   readonly fromMs: number;
   toMs: number;
-  why: string;
+  reason: string;
   lastWriteMs: number;
 }
 
@@ -37,14 +37,21 @@ export function checkHistory(
     const key = `${record.lock} ${record.token}`;
     const hold = holds.get(key);
     if (record.type === 'held')
-      holds.set(key, { who: record.who, fromMs: record.atMs, toMs: Number.POSITIVE_INFINITY, why: '', lastWriteMs: 0 });
-    else if (hold === undefined) violations.push(`F3: ${record.who} says ${record.type} of ${key}, and never held it`);
+      holds.set(key, {
+        holder: record.holder,
+        fromMs: record.atMs,
+        toMs: Number.POSITIVE_INFINITY,
+        reason: '',
+        lastWriteMs: 0,
+      });
+    else if (hold === undefined)
+      violations.push(`F3: ${record.holder} reports ${record.type} for ${key}, but never held it`);
     else if (record.type === 'write') {
       writes++;
       hold.lastWriteMs = Math.max(hold.lastWriteMs, record.atMs);
     } else if (record.atMs < hold.toMs) {
       hold.toMs = record.atMs;
-      hold.why = record.why;
+      hold.reason = record.reason;
     }
   }
   const pauses = records.filter((record) => record.type === 'paused');
@@ -55,22 +62,22 @@ export function checkHistory(
     if (hold === undefined) continue;
     counts.handovers++;
     const { atMs } = next;
-    const subject = `${hold.who} with ${previous.token} of ${previous.lock}, followed by ${next.token}`;
+    const subject = `${hold.holder} with ${previous.token} of ${previous.lock}, followed by ${next.token}`;
     if (hold.lastWriteMs > atMs)
       violations.push(`F7: ${subject}, writes ${(hold.lastWriteMs - atMs).toFixed(1)} ms later`);
-    const pause = pauses.find(({ who, fromMs, toMs }) => who === hold.who && fromMs <= atMs && atMs <= toMs);
+    const pause = pauses.find(({ holder, fromMs, toMs }) => holder === hold.holder && fromMs <= atMs && atMs <= toMs);
     if (hold.toMs <= atMs) {
-      if (hold.why !== 'lost') continue;
+      if (hold.reason !== 'lost') continue;
       counts.told++;
       closestMs = Math.min(closestMs, atMs - hold.toMs);
     } else if (pause === undefined)
       violations.push(`F6: ${subject}, is running and considers it held for ${(hold.toMs - atMs).toFixed(1)} ms more`);
     else counts.asleep++;
   }
-  for (const { who, fromMs, toMs, checks } of pauses)
+  for (const { holder, fromMs, toMs, checks } of pauses)
     for (const check of checks)
       if (check.held && toMs - fromMs > ttlMs)
-        violations.push(`F7: ${who} reports held for ${check.token} after ${(toMs - fromMs).toFixed(1)} ms`);
+        violations.push(`F7: ${holder} reports held for ${check.token} after ${(toMs - fromMs).toFixed(1)} ms`);
   return { violations, ...counts, holds: holds.size, writes, closestMs };
 }
 

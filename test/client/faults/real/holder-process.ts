@@ -56,7 +56,7 @@ async function hold(lock: string): Promise<void> {
   report({ type: 'held', lock, token, atMs: monotonicMs() });
   holds.set(held, lock);
   // A naive holder ignores the signal.
-  const lost = (): void => report({ type: 'over', lock, token, atMs: monotonicMs(), why: 'lost' });
+  const lost = (): void => report({ type: 'ended', lock, token, atMs: monotonicMs(), reason: 'lost' });
   if (held.signal.aborted) lost();
   else if (!naive) held.signal.addEventListener('abort', lost, { once: true });
   const untilMs = monotonicMs() + ttlMs * (0.5 + 2 * Math.random());
@@ -70,7 +70,7 @@ async function hold(lock: string): Promise<void> {
   }
   holds.delete(held);
   held.signal.removeEventListener('abort', lost);
-  report({ type: 'over', lock, token, atMs: monotonicMs(), why: held.held() ? 'done' : 'lost' });
+  report({ type: 'ended', lock, token, atMs: monotonicMs(), reason: held.held() ? 'done' : 'lost' });
   await held.release();
 }
 

@@ -14,15 +14,22 @@ test('running holders are notified before another acquires the lock', { timeout:
   expect(report.accepted).toBeGreaterThan(0);
 });
 
-const held: HolderRecord = { who: 'a', type: 'held', lock: 'x', token: '5', atMs: 100 };
+const held: HolderRecord = { holder: 'a', type: 'held', lock: 'x', token: '5', atMs: 100 };
 const admissions: readonly Admission[] = [
   { lock: 'x', token: '5', atMs: 99 },
   { lock: 'x', token: '9', atMs: 3_000 },
 ];
-const lost = (atMs: number): HolderRecord => ({ who: 'a', type: 'over', lock: 'x', token: '5', atMs, why: 'lost' });
-const write = (atMs: number): HolderRecord => ({ who: 'a', type: 'write', lock: 'x', token: '5', atMs });
+const lost = (atMs: number): HolderRecord => ({
+  holder: 'a',
+  type: 'ended',
+  lock: 'x',
+  token: '5',
+  atMs,
+  reason: 'lost',
+});
+const write = (atMs: number): HolderRecord => ({ holder: 'a', type: 'write', lock: 'x', token: '5', atMs });
 const paused = (fromMs: number, toMs: number, isHeld: boolean): HolderRecord => ({
-  who: 'a',
+  holder: 'a',
   type: 'paused',
   fromMs,
   toMs,

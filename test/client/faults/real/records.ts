@@ -7,11 +7,11 @@ export type HolderEvent =
   | { readonly type: 'held'; readonly lock: string; readonly token: string; readonly atMs: number }
   /** The hold's signal aborted, or the holder finished. It no longer considers the lock held. */
   | {
-      readonly type: 'over';
+      readonly type: 'ended';
       readonly lock: string;
       readonly token: string;
       readonly atMs: number;
-      readonly why: string;
+      readonly reason: string;
     }
   /** A write was sent. `atMs` was read before the check that allowed it. */
   | { readonly type: 'write'; readonly lock: string; readonly token: string; readonly atMs: number }
@@ -25,7 +25,7 @@ export interface FirstCheck {
 }
 
 /** An event with the name of its holder. */
-export type HolderRecord = HolderEvent & { readonly who: string };
+export type HolderRecord = HolderEvent & { readonly holder: string };
 
 /** The cluster admitted this token. `atMs` is when a watch observed it, which is slightly later. */
 export interface Admission {

@@ -83,7 +83,7 @@ async function run(
     const endpoints = [`127.0.0.1:${await proxy.listen()}`];
     const options: HolderOptions = { endpoints, locks, ttlMs, storePort: await storePort, naive };
     const child = new Child('holder-process.ts', [JSON.stringify(options)], (line) =>
-      records.push({ who: name, ...(JSON.parse(line) as HolderEvent) }),
+      records.push({ holder: name, ...(JSON.parse(line) as HolderEvent) }),
     );
     holders.push({ name, child, proxy });
     defer(async () => {
@@ -91,7 +91,7 @@ async function run(
       await proxy.close();
     });
   }
-  await until(() => new Set(records.filter(({ type }) => type === 'held').map(({ who }) => who)).size >= 2);
+  await until(() => new Set(records.filter(({ type }) => type === 'held').map(({ holder }) => holder)).size >= 2);
   let started = 0;
   // At most half of the holders have a fault at any time, so that another can always take over.
   const injectors = [holders.slice(0, 2), holders.slice(2)].map(async (group, i) => {
@@ -130,7 +130,7 @@ async function injectFault(
   else if (kind === 'stallDown') proxy.stall('down');
   else if (kind === 'cut') proxy.cut();
   else if (kind === 'reset') proxy.reset();
-  else for (const way of ['up', 'down'] as const) proxy.delay(way, slowMs);
+  else for (const direction of ['up', 'down'] as const) proxy.delay(direction, slowMs);
   await pause(forMs);
   if (kind === 'stop') child.signal('SIGCONT');
   else proxy.heal();

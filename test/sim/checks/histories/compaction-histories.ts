@@ -22,7 +22,7 @@ function withRevision(result: CallResult, revision: number): CallResult {
   return { ...result, revision } as CallResult;
 }
 
-const compactedError: CallResult = { type: 'rangeRefused', revision: 5, refusal: 'compacted' };
+const compactedError: CallResult = { type: 'rangeRejected', revision: 5, reason: 'compacted' };
 
 function bad(name: string, expected: string, run: (scenario: Scenario) => void): HistoryCase {
   return { name, expected, run: () => run(fourValues()) };
@@ -67,7 +67,7 @@ export const badCompactionHistories: readonly HistoryCase[] = [
   }),
   bad('a valid start revision is reported as compacted', 'W9', (scenario) => {
     scenario.execute(compact(3), 50);
-    scenario.watching.ended({ ...scenario.watch('a', '', { startRevision: 3 }), compactRevision: 3 });
+    scenario.watchChecks.ended({ ...scenario.watch('a', '', { startRevision: 3 }), compactRevision: 3 });
   }),
   bad('prev_kv is missing above the compacted revision', 'W8', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
@@ -115,13 +115,13 @@ export const legalCompactionHistories: readonly HistoryCase[] = [
     const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(true, 4, 5));
-    scenario.watching.complete(watch, 5);
+    scenario.watchChecks.complete(watch, 5);
   }),
   legal('a slow watcher is cancelled by a compaction', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 2 });
     scenario.deliver(watch, scenario.events(false, 2));
     scenario.execute(compact(4), 50);
     watch.compactRevision = 4;
-    scenario.watching.ended(watch);
+    scenario.watchChecks.ended(watch);
   }),
 ];

@@ -98,7 +98,7 @@ class PrimaryScenario {
   }
 
   /** A keep-alive reaches the leader of `term`. */
-  touch(id: LeaseId, term: number): void {
+  keepAliveArrived(id: LeaseId, term: number): void {
     this.#expiry.keepAliveArrived(id, term);
   }
 
@@ -117,7 +117,7 @@ function expireOutOfOrder(primary: PrimaryScenario, term: number): void {
   primary.runTo(31_000);
   primary.checkpoint(7n, 30_000);
   primary.grant(8n, 59_000);
-  primary.touch(7n, term);
+  primary.keepAliveArrived(7n, term);
   primary.promote(2n, 2);
   primary.runTo(91_100);
   primary.expire(8n, 7n);
@@ -135,7 +135,7 @@ function checkpointedInSteps(primary: PrimaryScenario, expiredMs: number): void 
   primary.expire(7n);
 }
 
-function row(name: string, expected: string, run: (primary: PrimaryScenario) => void): HistoryCase {
+function historyCase(name: string, expected: string, run: (primary: PrimaryScenario) => void): HistoryCase {
   return {
     name,
     expected,
@@ -149,33 +149,35 @@ function row(name: string, expected: string, run: (primary: PrimaryScenario) => 
 }
 
 export const badExpiryHistories: readonly HistoryCase[] = [
-  row('a checkpoint is counted from before its entry began', 'L3', (primary) => checkpointedInSteps(primary, 61_059)),
-  row('a follower is primary', 'L3', (primary) => primary.turned(2n, 'follower', 1, 1)),
-  row('a leader is primary before applying an entry of its term', 'L3', (primary) => {
+  historyCase('a checkpoint is counted from before its entry began', 'L3', (primary) =>
+    checkpointedInSteps(primary, 61_059),
+  ),
+  historyCase('a follower is primary', 'L3', (primary) => primary.turned(2n, 'follower', 1, 1)),
+  historyCase('a leader is primary before applying an entry of its term', 'L3', (primary) => {
     primary.scenario.term = 2;
     primary.turned(2n, 'leader', 2, 1);
   }),
-  row('a new leader expires a lease by the deadline of its predecessor', 'L3', (primary) => {
+  historyCase('a new leader expires a lease by the deadline of its predecessor', 'L3', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(9_000);
     primary.promote(2n, 2);
     primary.runTo(11_500);
     primary.expire(7n);
   }),
-  row('a lease expires immediately after a stall', 'L12', (primary) => {
+  historyCase('a lease expires immediately after a stall', 'L12', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(3_000);
     primary.stallTo(11_500);
     primary.expire(7n);
   }),
-  row('an unrenewed lease never expires', 'L4', (primary) => {
+  historyCase('an unrenewed lease never expires', 'L4', (primary) => {
     primary.grant(7n, 2_000);
     primary.runTo(5_000);
     primary.grant(8n, 60_000);
     primary.runTo(6_000);
     primary.grant(9n, 60_000);
   }),
-  row('every new leader restarts the TTL', 'L7', (primary) => {
+  historyCase('every new leader restarts the TTL', 'L7', (primary) => {
     primary.grant(7n, 60_000);
     let nowMs = 1_000;
     for (let term = 2; term < 9; term++) {
@@ -188,31 +190,33 @@ export const badExpiryHistories: readonly HistoryCase[] = [
       primary.promote(BigInt((term % 3) + 1), term);
     }
   }),
-  row('two decisions about one lease are in flight at once', 'L7', (primary) => {
+  historyCase('two decisions about one lease are in flight at once', 'L7', (primary) => {
     primary.grant(7n, 60_000);
     primary.runTo(30_000);
     primary.checkpoint(7n, 30_000);
     primary.stallTo(29_000);
     primary.checkpoint(7n, 29_000);
   }),
-  row('leases expire out of deadline order', 'L14', (primary) => {
+  historyCase('leases expire out of deadline order', 'L14', (primary) => {
     primary.grant(7n, 3_000);
     primary.runTo(2_000);
     primary.grant(8n, 3_000);
     primary.runTo(5_100);
     primary.expire(8n, 7n);
   }),
-  row('leases expire out of order after a renewal that reached only the previous leader', 'L14', (primary) =>
+  historyCase('leases expire out of order after a renewal that reached only the previous leader', 'L14', (primary) =>
     expireOutOfOrder(primary, 1),
   ),
 ];
 
 export const legalExpiryHistories: readonly HistoryCase[] = [
-  row('a checkpoint is counted from the first step of its entry', 'legal', (primary) =>
+  historyCase('a checkpoint is counted from the first step of its entry', 'legal', (primary) =>
     checkpointedInSteps(primary, 61_060),
   ),
-  row('a renewal that waits for a promotion changes the order', 'legal', (primary) => expireOutOfOrder(primary, 2)),
-  row('a new leader resumes from the checkpoint, and the lease expires slightly late', 'legal', (primary) => {
+  historyCase('a renewal that waits for a promotion changes the order', 'legal', (primary) =>
+    expireOutOfOrder(primary, 2),
+  ),
+  historyCase('a new leader resumes from the checkpoint, and the lease expires slightly late', 'legal', (primary) => {
     primary.grant(7n, 60_000);
     primary.runTo(31_000);
     primary.checkpoint(7n, 30_000);
@@ -220,7 +224,7 @@ export const legalExpiryHistories: readonly HistoryCase[] = [
     primary.runTo(62_200);
     primary.expire(7n);
   }),
-  row('a stall delays an expiry', 'legal', (primary) => {
+  historyCase('a stall delays an expiry', 'legal', (primary) => {
     primary.grant(7n, 10_000);
     primary.runTo(3_000);
     primary.stallTo(20_000);
@@ -228,7 +232,7 @@ export const legalExpiryHistories: readonly HistoryCase[] = [
     primary.runTo(28_000);
     primary.expire(7n);
   }),
-  row('leases that are due together expire in deadline order', 'legal', (primary) => {
+  historyCase('leases that are due together expire in deadline order', 'legal', (primary) => {
     primary.grant(7n, 3_000);
     primary.runTo(2_000);
     primary.grant(8n, 3_000);

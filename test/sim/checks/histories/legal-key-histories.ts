@@ -125,7 +125,7 @@ export const legalKeyHistories: readonly HistoryCase[] = [
       const old = scenario.send({ type: 'range', range: range('a', '', { revision: 2 }), serializable: false }, 20);
       scenario.respond(old, 21, { ...scenario.readResult('a', 2), revision: 3 });
       const future = scenario.send({ type: 'range', range: range('a', '', { revision: 4 }), serializable: false }, 20);
-      scenario.respond(future, 21, { type: 'rangeRefused', revision: 3, refusal: 'futureRevision' });
+      scenario.respond(future, 21, { type: 'rangeRejected', revision: 3, reason: 'futureRevision' });
       checkBoth(scenario);
     },
   },

@@ -41,7 +41,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
       const renewal = scenario.send({ type: 'keepAlive', id }, 30);
       scenario.execute({ type: 'revoke', id }, 40);
       const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      scenario.respond(renewal, 90, { type: 'lease', revision: 0, answer: reply });
+      scenario.respond(renewal, 90, { type: 'lease', revision: 0, response: reply });
       scenario.end();
     },
   },
@@ -53,7 +53,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
       const renewal = scenario.send({ type: 'keepAlive', id }, 1_000);
       scenario.log(11_000, expire(scenario));
       const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      scenario.respond(renewal, 11_500, { type: 'lease', revision: 0, answer: reply });
+      scenario.respond(renewal, 11_500, { type: 'lease', revision: 0, response: reply });
       scenario.end();
     },
   },
@@ -79,7 +79,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
       scenario.execute({ type: 'revoke', id }, 31);
       scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 35);
       const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      scenario.respond(renewal, 40, { type: 'lease', revision: 0, answer: reply });
+      scenario.respond(renewal, 40, { type: 'lease', revision: 0, response: reply });
       // The renewal may have applied to the first incarnation, so only the grant bounds the second.
       scenario.log(10_036, expire(scenario));
       scenario.end();
@@ -92,10 +92,10 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
       const scenario = new Scenario();
       const early = scenario.send({ type: 'keepAlive', id }, 0);
       scenario.execute({ type: 'grant', id, ttlMs: 10_000 }, 1);
-      scenario.respond(early, 5, { type: 'lease', revision: 0, answer: { type: 'gone' } });
+      scenario.respond(early, 5, { type: 'lease', revision: 0, response: { type: 'gone' } });
       const late = scenario.send({ type: 'keepAlive', id }, 10);
       scenario.execute({ type: 'revoke', id }, 11);
-      scenario.respond(late, 15, { type: 'lease', revision: 0, answer: { type: 'gone' } });
+      scenario.respond(late, 15, { type: 'lease', revision: 0, response: { type: 'gone' } });
       scenario.end();
       scenario.search();
     },
@@ -202,7 +202,7 @@ export const legalLeaseHistories: readonly HistoryCase[] = [
       const first = scenario.send({ type: 'keepAlive', id }, 1_000);
       scenario.keepAlive(id, 2_000, 2_002, 10_000);
       const reply = { type: 'alive', grantedMs: 10_000, remainingMs: 10_000 } as const;
-      scenario.respond(first, 2_500, { type: 'lease', revision: 0, answer: reply });
+      scenario.respond(first, 2_500, { type: 'lease', revision: 0, response: reply });
       scenario.timeToLive(id, 3_000, 3_002, 10_000, 8_999);
       scenario.log(12_000, expire(scenario));
       scenario.end();

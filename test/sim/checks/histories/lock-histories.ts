@@ -51,7 +51,16 @@ class Queue {
   #record(client: number, token: number, more: Partial<LockRecord>): LockRecord {
     const { revision: foundAt } = this;
     const key = bytes(`q/${client}`);
-    const record = { queue: 0, client, prefix: bytes('q/'), key, lease: BigInt(client), token, foundAt, barrierAt: 0 };
+    const record = {
+      queue: 0,
+      client,
+      prefix: bytes('q/'),
+      key,
+      lease: BigInt(client),
+      token,
+      foundRevision: foundAt,
+      barrierRevision: 0,
+    };
     return { ...record, atMs: this.#atMs, ...more };
   }
 
@@ -84,10 +93,10 @@ export const badLockHistories: readonly HistoryCase[] = [
   bad('a lagging member grants the lock from stale state', 'F3', (queue) => {
     const old = queue.revision;
     queue.revoke(1n);
-    queue.acquired(1, 2, { foundAt: old, barrierAt: queue.revision });
+    queue.acquired(1, 2, { foundRevision: old, barrierRevision: queue.revision });
   }),
   bad('the lock is acquired at a future revision', 'F3', (queue) => {
-    queue.acquired(1, 2, { foundAt: queue.revision + 1 });
+    queue.acquired(1, 2, { foundRevision: queue.revision + 1 });
   }),
   bad('a recreated key is mistaken for the old one', 'F3', (queue) => {
     queue.leave(1);
@@ -147,7 +156,7 @@ export const legalLockHistories: readonly HistoryCase[] = [
     const then = queue.revision;
     queue.revoke(1n);
     queue.acquired(2, 3);
-    queue.acquired(1, 2, { foundAt: then, barrierAt: then });
+    queue.acquired(1, 2, { foundRevision: then, barrierRevision: then });
   }),
   legal('a waiter leaves the middle of the queue', (queue) => {
     queue.leave(2);

@@ -13,7 +13,7 @@ function legal(name: string, run: (cluster: FakeCluster) => void): HistoryCase {
 
 const campaign = { lastIndex: 1, lastTerm: 1, transfer: false };
 
-function preVoteYes(from: FakeMember, to: FakeMember, term: number): Message {
+function preVoteGrant(from: FakeMember, to: FakeMember, term: number): Message {
   return { type: 'preVoteReply', from: from.id, to: to.id, term, granted: true };
 }
 
@@ -180,7 +180,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
     );
     cluster.turn(cluster.two);
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
-    cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
+    cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
   bad('a member grants a pre-vote after its leader has reconnected', 'R10', (cluster) => {
     cluster.elect(cluster.one, 2);
@@ -192,7 +192,7 @@ export const badRaftHistories: readonly HistoryCase[] = [
       cluster.nowMs,
     );
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
-    cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
+    cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
   bad('a read is confirmed by a round that began before it', 'R12', (cluster) => {
     cluster.elect(cluster.one, 2);
@@ -263,7 +263,7 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.commitTo(cluster.one, 2);
   }),
   legal('a campaign after a pre-vote quorum, and one after timeoutNow', (cluster) => {
-    cluster.messages.stepping(preVoteYes(cluster.two, cluster.one, 2), cluster.one, cluster.nowMs);
+    cluster.messages.stepping(preVoteGrant(cluster.two, cluster.one, 2), cluster.one, cluster.nowMs);
     cluster.one.enterTerm(2, 1n);
     cluster.messages.sent({ type: 'vote', from: 1n, to: 2n, term: 2, ...campaign }, cluster.one);
     cluster.elect(cluster.one, 2);
@@ -283,7 +283,7 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.nowMs += 1_000;
     cluster.turn(cluster.two);
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
-    cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
+    cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
   legal('a disconnect, a granted pre-vote and a late heartbeat occur in one turn', (cluster) => {
     cluster.elect(cluster.one, 2);
@@ -294,7 +294,7 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.messages.linkLost(1n, 2n);
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
     cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
-    cluster.messages.sent(preVoteYes(cluster.two, cluster.three, 3), cluster.two);
+    cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
   legal('a later round confirms a read, and appends resume after a failed transfer', (cluster) => {
     cluster.elect(cluster.one, 2);

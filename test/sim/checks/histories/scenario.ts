@@ -35,7 +35,7 @@ export class Scenario {
   readonly state = new StateChecks();
   readonly incarnations = new Incarnations();
   readonly leases = new LeaseChecks(this.incarnations, { electionTimeoutMs: 1_000, clocksInSpec: true });
-  readonly watching = new WatchChecks(this.state.model);
+  readonly watchChecks = new WatchChecks(this.state.model);
   readonly calls: CallRecord[] = [];
   term = 1;
   readonly #outcomes = new Map<number, Outcome>();
@@ -70,7 +70,7 @@ export class Scenario {
     const result = override ?? (outcome === undefined ? undefined : { type: 'outcome', outcome });
     record.result = result;
     record.endedMs = endedMs;
-    const isRejected = result?.type === 'rangeRefused' || (result?.type === 'outcome' && !result.outcome.ok);
+    const isRejected = result?.type === 'rangeRejected' || (result?.type === 'outcome' && !result.outcome.ok);
     if (result === undefined) record.outcome = 'unknown';
     else if (result.type === 'unavailable') record.outcome = 'notDone';
     else record.outcome = isRejected ? 'refused' : 'ok';
@@ -176,7 +176,7 @@ export class Scenario {
       endedMs: undefined,
       ...more,
     };
-    this.watching.opened(watch);
+    this.watchChecks.opened(watch);
     return watch;
   }
 
@@ -190,7 +190,7 @@ export class Scenario {
   deliver(watch: WatchRecord, events: readonly EventView[], progress = events.at(-1)?.kv.modRevision ?? 0): void {
     watch.events.push(...events);
     watch.seenRevision = Math.max(watch.seenRevision, progress);
-    this.watching.watched(watch, events, this.machine.revision);
+    this.watchChecks.watched(watch, events, this.machine.revision);
   }
 
   /** Checks the complete history. */
@@ -205,8 +205,8 @@ export class Scenario {
 }
 
 function leaseResult(ttlMs: number | 'gone', remainingMs: number): CallResult {
-  if (ttlMs === 'gone') return { type: 'lease', revision: 0, answer: { type: 'gone' } };
-  return { type: 'lease', revision: 0, answer: { type: 'alive', grantedMs: ttlMs, remainingMs } };
+  if (ttlMs === 'gone') return { type: 'lease', revision: 0, response: { type: 'gone' } };
+  return { type: 'lease', revision: 0, response: { type: 'alive', grantedMs: ttlMs, remainingMs } };
 }
 
 /** Returns a proxy of `original` with some properties replaced. */

@@ -31,7 +31,7 @@ export const badWatchHistories: readonly HistoryCase[] = [
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3, 4));
-    scenario.watching.complete(watch, 6);
+    scenario.watchChecks.complete(watch, 6);
   }),
   bad('events are reordered', 'W1', (scenario) => {
     const watch = scenario.watch('a', 'c');
@@ -78,7 +78,7 @@ export const badWatchHistories: readonly HistoryCase[] = [
   }),
   bad('a watch is reported as compacted without any compaction', 'W9', (scenario) => {
     writeChanges(scenario);
-    scenario.watching.ended({ ...scenario.watch('a', 'c', { startRevision: 2 }), compactRevision: 4 });
+    scenario.watchChecks.ended({ ...scenario.watch('a', 'c', { startRevision: 2 }), compactRevision: 4 });
   }),
   bad('an event precedes the start revision', 'W10', (scenario) => {
     writeChanges(scenario);
@@ -106,7 +106,7 @@ export const badWatchHistories: readonly HistoryCase[] = [
     const watch = scenario.watch('a', 'c');
     writeChanges(scenario);
     scenario.deliver(watch, scenario.events(false, 2, 3));
-    scenario.watching.due(watch, 6);
+    scenario.watchChecks.due(watch, 6);
   }),
   bad('a resumed watch skips a revision', 'W3', (scenario) => {
     const watch = scenario.watch('a', 'c');
@@ -128,12 +128,12 @@ export const legalWatchHistories: readonly HistoryCase[] = [
       scenario.deliver(watch, scenario.events(true, 2, 3));
       watch.connections.push({ member: 1, atMs: 50, startRevision: 4, firstEvent: 2, compactRevision: -1 });
       // This member is behind the client, so it delivers nothing.
-      scenario.watching.watched(watch, [], 2);
+      scenario.watchChecks.watched(watch, [], 2);
       watch.connections.push({ member: 2, atMs: 60, startRevision: 4, firstEvent: 2, compactRevision: -1 });
       scenario.deliver(watch, scenario.events(true, 4), 5);
       scenario.deliver(watch, scenario.events(true, 6));
-      scenario.watching.due(watch, 6);
-      scenario.watching.complete(watch, 6);
+      scenario.watchChecks.due(watch, 6);
+      scenario.watchChecks.complete(watch, 6);
     },
   },
   {
@@ -145,8 +145,8 @@ export const legalWatchHistories: readonly HistoryCase[] = [
       writeChanges(scenario);
       scenario.deliver(watch, [], 4);
       scenario.deliver(watch, scenario.events(false, 6));
-      scenario.watching.complete(watch, 6);
-      scenario.watching.ended(watch);
+      scenario.watchChecks.complete(watch, 6);
+      scenario.watchChecks.ended(watch);
     },
   },
   {

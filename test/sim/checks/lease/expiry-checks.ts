@@ -46,7 +46,9 @@ interface LeaseTimeline {
   /** A lower bound for the time of the last acknowledged renewal. */
   renewed: TermTime | undefined;
   /** The last expire, checkpoint or clear that was applied. */
-  decided: { readonly type: string; readonly term: Term; readonly index: Index; readonly atMs: number } | undefined;
+  lastDecision:
+    | { readonly type: string; readonly term: Term; readonly index: Index; readonly atMs: number }
+    | undefined;
 }
 
 export class ExpiryChecks {
@@ -154,7 +156,7 @@ export class ExpiryChecks {
     const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
     if (untilMs !== undefined && time.dueMs < untilMs - epsilonMs)
       fail('L3', `lease ${id} expired ${untilMs - time.dueMs} ms before the deadline it had at promotion`);
-    if (time.dueMs < tenure.began.nowMs + this.#options.graceMs - epsilonMs)
+    if (time.dueMs < tenure.promotedAt.nowMs + this.#options.graceMs - epsilonMs)
       fail('L3', `lease ${id} is expired before clients had time to find the leader of term ${tenure.term}`);
     const { granted, renewed } = this.#timeline(incarnation);
     for (const start of [granted, renewed]) {
@@ -177,31 +179,34 @@ export class ExpiryChecks {
 
   /** Returns the deadline in the primary's lessor time, or undefined if a renewal may have extended it. */
   #deadline(incarnation: Incarnation, tenure: Tenure): number | undefined {
-    const keepAliveArrived = this.#lastArrivals.get(incarnation.id);
+    const lastArrival = this.#lastArrivals.get(incarnation.id);
     // A keep-alive that arrived before the promotion also counts.
-    const touchedTerm = Math.max(keepAliveArrived?.term ?? 0, keepAliveArrived?.targetTerm ?? 0);
-    if (this.#inFlight.has(incarnation.id) || touchedTerm >= tenure.term) return undefined;
+    const arrivalTerm = Math.max(lastArrival?.term ?? 0, lastArrival?.targetTerm ?? 0);
+    if (this.#inFlight.has(incarnation.id) || arrivalTerm >= tenure.term) return undefined;
     const untilMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
     if (untilMs !== undefined) return untilMs;
     const { granted } = this.#timeline(incarnation);
     if (granted?.term !== tenure.term || this.#extension(granted, tenure) > 0) return undefined;
-    return Math.max(granted.nowMs + withDriftMargin(incarnation.grantedMs), tenure.began.nowMs + this.#options.graceMs);
+    return Math.max(
+      granted.nowMs + withDriftMargin(incarnation.grantedMs),
+      tenure.promotedAt.nowMs + this.#options.graceMs,
+    );
   }
 
   /** A lease that is granted or renewed while a promotion is in progress may also get the grace period. */
   #extension(start: TermTime, tenure: Tenure): number {
     const { tickMs, graceMs } = this.#options;
-    return start.nowMs <= tenure.began.nowMs + 3 * tickMs ? graceMs : 0;
+    return start.nowMs <= tenure.promotedAt.nowMs + 3 * tickMs ? graceMs : 0;
   }
 
   /** L7: a decision about a lease must be applied before the next is proposed, except that a clear may overlap a checkpoint. */
   #checkSingleDecision(incarnation: Incarnation, type: string, { entry, atMs }: EntryRecord, proposal: Proposal): void {
     const timeline = this.#timeline(incarnation);
-    const { decided } = timeline;
-    const mayOverlap = decided?.type === 'checkpoint' && type === 'clear';
-    if (!mayOverlap && decided?.term === entry.term && proposal.atMs < decided.atMs)
-      fail('L7', `two decisions about lease ${incarnation.id} at once, at ${decided.index} and ${entry.index}`);
-    timeline.decided = { type, term: entry.term, index: entry.index, atMs };
+    const { lastDecision } = timeline;
+    const mayOverlap = lastDecision?.type === 'checkpoint' && type === 'clear';
+    if (!mayOverlap && lastDecision?.term === entry.term && proposal.atMs < lastDecision.atMs)
+      fail('L7', `two decisions about lease ${incarnation.id} at once, at ${lastDecision.index} and ${entry.index}`);
+    timeline.lastDecision = { type, term: entry.term, index: entry.index, atMs };
   }
 
   // ── L4 and L7 ────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -211,12 +216,12 @@ export class ExpiryChecks {
     const slack = 3 * this.#options.tickMs + 2 * tenure.latency;
     for (const incarnation of this.#incarnations.alive.values()) {
       if (this.#inFlight.has(incarnation.id)) continue;
-      const keepAliveArrived = this.#lastArrivals.get(incarnation.id);
+      const lastArrival = this.#lastArrivals.get(incarnation.id);
       const { firstApplied, granted } = this.#timeline(incarnation);
       // The lease was granted in this term, but the leader has not applied the grant yet.
       if (granted === undefined && incarnation.grantTerm === tenure.term) continue;
-      this.#checkTimelyExpiry(incarnation, tenure, dueMs - slack, keepAliveArrived, granted);
-      this.#checkBoundedExtension(incarnation, tenure, dueMs - slack, [keepAliveArrived, firstApplied, granted]);
+      this.#checkTimelyExpiry(incarnation, tenure, dueMs - slack, lastArrival, granted);
+      this.#checkBoundedExtension(incarnation, tenure, dueMs - slack, [lastArrival, firstApplied, granted]);
     }
   }
 
@@ -225,21 +230,21 @@ export class ExpiryChecks {
     incarnation: Incarnation,
     tenure: Tenure,
     dueMs: number,
-    keepAliveArrived: KeepAliveArrival | undefined,
+    lastArrival: KeepAliveArrival | undefined,
     granted: TermTime | undefined,
   ): void {
-    const untilAtStart = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
-    let untilMs = untilAtStart ?? 0;
-    for (const start of [keepAliveArrived, granted])
+    const promotionDeadlineMs = this.#tenures.deadlineAtPromotion(tenure.term, incarnation);
+    let untilMs = promotionDeadlineMs ?? 0;
+    for (const start of [lastArrival, granted])
       if (start?.term === tenure.term)
         untilMs = Math.max(
           untilMs,
           start.nowMs + withDriftMargin(incarnation.grantedMs) + this.#extension(start, tenure),
         );
     // A keep-alive that was waiting for the promotion takes effect at the promotion at the latest.
-    if (keepAliveArrived?.targetTerm === tenure.term)
-      untilMs = Math.max(untilMs, tenure.began.nowMs + withDriftMargin(incarnation.grantedMs));
-    untilMs = untilMs === 0 ? 0 : Math.max(untilMs, tenure.began.nowMs + this.#options.graceMs);
+    if (lastArrival?.targetTerm === tenure.term)
+      untilMs = Math.max(untilMs, tenure.promotedAt.nowMs + withDriftMargin(incarnation.grantedMs));
+    untilMs = untilMs === 0 ? 0 : Math.max(untilMs, tenure.promotedAt.nowMs + this.#options.graceMs);
     if (untilMs > 0 && dueMs > untilMs)
       fail(
         'L4',
@@ -260,20 +265,20 @@ export class ExpiryChecks {
     const { grantedMs } = incarnation;
     const { tickMs, graceMs } = this.#options;
     const first = this.#tenures.of(start.term);
-    let passed = first === undefined ? 0 : Math.max(0, first.settledMs - start.nowMs);
+    let elapsedMs = first === undefined ? 0 : Math.max(0, first.settledMs - start.nowMs);
     let bound =
       withDriftMargin(grantedMs) +
       4 * tickMs +
       checkpointDelayMs +
       (first === undefined ? 0 : this.#extension(start, first) + 2 * first.latency);
     for (const each of this.#tenures.after(start.term)) {
-      passed += Math.max(0, (each === tenure ? dueMs : each.settledMs) - each.began.nowMs);
+      elapsedMs += Math.max(0, (each === tenure ? dueMs : each.settledMs) - each.promotedAt.nowMs);
       bound += graceMs + withDriftMargin(grantedMs / 2) + checkpointDelayMs + 4 * tickMs + 2 * each.latency;
     }
-    if (passed > bound)
+    if (elapsedMs > bound)
       fail(
         'L7',
-        `lease ${incarnation.id} of ${grantedMs} ms survived ${passed} ms of lessor time without a renewal; the bound is ${bound}`,
+        `lease ${incarnation.id} of ${grantedMs} ms survived ${elapsedMs} ms of lessor time without a renewal; the bound is ${bound}`,
       );
   }
 
@@ -285,7 +290,7 @@ export class ExpiryChecks {
   #timeline(incarnation: Incarnation): LeaseTimeline {
     let timeline = this.#timelines.get(incarnation);
     if (timeline === undefined) {
-      timeline = { firstApplied: undefined, granted: undefined, renewed: undefined, decided: undefined };
+      timeline = { firstApplied: undefined, granted: undefined, renewed: undefined, lastDecision: undefined };
       this.#timelines.set(incarnation, timeline);
     }
     return timeline;

@@ -18,7 +18,7 @@ export interface Incarnation {
   readonly grantTerm: Term;
   readonly grantedMs: number;
   endedMs: number | undefined;
-  /** When the entries of its grant and its end began to be applied. A response may show their effect from then on. */
+  /** When the entries that granted and removed it began to be applied. A response may show their effect from then on. */
   readonly grantedFromMs: number;
   endedFromMs: number;
   endedIndex: Index | undefined;
@@ -54,8 +54,8 @@ export class Incarnations {
     const { entry } = record;
     for (const [commandIndex, { command, outcome }] of record.commands.entries()) {
       if (!outcome.ok) continue;
-      const { made = [], emptied = [] } = record.txnLeases[commandIndex] ?? {};
-      for (const { id, ttlMs } of made) granted.push(this.#begin(id, ttlMs, record, commandIndex));
+      const { created = [], emptied = [] } = record.txnLeases[commandIndex] ?? {};
+      for (const { id, ttlMs } of created) granted.push(this.#begin(id, ttlMs, record, commandIndex));
       for (const id of emptied) this.#end(id, 'emptied', record, ended);
       if (command.type === 'grant') granted.push(this.#begin(command.id, command.ttlMs, record, commandIndex));
       else if (command.type === 'revoke') this.#end(command.id, 'revoke', record, ended);

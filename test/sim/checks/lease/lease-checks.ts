@@ -30,7 +30,7 @@ export class LeaseChecks {
   readonly #incarnations: Incarnations;
   readonly #options: LeaseCheckOptions;
   /** For each TimeToLive request in flight, the incarnation and its guaranteed lifetime when the request was sent. */
-  readonly #ttlQueries = new Map<number, { readonly life: Incarnation; readonly guaranteedUntilMs: number }>();
+  readonly #ttlQueries = new Map<number, { readonly incarnation: Incarnation; readonly guaranteedUntilMs: number }>();
   readonly #chosenIds = new Set<LeaseId>();
   acks = 0;
   expiries = 0;
@@ -61,7 +61,7 @@ export class LeaseChecks {
     if (call.type !== 'timeToLive') return;
     const incarnation = this.#incarnations.alive.get(call.id);
     if (incarnation !== undefined)
-      this.#ttlQueries.set(number, { life: incarnation, guaranteedUntilMs: incarnation.guaranteedUntilMs });
+      this.#ttlQueries.set(number, { incarnation, guaranteedUntilMs: incarnation.guaranteedUntilMs });
   }
 
   /** Returns the renewed incarnation, if the call was a keep-alive and the incarnation is unambiguous. */
@@ -72,9 +72,9 @@ export class LeaseChecks {
     if (result?.type !== 'lease' || (call.type !== 'keepAlive' && call.type !== 'timeToLive')) return undefined;
     const fromMs = record.receivedMs ?? record.sentMs;
     const toMs = record.endedMs as number;
-    if (result.answer.type === 'gone') this.#checkNotFound(call.id, fromMs, toMs);
-    else if (call.type === 'keepAlive') return this.#checkRenewal(call.id, result.answer, fromMs, toMs);
-    else this.#checkTimeToLive(call.id, result.answer, fromMs, toMs, query);
+    if (result.response.type === 'gone') this.#checkNotFound(call.id, fromMs, toMs);
+    else if (call.type === 'keepAlive') return this.#checkRenewal(call.id, result.response, fromMs, toMs);
+    else this.#checkTimeToLive(call.id, result.response, fromMs, toMs, query);
     return undefined;
   }
 
@@ -153,12 +153,17 @@ export class LeaseChecks {
     { grantedMs, remainingMs }: AliveReply,
     fromMs: number,
     toMs: number,
-    query: { readonly life: Incarnation; readonly guaranteedUntilMs: number } | undefined,
+    query: { readonly incarnation: Incarnation; readonly guaranteedUntilMs: number } | undefined,
   ): void {
     const incarnations = this.#candidates(id, grantedMs, fromMs, toMs, 'L11');
     if (remainingMs > grantedMs + this.#options.electionTimeoutMs + 2)
       fail('L11', `lease ${id} of ${grantedMs} ms was reported to have ${remainingMs} ms remaining`);
-    if (query === undefined || !this.#options.clocksInSpec || incarnations.length > 1 || incarnations[0] !== query.life)
+    if (
+      query === undefined ||
+      !this.#options.clocksInSpec ||
+      incarnations.length > 1 ||
+      incarnations[0] !== query.incarnation
+    )
       return;
     // The response must reflect every renewal acknowledged before the request was sent.
     if (remainingMs < query.guaranteedUntilMs - toMs - 1 - epsilonMs)

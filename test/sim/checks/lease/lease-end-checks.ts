@@ -20,19 +20,19 @@ export class LeaseEndChecks {
   }
 
   /** Skips the records of a member with injected memory corruption, so that they are not checked even after it recovers. */
-  skip(journal: LeaseHistory): void {
-    this.#checkedCounts.set(journal, journal.count);
+  skip(history: LeaseHistory): void {
+    this.#checkedCounts.set(history, history.count);
   }
 
   /** Checks the records that a member added for an entry. `revision` is its revision afterwards. */
-  appliedBy(member: string, journal: LeaseHistory, { index }: Entry, revision: number): void {
-    const from = this.#checkedCounts.get(journal) ?? 0;
-    this.#checkedCounts.set(journal, journal.count);
+  appliedBy(member: string, history: LeaseHistory, { index }: Entry, revision: number): void {
+    const from = this.#checkedCounts.get(history) ?? 0;
+    this.#checkedCounts.set(history, history.count);
     const expected = (this.#ended.get(index) ?? []).map(({ id, cause }) => `${id} ${cause}`);
     const recorded = [];
     let last = 0;
-    for (let number = from; number < journal.count; number++) {
-      const end = journal.revocationAt(number);
+    for (let number = from; number < history.count; number++) {
+      const end = history.revocationAt(number);
       if (end === undefined) continue;
       recorded.push(`${end.id} ${causes[end.cause]}`);
       if (end.keyCount > 0 !== end.revision > last || end.revision > revision)

@@ -12,7 +12,7 @@ import type { PromotionDeadlines } from './promotion-deadlines.ts';
 export interface Tenure {
   readonly term: Term;
   readonly member: MemberId;
-  readonly began: LessorTime;
+  readonly promotedAt: LessorTime;
   /**
    * Every lease due by this time must have a committed expiry. It is the `dueMs` of the last turn whose entries are all committed. The turn
    * of the newest committed entry does not count: it may have more entries in flight, and proposals may have been blocked before it (R14).
@@ -144,9 +144,9 @@ export class Tenures {
   }
 
   #begin(id: MemberId, term: Term, nowMs: number): void {
-    const began = this.#times.of(id);
-    const pending = { atMs: nowMs, dueMs: began.dueMs };
-    const tenure = { term, member: id, began, settledMs: began.dueMs, pending, frozenMs: 0, latency: 0 };
+    const promotedAt = this.#times.of(id);
+    const pending = { atMs: nowMs, dueMs: promotedAt.dueMs };
+    const tenure = { term, member: id, promotedAt, settledMs: promotedAt.dueMs, pending, frozenMs: 0, latency: 0 };
     const opened = this.#termStarts.get(term);
     const deadlines = new Map<Incarnation, number>();
     for (const incarnation of opened?.incarnations ?? [])
@@ -165,9 +165,9 @@ export class Tenures {
   /** Records the proposal time of the new entries in a leader's log. */
   #recordProposals(id: MemberId, raft: Raft, nowMs: number): void {
     const { term, lastIndex } = raft;
-    const known = this.#lastIndex.get(id);
-    const from = known?.term === term ? known.index : lastIndex - 1;
-    if (lastIndex === known?.index && known.term === term) return;
+    const previous = this.#lastIndex.get(id);
+    const from = previous?.term === term ? previous.index : lastIndex - 1;
+    if (lastIndex === previous?.index && previous.term === term) return;
     const time = this.#times.of(id);
     const oldest = this.#proposals[(this.#appliedBefore.get(id) ?? 0) + 1];
     const caughtUpMs = oldest?.term === term ? Math.max(0, lagOf(oldest.time) - lagOf(time)) : 0;

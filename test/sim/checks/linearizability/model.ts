@@ -17,8 +17,8 @@ interface Cell {
 /** Immutable. */
 export interface LinearState {
   readonly keys: ReadonlyMap<string, Cell>;
-  /** An incarnation is identified by the operation that granted it. `withKeys` means that the lease is removed with its last key. */
-  readonly leases: ReadonlyMap<LeaseId, { readonly life: number; readonly withKeys: boolean }>;
+  /** An incarnation is identified by the operation that granted it. `isKeyBound` means that the lease is removed with its last key. */
+  readonly leases: ReadonlyMap<LeaseId, { readonly incarnation: number; readonly isKeyBound: boolean }>;
 }
 
 export const emptyState: LinearState = { keys: new Map(), leases: new Map() };
@@ -27,7 +27,7 @@ export const emptyState: LinearState = { keys: new Map(), leases: new Map() };
 export type LinearAction =
   | { readonly type: 'call'; readonly call: ClientCall; readonly response: LinearResponse | undefined }
   /** Expires the given incarnation, which must be live. */
-  | { readonly type: 'expire'; readonly id: LeaseId; readonly life: number };
+  | { readonly type: 'expire'; readonly id: LeaseId; readonly incarnation: number };
 
 export type LinearResponse =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
@@ -47,7 +47,7 @@ export interface LinearOp {
 /** Returns the state after operation `number`, or undefined if its response is impossible in `state`. */
 export function step(state: LinearState, number: number, action: LinearAction): LinearState | undefined {
   if (action.type === 'expire')
-    return state.leases.get(action.id)?.life === action.life ? withoutLease(state, action.id) : undefined;
+    return state.leases.get(action.id)?.incarnation === action.incarnation ? withoutLease(state, action.id) : undefined;
   const { call, response } = action;
   if (call.type === 'command') {
     const observed = response?.type === 'outcome' ? response.outcome : undefined;
@@ -67,7 +67,7 @@ export function stateKey({ keys, leases }: LinearState): string {
     .map(([key, cell]) => `${key}=${cell.value}@${cell.version}~${cell.lease}`);
   const incarnations = [...leases]
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([id, { life: incarnation }]) => `${id}:${incarnation}`);
+    .map(([id, { incarnation }]) => `${id}:${incarnation}`);
   return `${cells.join()}|${incarnations.join()}`;
 }
 
@@ -97,7 +97,7 @@ function applyCommand(
       const shouldSucceed = !state.leases.has(command.id);
       if (observed !== undefined && observed.ok !== shouldSucceed) return undefined;
       return shouldSucceed
-        ? { ...state, leases: new Map(state.leases).set(command.id, { life: number, withKeys: false }) }
+        ? { ...state, leases: new Map(state.leases).set(command.id, { incarnation: number, isKeyBound: false }) }
         : state;
     }
     case 'revoke': {
@@ -193,7 +193,7 @@ function applyOp(state: LinearState, op: Exclude<TxnOp, Txn>, observed: object |
 function withTxnLeases(state: LinearState, ids: readonly LeaseId[], incarnation: number): LinearState {
   if (ids.length === 0) return state;
   const leases = new Map(state.leases);
-  for (const id of ids) leases.set(id, { life: incarnation, withKeys: true });
+  for (const id of ids) leases.set(id, { incarnation, isKeyBound: true });
   return { ...state, leases };
 }
 
@@ -201,7 +201,7 @@ function withTxnLeases(state: LinearState, ids: readonly LeaseId[], incarnation:
 function withoutEmptied(state: LinearState): LinearState {
   const used = new Set([...state.keys.values()].map(({ lease }) => lease));
   let after = state;
-  for (const [id, { withKeys }] of state.leases) if (withKeys && !used.has(id)) after = withoutLease(after, id);
+  for (const [id, { isKeyBound }] of state.leases) if (isKeyBound && !used.has(id)) after = withoutLease(after, id);
   return after;
 }
 
@@ -221,9 +221,9 @@ function matchesRange(state: LinearState, range: Range, { kvs, count }: RangeRes
   if (revision > 0) return true;
   const found = [...state.keys.keys()].filter((key) => inRange(key, range)).sort();
   if (count !== found.length) return false;
-  const simple = range.sortTarget === 'key' && range.sortOrder !== 'descend';
-  const plain = minModRevision + maxModRevision + minCreateRevision + maxCreateRevision === 0;
-  if (range.countOnly || range.keysOnly || !simple || !plain) return true;
+  const isKeyOrder = range.sortTarget === 'key' && range.sortOrder !== 'descend';
+  const isUnfiltered = minModRevision + maxModRevision + minCreateRevision + maxCreateRevision === 0;
+  if (range.countOnly || range.keysOnly || !isKeyOrder || !isUnfiltered) return true;
   return matchesCells(state, range.limit > 0 ? found.slice(0, range.limit) : found, kvs);
 }
 

@@ -147,7 +147,7 @@ function failWrongResponse(record: WriteCall, label: string, { outcome }: Applie
 
 function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
   const { result, call, number } = record;
-  if (result?.type !== 'range' && result?.type !== 'rangeRefused') return;
+  if (result?.type !== 'range' && result?.type !== 'rangeRejected') return;
   const { range, serializable } = call;
   const { revision } = result;
   const first = revisions.firstOf(revision);
@@ -159,10 +159,10 @@ function checkRead(record: ReadCall, model: Model, revisions: Revisions): void {
     );
   const future = range.revision > revision;
   const { sentMs, endedMs } = record;
-  if (result.type === 'rangeRefused') {
+  if (result.type === 'rangeRejected') {
     const compacted = revisions.isCompacted(range.revision, endedMs as number);
-    if (result.refusal === 'compacted' ? !compacted : !future)
-      fail('K6', `read #${number} of revision ${range.revision} at ${revision} was rejected: ${result.refusal}`);
+    if (result.reason === 'compacted' ? !compacted : !future)
+      fail('K6', `read #${number} of revision ${range.revision} at ${revision} was rejected: ${result.reason}`);
     return;
   }
   if (future) fail('K6', `read #${number} of future revision ${range.revision} succeeded at ${revision}`);
@@ -276,7 +276,7 @@ function outcomeOf({ result }: CallRecord): unknown {
 /** Returns the header revision of a key-value response. Lease responses may carry a stale one and are ignored. */
 function revisionOf(result: CallResult | undefined): number {
   if (result?.type === 'outcome') return result.outcome.revision;
-  return result?.type === 'range' || result?.type === 'rangeRefused' ? result.revision : 0;
+  return result?.type === 'range' || result?.type === 'rangeRejected' ? result.revision : 0;
 }
 
 function signature(command: Command): string {

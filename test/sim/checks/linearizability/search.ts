@@ -50,7 +50,7 @@ export function linearOps(
     }
   }
   expiries.forEach(({ id, grantedBy, fromMs, toMs, hint }, i) => {
-    ops.push({ number: -1 - i, fromMs, toMs, hint, action: { type: 'expire', id, life: grantedBy } });
+    ops.push({ number: -1 - i, fromMs, toMs, hint, action: { type: 'expire', id, incarnation: grantedBy } });
   });
   return ops;
 }
@@ -203,7 +203,7 @@ function encodeDoneSet(done: Uint8Array): string {
 function toResponse({ result }: CallRecord): LinearResponse | undefined {
   if (result?.type === 'outcome') return result;
   if (result?.type === 'range') return result;
-  return result?.type === 'lease' ? { type: result.answer.type } : undefined;
+  return result?.type === 'lease' ? { type: result.response.type } : undefined;
 }
 
 function describe(op: LinearOp | undefined): string {

@@ -5,11 +5,11 @@ import { expect, test } from 'vitest';
 import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import { peekMeta } from '../../../../src/storage/backend/leveldb/peek-meta.ts';
 import { generationPaths } from '../../../../src/storage/datadir/paths.ts';
-import { freshMember, generationOf, run } from '../../test-member.ts';
+import { freshMember, memberGeneration, run } from '../../test-member.ts';
 
 test('finds the current meta record in logs and tables without changing any file', async () => {
   const paths = await freshMember();
-  const { backend } = generationOf(paths);
+  const { backend } = memberGeneration(paths);
   expect(await peekMeta(backend)).toBeUndefined();
   for (const upTo of [5, 25, 60, 600, 601]) {
     await run(paths, { upTo, backendEvery: upTo > 60 ? 100 : 1 });
@@ -32,14 +32,14 @@ test('finds the current meta record in logs and tables without changing any file
 
 test('no flipped bit of the manifest hides the newest meta record', async () => {
   const paths = await freshMember();
-  const { backend } = generationOf(paths);
+  const { backend } = memberGeneration(paths);
   for (const upTo of [5, 25]) await run(paths, { upTo, backendEvery: 1 });
   await (await DiskBackend.open(backend)).close();
   const path = join(backend, (await readFile(join(backend, 'CURRENT'), 'latin1')).trim());
   const manifest = await readFile(path);
-  for (const [at, byte] of manifest.entries()) {
-    await writeFile(path, Buffer.from(manifest).fill(byte ^ 1, at, at + 1));
-    expect(await peekMeta(backend), `byte ${at}`).toMatchObject({ meta: { appliedIndex: 25 } });
+  for (const [offset, byte] of manifest.entries()) {
+    await writeFile(path, Buffer.from(manifest).fill(byte ^ 1, offset, offset + 1));
+    expect(await peekMeta(backend), `byte ${offset}`).toMatchObject({ meta: { appliedIndex: 25 } });
   }
 });
 

@@ -14,16 +14,16 @@ import type { BackendOp, BackendRecord } from '../../../../src/storage/format/ba
 import { TimeSlice } from '../../../../src/storage/time-slice.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
-const textOf = ({ key, value }: BackendRecord): string =>
+const formatRecord = ({ key, value }: BackendRecord): string =>
   [key, value].map((bytes) => Buffer.from(bytes).toString('base64')).join(' ');
 
 function write(backend: DiskBackend, ops: readonly BackendOp[]): Promise<unknown> {
   return new Promise((done) => backend.write({ ops, appliedIndex: 1 }, done));
 }
 
-async function textsOf(range: TableRange): Promise<string[]> {
+async function readRecords(range: TableRange): Promise<string[]> {
   const texts: string[] = [];
-  expect(await mergeTables(range, (record) => texts.push(textOf(record)) > 0)).toBe(true);
+  expect(await mergeTables(range, (record) => texts.push(formatRecord(record)) > 0)).toBe(true);
   return texts;
 }
 
@@ -51,15 +51,15 @@ test('overlapping tables with replaced and deleted records match LevelDB, in ful
     if (round % 4 === 0) await backend.compact();
     backend = await reopen(backend);
     const expected: string[] = [];
-    for await (const chunk of backend.scan()) expected.push(...chunk.map(textOf));
-    expect(await backend.level.readTables(textsOf)).toEqual(expected);
+    for await (const chunk of backend.scan()) expected.push(...chunk.map(formatRecord));
+    expect(await backend.level.readTables(readRecords)).toEqual(expected);
     const [a, b] = generateOps(prng, 2)
       .map(({ key }) => key)
       .sort(Buffer.compare);
     const inParts = async (all: TableRange): Promise<string[][]> => [
-      await textsOf({ ...all, to: a }),
-      await textsOf({ ...all, from: a, to: b }),
-      await textsOf({ ...all, from: b }),
+      await readRecords({ ...all, to: a }),
+      await readRecords({ ...all, from: a, to: b }),
+      await readRecords({ ...all, from: b }),
     ];
     expect((await backend.level.readTables(inParts))?.flat()).toEqual(expected);
   }
@@ -78,8 +78,8 @@ test('a merge pauses among entries that are deleted, replaced or before its rang
   const isOver = vi.spyOn(TimeSlice.prototype, 'isOver').mockReturnValue(true);
   const next = vi.spyOn(TimeSlice.prototype, 'next');
   onTestFinished(() => void [isOver, next].map((spy) => spy.mockRestore()));
-  const texts = await backend.level.readTables((all) => textsOf({ ...all, from: Uint8Array.of(9, 100) }));
-  expect(texts).toEqual(records.slice(-1).map(textOf));
+  const texts = await backend.level.readTables((all) => readRecords({ ...all, from: Uint8Array.of(9, 100) }));
+  expect(texts).toEqual(records.slice(-1).map(formatRecord));
   expect(next.mock.calls.length).toBeGreaterThanOrEqual(100 + 2 * 99);
   await backend.close();
 });
@@ -89,8 +89,8 @@ test('listed tables survive compactions before and after the listing', async () 
   let backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   await write(backend, generateOps(prng, 50));
   backend = await reopen(backend);
-  const expected = await backend.level.readTables(textsOf);
-  const listed = manifest.tablesInUse;
+  const expected = await backend.level.readTables(readRecords);
+  const realTablesInUse = manifest.tablesInUse;
   const merge = async (): Promise<void> => {
     // Deleting missing keys creates a table that overlaps all others, without changing any record.
     await write(
@@ -99,15 +99,15 @@ test('listed tables survive compactions before and after the listing', async () 
     );
     await backend.compact();
   };
-  const late = vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (directory, named) => {
+  const listSpy = vi.spyOn(manifest, 'tablesInUse').mockImplementationOnce(async (directory, names) => {
     await merge();
-    const tables = await listed(directory, named);
+    const tables = await realTablesInUse(directory, names);
     await merge();
     return tables;
   });
-  expect(await backend.level.readTables(textsOf)).toEqual(expected);
-  expect([late.mock.calls.length, expected?.length]).not.toContain(0);
-  late.mockRestore();
+  expect(await backend.level.readTables(readRecords)).toEqual(expected);
+  expect([listSpy.mock.calls.length, expected?.length]).not.toContain(0);
+  listSpy.mockRestore();
   await backend.close();
 });
 
@@ -140,9 +140,9 @@ test('a corrupted or truncated table is either read to its end or reported as ma
       return error instanceof MalformedTableError ? 'malformed' : error;
     }
   };
-  const corrupted = [...table.keys()].flatMap((at) => [
-    Buffer.from(table.subarray(0, at)),
-    Buffer.from(table).fill(0xff, at, at + 1),
+  const corrupted = [...table.keys()].flatMap((offset) => [
+    Buffer.from(table.subarray(0, offset)),
+    Buffer.from(table).fill(0xff, offset, offset + 1),
   ]);
   expect(new Set(corrupted.map(readOutcome))).toEqual(new Set(['read', 'malformed']));
 });

@@ -44,11 +44,11 @@ test('a crash just before or after any batch of LevelDB leaves the old state or 
   fixture.fill(1, 'a');
   await fixture.write();
   const { level, directory } = fixture.backend;
-  const home = await scratchDirectory();
+  const root = await scratchDirectory();
   const expected: string[] = [];
   let [digest, merges] = [fixture.machine.digest(), 0];
   const crash = (): void => {
-    const copy = join(home, String(expected.push(digest) - 1));
+    const copy = join(root, String(expected.push(digest) - 1));
     cpSync(directory, copy, { recursive: true, filter: (path) => !path.endsWith('.versions') });
     for (const path of fixture.paths) {
       try {
@@ -73,7 +73,7 @@ test('a crash just before or after any batch of LevelDB leaves the old state or 
   }
   await fixture.backend.close();
   expect(merges).toBeGreaterThan(2);
-  for (const [at, each] of expected.entries()) expect(await loadDigest(join(home, String(at)))).toBe(each);
+  for (const [i, each] of expected.entries()) expect(await loadDigest(join(root, String(i)))).toBe(each);
 });
 
 test('data that is not in the catalog is ignored after a crash, and removed only by a write', async () => {
@@ -90,7 +90,7 @@ test('data that is not in the catalog is ignored after a crash, and removed only
 
 test('every flipped bit of a run is found before any of its records is read', async () => {
   const fixture = await BackendFixture.create();
-  fixture.feeder.entry(put('a', '1'), put('b', '2'));
+  fixture.driver.entry(put('a', '1'), put('b', '2'));
   await fixture.write();
   const file = readFileSync(fixture.paths[0] as string);
   for (let bit = 0; bit < 8 * (file.readUInt32BE(0) + 4); bit++) {
@@ -103,13 +103,13 @@ test('every flipped bit of a run is found before any of its records is read', as
 
 test('startup detects every flipped byte through the digest, and names the file', async () => {
   const fixture = await BackendFixture.create();
-  fixture.feeder.entry(put('a', '1'), put('b', '2'));
+  fixture.driver.entry(put('a', '1'), put('b', '2'));
   await fixture.write();
   await fixture.backend.close();
   const path = fixture.paths[0] as string;
   const file = readFileSync(path);
-  for (let at = 0; at < file.readUInt32BE(0); at++) {
-    writeFileSync(path, Buffer.from(file).fill((file[at] as number) ^ (1 << (at % 8)), at, at + 1));
+  for (let i = 0; i < file.readUInt32BE(0); i++) {
+    writeFileSync(path, Buffer.from(file).fill((file[i] as number) ^ (1 << (i % 8)), i, i + 1));
     expect(await loadDigest(fixture.backend.directory)).toMatch(/000001.versions: the run at byte 0/);
   }
 });
@@ -143,9 +143,9 @@ test.each<[string, (path: string) => void, RegExp]>([
   async (_, inject, text) => {
     const fixture = await createFilledFixture();
     inject(fixture.paths[0] as string);
-    const damaged = vi.spyOn(fixture.backend.owner, 'damaged');
+    const onDamage = vi.spyOn(fixture.backend.owner, 'onDamage');
     expect(await fixture.backend.compact()).toBe(false);
-    expect(damaged.mock.calls).toEqual([[expect.stringMatching(text)]]);
+    expect(onDamage.mock.calls).toEqual([[expect.stringMatching(text)]]);
     fixture.fill(1, 'c');
     await fixture.write();
     const source = await openSnapshot(fixture.backend);
@@ -157,10 +157,10 @@ test.each<[string, (path: string) => void, RegExp]>([
   },
 );
 
-test.each([0, 1, 2])('a backend without record %i of its catalog is lost, and keeps its files', async (at) => {
+test.each([0, 1, 2])('a backend without record %i of its catalog is lost, and keeps its files', async (i) => {
   const fixture = await createFilledFixture();
   const { paths, backend } = fixture;
-  const [key = ''] = ((await dumpRecords(backend.level.range(catalogRange.from, catalogRange.to)))[at] as string).split(
+  const [key = ''] = ((await dumpRecords(backend.level.range(catalogRange.from, catalogRange.to)))[i] as string).split(
     ' ',
   );
   await backend.level.commit({ ops: [{ key: Buffer.from(key, 'hex'), value: undefined }] });

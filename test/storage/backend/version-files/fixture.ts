@@ -20,7 +20,7 @@ const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
 export class BackendFixture {
   readonly machine = new StateMachine();
-  readonly feeder = new MachineDriver(this.machine);
+  readonly driver = new MachineDriver(this.machine);
   backend: DiskBackend;
   readonly #records = new Map<string, string>();
 
@@ -52,7 +52,7 @@ export class BackendFixture {
 
   /** Puts of 1,000 bytes to every `step`th key. */
   fill(keys: number, text: string, step = 1): void {
-    for (let n = 0; n < keys; n += step) this.feeder.do(put(`k${n}`, text.repeat(1_000)));
+    for (let n = 0; n < keys; n += step) this.driver.do(put(`k${n}`, text.repeat(1_000)));
   }
 
   /** Applies random puts, deletions and transactions, and sometimes part of a compaction. */
@@ -62,16 +62,16 @@ export class BackendFixture {
     for (let left = prng.pick([1, 5, 60]); left > 0; left--) {
       const [a, b] = [key(), `t${key()}`];
       const both = txn([], [put(a, value()), put(b, value())]);
-      this.feeder.do(prng.pick([put(a, value()), put(a, value()), both, del(a, `${a}3`)]));
+      this.driver.do(prng.pick([put(a, value()), put(a, value()), both, del(a, `${a}3`)]));
     }
     if (prng.chance(0.3)) this.compact(prng.pick([1, 100]));
   }
 
   compact(sweepsMax = 1_000): void {
-    this.feeder.do({ type: 'compact', revision: this.machine.revision });
+    this.driver.do({ type: 'compact', revision: this.machine.revision });
     for (let left = sweepsMax; left > 0; left--) {
       const to = this.machine.compaction.next(20, 2 ** 20);
-      if (to !== undefined) this.feeder.do({ type: 'sweep', ...to });
+      if (to !== undefined) this.driver.do({ type: 'sweep', ...to });
     }
   }
 

@@ -15,9 +15,9 @@ import type { BackendBatch } from '../../../../src/storage/format/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 import {
   boot,
-  creation,
-  generationOf,
+  createOptions,
   machineAt,
+  memberGeneration,
   memberId,
   membership,
   recordsAt,
@@ -27,14 +27,14 @@ import {
 
 async function createMemberInFormat(dataFormat: number): Promise<DataPaths> {
   const paths = dataPaths(await scratchDirectory());
-  await createMember(paths, { ...creation, dataFormat });
+  await createMember(paths, { ...createOptions, dataFormat });
   return paths;
 }
 
 async function inspect(paths: DataPaths): Promise<{ format: number; hasFiles: boolean; digest: string }> {
   const { identity, machine, storage } = await boot(paths);
   await storage.close();
-  const hasFiles = readdirSync(generationOf(paths, identity.generation).backend).some((name) =>
+  const hasFiles = readdirSync(memberGeneration(paths, identity.generation).backend).some((name) =>
     name.endsWith('.versions'),
   );
   return { format: identity.dataFormat, hasFiles, digest: machine.digest() };
@@ -100,7 +100,7 @@ test('a member merges nothing once IDENTITY names a later start', async () => {
 test('a file that a merge cannot read is reported for repair', async () => {
   const paths = await withTwoFiles();
   const { storage, repair } = await boot(paths);
-  rmSync(join(generationOf(paths).backend, '000001.versions'));
+  rmSync(join(memberGeneration(paths).backend, '000001.versions'));
   await storage.compactBackend();
   await storage.close();
   expect(repair.damage).toContain('000001.versions: it is missing');

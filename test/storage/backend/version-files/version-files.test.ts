@@ -37,7 +37,7 @@ test.each([0, 1, 20])('random changes round-trip, with %i writes before the firs
 test('a batch of many runs round-trips, including a value larger than a run', async () => {
   const fixture = await BackendFixture.create();
   fixture.fill(5_000, 'a');
-  fixture.feeder.do(put('large', '\xff'.repeat(5_000_000)));
+  fixture.driver.do(put('large', '\xff'.repeat(5_000_000)));
   fixture.fill(3_000, 'b', 2);
   fixture.compact();
   await fixture.write();
@@ -49,7 +49,7 @@ test('files that are mostly swept shrink without a further write', async () => {
   const fixture = await BackendFixture.create();
   for (let round = 0; round < 40; round++) {
     fixture.fill(40, 'a');
-    fixture.feeder.do(put(`kept${round}`, 'k'.repeat(1_000)));
+    fixture.driver.do(put(`kept${round}`, 'k'.repeat(1_000)));
     await fixture.write();
   }
   expect(fixture.bytesInFiles).toBeGreaterThan(1_600_000);
@@ -63,7 +63,7 @@ test('small writes and many starts leave few files, and little padding', async (
   const fixture = await BackendFixture.create();
   for (let round = 0; round < 100; round++) {
     if (round % 10 === 0) await fixture.reopen();
-    fixture.feeder.do(put(`k${round}`, 'v'));
+    fixture.driver.do(put(`k${round}`, 'v'));
     await fixture.write();
   }
   await vi.waitFor(() => expect(fixture.paths.length).toBeLessThanOrEqual(2), 20_000);
@@ -73,7 +73,7 @@ test('small writes and many starts leave few files, and little padding', async (
 test('after a defragmentation no file has a swept value, once its last reader has ended', async () => {
   const fixture = await BackendFixture.create();
   const hasSecret = (): boolean => fixture.paths.some((path) => readFileSync(path).includes('the secret'));
-  fixture.feeder.entry(put('s', 'the secret'), del('s'));
+  fixture.driver.entry(put('s', 'the secret'), del('s'));
   fixture.fill(20, 'a');
   await fixture.write();
   const earlier = fixture.backend.snapshot();
@@ -114,7 +114,7 @@ test('a reader retains the files of its snapshot, but no later ones', async () =
 
 test('the bytes of a file and of the catalog are frozen', async () => {
   const fixture = await BackendFixture.create();
-  fixture.feeder.entry(put('k', 'old'), put('k', 'new'));
+  fixture.driver.entry(put('k', 'old'), put('k', 'new'));
   fixture.compact();
   await fixture.write();
   const file = readFileSync(fixture.paths[0] as string);

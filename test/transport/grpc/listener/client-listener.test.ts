@@ -262,9 +262,9 @@ describe('limits', () => {
     await start({ capacities: { watchers: 3 } });
     const streams = [fixture.client().watch(), fixture.client().watch()];
     const create = { createRequest: { key: Buffer.from('k') } };
-    for (const at of [0, 1, 0]) {
-      streams[at]?.send(create);
-      expect((await streams[at]?.next())?.canceled).toBe(false);
+    for (const i of [0, 1, 0]) {
+      streams[i]?.send(create);
+      expect((await streams[i]?.next())?.canceled).toBe(false);
     }
     streams[1]?.send(create);
     expect(await streams[1]?.next()).toMatchObject({ canceled: true, cancelReason: 'etcdserver: too many watchers' });
@@ -282,7 +282,7 @@ describe('limits', () => {
     member.held.set(7n, []);
     const stream = fixture.client().keepAlive();
     const sent = 1_000;
-    for (let at = 0; at < sent; at++) stream.send({ ID: 7 });
+    for (let i = 0; i < sent; i++) stream.send({ ID: 7 });
     const held = member.held.get(7n) ?? [];
     await until(() => held.length >= 200, 'the cap is reached');
     await expectServing();
@@ -291,7 +291,7 @@ describe('limits', () => {
     expect(held.length).toBeLessThan(300);
     member.held.delete(7n);
     for (const release of held) release();
-    for (let at = 0; at < sent; at++) await stream.next();
+    for (let i = 0; i < sent; i++) await stream.next();
     stream.raw.cancel();
   });
 
@@ -459,7 +459,7 @@ describe('misbehaving clients', () => {
     const random = new Prng(seed, 'strangers');
     await start({ ping: { everyMs: 100, timeoutMs: 300 }, accept: { firstRequestMs: 300 } });
     const clients: RawClient[] = [];
-    for (let at = 0; at < 200; at++) {
+    for (let i = 0; i < 200; i++) {
       const raw = new RawClient(fixture.port);
       const start = random.pick(['', http2Preface, http2Preface + emptySettings, 'GET /health HTTP/1.1\r\n', 'POST ']);
       const tail = Array.from({ length: random.below(300) }, () => String.fromCharCode(random.below(256))).join('');

@@ -62,7 +62,7 @@ test('exceeding the total destroys only the connection with the largest buffer',
   buffer(budget, hog, 400);
   buffer(budget, second, 390);
   buffer(budget, small, 10);
-  for (let at = 0; at < 10; at++) {
+  for (let i = 0; i < 10; i++) {
     expect(buffer(budget, reader, 100)).toBe(true);
     reader.bytes = 0;
   }
@@ -73,6 +73,6 @@ test('exceeding the total destroys only the connection with the largest buffer',
 
 test('exact counts are rare while the estimates stay below the limits', () => {
   const [budget, [connection]] = setUp(1_000_000, 10_000_000, 1) as [SendBudget, [FakeConnection]];
-  for (let at = 0; at < 100_000; at++) budget.admit(connection, 100);
+  for (let i = 0; i < 100_000; i++) budget.admit(connection, 100);
   expect(connection.exactCounts).toBeLessThan(15);
 });

@@ -45,7 +45,7 @@ import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
 const seed = Number(process.env['SEED'] ?? 1);
 
 /** Starts member 2, which has seen boot 5 of member 1 and no boot of member 3. */
-async function acceptor(timings: Partial<PeerTimings> = {}): Promise<TestMember> {
+async function startAcceptor(timings: Partial<PeerTimings> = {}): Promise<TestMember> {
   const boots = new MemoryBoots();
   boots.boots.set(1n, 5);
   boots.tokens.set(1n, 0xaan);
@@ -130,7 +130,7 @@ const matrix: readonly [string, () => Buffer, RejectionReason, RegExp][] = [
 ];
 
 test.each(matrix)('%s is rejected with a reason, and nothing after it is read', async (_, bytes, reason, text) => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const recorded = member.boots.recorded.length;
   const raw = new RawPeer(member.port).send(Buffer.concat([bytes(), message, message]));
   await raw.whenClosed();
@@ -143,7 +143,7 @@ test.each(matrix)('%s is rejected with a reason, and nothing after it is read', 
 });
 
 test('a valid dialer is accepted, and a new boot is persisted before any message is processed', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const before = new RawPeer(member.port).send(encodeHello({ boot: 5, token: 0xaan }));
   await before.whenResponded();
   expect(before.lastFrameType).toBe('hello');
@@ -171,7 +171,7 @@ test('a valid dialer is accepted, and a new boot is persisted before any message
 });
 
 test('a dialer is rejected if its boot cannot be persisted', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   member.boots.record = () => Promise.reject(new Error('disk full'));
   const raw = new RawPeer(member.port).send(encodeHello({ boot: 6 }));
   await raw.whenClosed();
@@ -179,7 +179,7 @@ test('a dialer is rejected if its boot cannot be persisted', async () => {
 });
 
 test('garbage, HTTP, TLS and gRPC on the peer port are closed without a message', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const inputs = [
     Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
     Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
@@ -194,7 +194,7 @@ test('garbage, HTTP, TLS and gRPC on the peer port are closed without a message'
 });
 
 test('random first bytes never do more than close the connection', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const prng = new Prng(seed, 'handshake fuzz');
   const good = encodeHello({ boot: 5 });
   for (let batch = 0; batch < 20; batch++) {
@@ -215,7 +215,7 @@ test('random first bytes never do more than close the connection', async () => {
 });
 
 test('a first frame of more than 1 KiB is rejected by its length', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const raw = new RawPeer(member.port);
   raw.send(encodeFrame('hello', (writer) => writer.raw(Buffer.alloc(peerFirstFrameBytesMax))));
   await raw.whenClosed();
@@ -223,7 +223,7 @@ test('a first frame of more than 1 KiB is rejected by its length', async () => {
 });
 
 test('a silent or incomplete handshake times out', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const silent = new RawPeer(member.port);
   const slow = new RawPeer(member.port).send(encodeHello({ boot: 5 }).subarray(0, 1));
   await silent.whenClosed();
@@ -235,7 +235,7 @@ test('a silent or incomplete handshake times out', async () => {
 });
 
 test('a hello may arrive one byte at a time', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const raw = new RawPeer(member.port);
   for (const byte of encodeHello({ boot: 5 })) {
     raw.send(Buffer.of(byte));
@@ -265,7 +265,7 @@ test('new connections evict unauthenticated ones, but not members', { tags: ['li
 test('an address is limited to 32 unauthenticated connections, without affecting others', {
   tags: ['linux'],
 }, async () => {
-  const member = await acceptor({ handshakeMs: 60_000 });
+  const member = await startAcceptor({ handshakeMs: 60_000 });
   const other = new RawPeer(member.port, '127.0.0.2');
   await until('connected', () => member.peers.connections === 1);
   const crowd = Array.from({ length: unauthenticatedPeersPerAddressMax + 3 }, () => new RawPeer(member.port));
@@ -309,7 +309,7 @@ const misbehaviour: readonly [string, Buffer, RegExp][] = [
 ];
 
 test.each(misbehaviour)('a member that %s is rejected', async (_, bytes, text) => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 5 }), message, bytes, message]));
   await raw.whenClosed();
   expect(member.messages.length).toBe(1);
@@ -319,7 +319,7 @@ test.each(misbehaviour)('a member that %s is rejected', async (_, bytes, text) =
 });
 
 test('a corrupt frame after the handshake closes the connection', async () => {
-  const member = await acceptor();
+  const member = await startAcceptor();
   const bad = Buffer.from(message);
   bad[bad.length - 1]! ^= 1;
   const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 5 }), message, bad, message]));
@@ -403,7 +403,7 @@ test('the link stays down until the dialer can persist the boot of the acceptor'
   const b = await TestMember.listening(2n, [{ member: 1n, url: unreachableUrl }]);
   b.peers.start(1);
   const boots = new MemoryBoots();
-  const note = boots.record.bind(boots);
+  const record = boots.record.bind(boots);
   let asked = 0;
   boots.record = () => {
     asked++;
@@ -418,7 +418,7 @@ test('the link stays down until the dialer can persist the boot of the acceptor'
     (async function* () {})(),
   );
   expect(sent).toMatchObject({ ok: false, reason: 'cannot remember the start of member 2: disk full' });
-  boots.record = note;
+  boots.record = record;
   await until('the link', () => a.outgoing(2n).up);
 });
 
@@ -461,29 +461,29 @@ test('dialer and acceptor apply the same validation', () => {
   boots.boots.set(1n, 4);
   const own = { clusterId: 1n, self: 2n, boot: 3, token: 0n };
   const check = (member: bigint, boot: number, token: bigint) => boots.check(member, boot, token);
-  const present = (): undefined => undefined;
-  const facts = localPeerInfo(1, '');
-  const checks: HandshakeContext = {
+  const connectedBoot = (): undefined => undefined;
+  const info = localPeerInfo(1, '');
+  const local: HandshakeContext = {
     ...own,
     dataFormat: 1,
-    info: facts,
+    info,
     isMember: (id: bigint) => id < 3n,
     highestBoot: () => 4,
     compareBoot: check,
-    connectedBoot: present,
+    connectedBoot,
   };
   const hello: Hello = { ...validHello, clusterId: 1n, boot: 4, token: 7n };
-  expect(checkDialer(hello, checks)).toBeUndefined();
-  expect(checkDialer({ ...hello, boot: 3 }, checks)?.reason).toBe('staleBoot');
-  expect(checkDialer({ ...hello, boot: 0, purpose: 'ask' }, { ...checks, boot: 0 })).toBeUndefined();
+  expect(checkDialer(hello, local)).toBeUndefined();
+  expect(checkDialer({ ...hello, boot: 3 }, local)?.reason).toBe('staleBoot');
+  expect(checkDialer({ ...hello, boot: 0, purpose: 'ask' }, { ...local, boot: 0 })).toBeUndefined();
   const asked: Hello = { ...validHello, clusterId: 1n, member: 2n, target: 1n, boot: 3 };
-  expect(checkAcceptor(hello, asked, checks)).toBeUndefined();
-  expect(checkAcceptor({ ...hello, boot: 3 }, asked, checks)?.reason).toBe('staleBoot');
+  expect(checkAcceptor(hello, asked, local)).toBeUndefined();
+  expect(checkAcceptor({ ...hello, boot: 3 }, asked, local)?.reason).toBe('staleBoot');
   const raw = { ...hello, member: 9n };
-  const at = (listNumber: number) => ({ ...checks, info: localPeerInfo(1, '', listNumber) });
-  expect(checkDialer({ ...raw, listNumber: 3 }, at(3))?.reason).toBe('unknownMember');
-  expect(checkDialer({ ...raw, listNumber: 2 }, at(3))?.reason).toBe('removed');
-  expect(checkDialer({ ...raw, listNumber: 4 }, at(3))).toBeUndefined();
+  const withListNumber = (listNumber: number) => ({ ...local, info: localPeerInfo(1, '', listNumber) });
+  expect(checkDialer({ ...raw, listNumber: 3 }, withListNumber(3))?.reason).toBe('unknownMember');
+  expect(checkDialer({ ...raw, listNumber: 2 }, withListNumber(3))?.reason).toBe('removed');
+  expect(checkDialer({ ...raw, listNumber: 4 }, withListNumber(3))).toBeUndefined();
   expect(isFatal('removed', 9)).toBe(true);
   expect([isFatal('staleBoot', 9), isFatal('emptyReturn', 1), isFatal('emptyReturn', 2)]).toEqual([true, true, false]);
   const others = ['clusterMismatch', 'wrongTarget', 'notAPeer', 'busy', 'unknownMember', 'dataFormat'] as const;
@@ -492,12 +492,12 @@ test('dialer and acceptor apply the same validation', () => {
 
 test('without tokens only the boot number is compared', async () => {
   const numbers = new Map([[1n, 5]]);
-  const note = (member: bigint, boot: number) => Promise.resolve(void numbers.set(member, boot));
+  const record = (member: bigint, boot: number) => Promise.resolve(void numbers.set(member, boot));
   const member = new Peers({
     clusterId: testCluster,
     member: 2n,
     peers: [{ member: 1n, url: unreachableUrl }],
-    knownBoots: { highestBoot: (id) => numbers.get(id) ?? 0, record: note },
+    knownBoots: { highestBoot: (id) => numbers.get(id) ?? 0, record },
     fresh: () => false,
     snapshots: new MemoryReceiver(),
     events: { onMessage: () => {}, onLinkLost: () => {}, onRejected: () => {} },

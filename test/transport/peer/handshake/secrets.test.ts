@@ -32,12 +32,12 @@ const messageFrame = (from: bigint): Buffer =>
   );
 
 /** Starts boot 5 of member 2. It knows the secrets of members 1 and 3, and member 4 is new. */
-async function member2(urls: Readonly<Record<string, string>> = {}, more: Partial<PeersOptions> = {}) {
+async function startMember2(urls: Readonly<Record<string, string>> = {}, overrides: Partial<PeersOptions> = {}) {
   const secrets = new MemorySecrets(2n, secretsFor(1n, 3n));
   const boots = new MemoryBoots();
   boots.boots.set(1n, 3);
   const peers = [1n, 3n, 4n].map((member) => ({ member, url: urls[`${member}`] ?? unreachableUrl }));
-  const options = { secrets: () => secrets, listNumber: () => 2, ...more };
+  const options = { secrets: () => secrets, listNumber: () => 2, ...overrides };
   const member = await TestMember.listening(2n, peers, { boots, timings: { logIntervalMs: 0 }, overrides: options });
   member.peers.start(5, 5n);
   return { member, secrets, boots };
@@ -52,7 +52,7 @@ const impostors: readonly [string, Partial<Hello>, SecretMap | undefined][] = [
   ['a member of a newer list that shares no secret', { member: 9n, listNumber: 7 }, secretsFor(9n)],
 ];
 test.each(impostors)('a dialer that claims to be %s changes nothing', async (_, overrides, presented) => {
-  const { member, secrets, boots } = await member2();
+  const { member, secrets, boots } = await startMember2();
   const before = secrets.known;
   const hello = encodeHello({ boot: 1_000_000, url: 'http://127.0.0.1:9', challenge: presented && 1n, ...overrides });
   const raw = new RawPeer(member.port);
@@ -71,7 +71,7 @@ const members: readonly [string, Partial<Hello>, SecretMap][] = [
   ['an unlisted member that shares a secret', { member: 9n, listNumber: 7, url: unreachableUrl }, secretsFor(9n, 3n)],
 ];
 test.each(members)('%s is accepted, and its secret is stored', async (_, overrides, presented) => {
-  const { member, secrets } = await member2();
+  const { member, secrets } = await startMember2();
   const id = overrides.member ?? 0n;
   const dialer = new RawPeer(member.port);
   dialer.send(Buffer.concat([encodeHello({ challenge: 1n, ...overrides }), secretsFrame(presented), messageFrame(id)]));
@@ -81,7 +81,7 @@ test.each(members)('%s is accepted, and its secret is stored', async (_, overrid
 });
 
 test('secrets of unlisted members are not stored, and a stored one never changes', async () => {
-  const { member, secrets } = await member2();
+  const { member, secrets } = await startMember2();
   const presented = new Map([...secretsFor(4n, 77n), [3n, testSecret(5n)]]);
   const dialer = new RawPeer(member.port).send(encodeHello({ member: 4n, challenge: 1n }));
   dialer.send(Buffer.concat([secretsFrame(presented), messageFrame(4n)]));
@@ -130,13 +130,13 @@ const rejections: readonly [RejectionReason, string | undefined, boolean][] = [
   ['removed', testSecret(1n), true],
   ['staleBoot', testSecret(1n), true],
 ];
-test.each(rejections)('the rejection %s, signed with secret %s, is fatal: %s', async (reason, secret, isFinal) => {
+test.each(rejections)('the rejection %s, signed with secret %s, is fatal: %s', async (reason, secret, isFatal) => {
   const { url, hellos: dialerHello } = await startFakeAcceptor(rejectWith(reason, secret));
-  const { member } = await member2({ 1: url });
+  const { member } = await startMember2({ 1: url });
   await until('dialed on', () => dialerHello.length >= 3);
-  expect(member.rejections.map(({ fatal }) => fatal)).toContain(isFinal);
-  expect(member.rejections.map(({ fatal }) => fatal)).not.toContain(!isFinal);
-  expect(member.rejections[0]?.text).toMatch(isFinal ? /^you are out$/ : /^you are out; ignored, .* as member 1$/);
+  expect(member.rejections.map(({ fatal }) => fatal)).toContain(isFatal);
+  expect(member.rejections.map(({ fatal }) => fatal)).not.toContain(!isFatal);
+  expect(member.rejections[0]?.text).toMatch(isFatal ? /^you are out$/ : /^you are out; ignored, .* as member 1$/);
   expect(new Set(dialerHello.map(({ challenge }) => challenge)).size).toBe(dialerHello.length);
 });
 
@@ -169,7 +169,7 @@ const acceptWith = (overrides: Partial<Hello>, secret?: string) => (dialerHello:
 test('an acceptor without a valid proof gets no secrets, and its boot is not recorded', async () => {
   const without = await startFakeAcceptor(acceptWith({}));
   const other = await startFakeAcceptor(acceptWith({}, testSecret(9n)));
-  const { member, boots } = await member2({ 1: without.url, 3: other.url });
+  const { member, boots } = await startMember2({ 1: without.url, 3: other.url });
   await until('both met', () => member.outgoing(1n).up && other.hellos.length > 1);
   expect(member.outgoing(3n).up).toBe(false);
   expect([...without.received, ...other.received].filter(({ type }) => type === 'marks')).toEqual([]);
@@ -178,7 +178,7 @@ test('an acceptor without a valid proof gets no secrets, and its boot is not rec
 
 test('a member downgraded to a release without secrets is accepted once its own address confirms that', async () => {
   const downgraded = await startFakeAcceptor(acceptWith({ boot: 4, token: 8n, ...localPeerInfo(1, '') }));
-  const { member } = await member2({ 1: downgraded.url });
+  const { member } = await startMember2({ 1: downgraded.url });
   await until('the link', () => member.outgoing(1n).up);
   const other = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 4, token: 9n }), messageFrame(1n)]));
   await other.whenClosed();
@@ -189,11 +189,11 @@ test('a member downgraded to a release without secrets is accepted once its own 
 });
 
 test('secrets round-trip, and a long list is trimmed to the own and the newest', () => {
-  const many = secretsFor(...Array.from({ length: 100 }, (_, at) => BigInt(at + 1)));
+  const many = secretsFor(...Array.from({ length: 100 }, (_, i) => BigInt(i + 1)));
   const frame = secretsFrame(many);
   expect(frame.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);
   const presented = readSecrets(new ByteReader(frame.subarray(9)));
-  expect([...(presented?.keys() ?? [])]).toEqual([1n, ...Array.from({ length: 31 }, (_, at) => BigInt(at + 70))]);
+  expect([...(presented?.keys() ?? [])]).toEqual([1n, ...Array.from({ length: 31 }, (_, i) => BigInt(i + 70))]);
   expect(readSecrets(new ByteReader(secretsFrame(secretsFor(1n, 2n)).subarray(9)))).toEqual(secretsFor(1n, 2n));
   expect(readSecrets(new ByteReader(frame.subarray(9, -1)))).toBeUndefined();
 });
@@ -210,8 +210,8 @@ test('the proof of a staleBoot rejection covers the earlier tokens', () => {
 
 test('the longest hello fits into a first frame', () => {
   const large = Number.MAX_SAFE_INTEGER;
-  const facts = { ...localPeerInfo(4, 'u'.repeat(512), large), release: 'r'.repeat(64) };
-  const hello = encodeHello({ ...facts, boot: large, proof: 'p'.repeat(64), earlierTokens: Array(32).fill(1n) });
+  const info = { ...localPeerInfo(4, 'u'.repeat(512), large), release: 'r'.repeat(64) };
+  const hello = encodeHello({ ...info, boot: large, proof: 'p'.repeat(64), earlierTokens: Array(32).fill(1n) });
   expect(hello.length).toBeGreaterThan(900);
   expect(hello.length).toBeLessThanOrEqual(peerFirstFrameBytesMax);
 });

@@ -15,7 +15,7 @@ import type { PeerMessage } from '../../../../src/node/peer-message.ts';
 import { Fragmenter, Reassembler } from '../../../../src/transport/peer/wire/fragments.ts';
 import { type Frame, FrameParser, FrameWriter } from '../../../../src/transport/peer/wire/frame.ts';
 import { startPair, TestMember, until } from '../member.ts';
-import { olderMember } from '../older-member.ts';
+import { startOlderMember } from '../older-member.ts';
 import { encodeFrame, encodeHello, RawPeer } from '../raw.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
@@ -70,7 +70,7 @@ test('heartbeats and read requests overtake a large append, but later appends do
 });
 
 test('a peer without fragment support gets only what fits a frame', async () => {
-  const old = await olderMember();
+  const old = await startOlderMember();
   const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
   a.peers.start(1);
   await until('the link', () => a.outgoing(2n).up);
@@ -102,10 +102,10 @@ test('invalid fragments close the connection', async () => {
     'frame too large': [fragment(peerReassembledBytesMax, 10)],
     'unknown frame type': [fragment(10, 10), encodeFrame('part', (to) => to.raw(Buffer.alloc(14, 0)))],
   };
-  for (const [why, fragments] of Object.entries(invalid)) {
+  for (const [reason, fragments] of Object.entries(invalid)) {
     const reassembler = new Reassembler();
     const bodies = fragments.map((bytes) => bytes.subarray(9));
-    expect(bodies.map((body) => reassembler.push(body)).at(-1)).toBe(why);
+    expect(bodies.map((body) => reassembler.push(body)).at(-1)).toBe(reason);
     const raw = new RawPeer(b.port).send(encodeHello({ boot: 2 }));
     await raw.whenResponded();
     raw.send(Buffer.concat(fragments));

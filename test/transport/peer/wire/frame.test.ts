@@ -12,7 +12,7 @@ import { anyBytes } from '../messages.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
 
-function make(writer: FrameWriter, type: FrameType, body: Uint8Array): Buffer {
+function encodeFrame(writer: FrameWriter, type: FrameType, body: Uint8Array): Buffer {
   return Buffer.concat(writer.frame(type, (to) => to.raw(body))!.pieces as Buffer[]);
 }
 
@@ -30,14 +30,14 @@ test('frames round-trip however the stream is split', () => {
   for (let round = 0; round < 120; round++) {
     const writer = new FrameWriter();
     const bodies = Array.from({ length: prng.between(1, 8) }, () => anyBytes(prng, prng.chance(0.1) ? 90_000 : 300));
-    const stream = Buffer.concat(bodies.map((body) => make(writer, 'message', body)));
+    const stream = Buffer.concat(bodies.map((body) => encodeFrame(writer, 'message', body)));
     const parser = new FrameParser(peerFrameBytesMax);
     const found: (Frame | string)[] = [];
     const step = prng.pick([1, 3, 9, 64, 1_000, 70_000]);
-    for (let at = 0; at < stream.length; ) {
+    for (let offset = 0; offset < stream.length; ) {
       const size = stream.length > 50_000 ? 1_000 + step : prng.between(1, step);
-      parser.push(stream.subarray(at, at + size));
-      at += size;
+      parser.push(stream.subarray(offset, offset + size));
+      offset += size;
       if (prng.chance(0.7)) found.push(...drain(parser));
     }
     found.push(...drain(parser));
@@ -51,7 +51,7 @@ test('frames round-trip however the stream is split', () => {
 });
 
 test('every flipped bit is detected', () => {
-  const bytes = make(new FrameWriter(), 'message', Buffer.from('a lease is a promise'));
+  const bytes = encodeFrame(new FrameWriter(), 'message', Buffer.from('a lease is a promise'));
   for (let bit = 0; bit < bytes.length * 8; bit++) {
     const flipped = Buffer.from(bytes);
     flipped[bit >> 3] = flipped[bit >> 3]! ^ (1 << (bit & 7));
@@ -65,7 +65,7 @@ test('every flipped bit is detected', () => {
 
 test('an error is permanent and releases the buffer', () => {
   const writer = new FrameWriter();
-  const good = make(writer, 'message', Buffer.of(1));
+  const good = encodeFrame(writer, 'message', Buffer.of(1));
   const parser = new FrameParser(peerFrameBytesMax);
   const bad = Buffer.from(good);
   bad[0] = bad[0]! ^ 1;
@@ -97,7 +97,7 @@ test('the largest request fits a frame, and an oversized frame is not built', ()
   expect(writer.frame('message', (to) => to.bytes(Buffer.alloc(peerFrameBytesMax)))).toBeUndefined();
   // The writer remains usable.
   const parser = new FrameParser(peerFrameBytesMax);
-  parser.push(make(writer, 'ping', Buffer.of(1, 2, 3)));
+  parser.push(encodeFrame(writer, 'ping', Buffer.of(1, 2, 3)));
   expect(parser.next()).toMatchObject({ type: 'ping' });
 });
 
@@ -115,7 +115,7 @@ test('large byte arrays are passed by reference, small ones copied', () => {
 
 test('reports whether a body owns its memory', () => {
   const writer = new FrameWriter();
-  const one = make(writer, 'message', Buffer.from('whole'));
+  const one = encodeFrame(writer, 'message', Buffer.from('whole'));
   const parser = new FrameParser(peerFrameBytesMax);
   parser.push(Buffer.concat([one, one]).subarray(0, one.length + 12));
   expect(parser.next()).toMatchObject({ owned: false });
@@ -123,7 +123,7 @@ test('reports whether a body owns its memory', () => {
   parser.push(one.subarray(12));
   expect(parser.next()).toMatchObject({ owned: true });
   // This frame fills most of its read.
-  const large = make(writer, 'message', Buffer.alloc(20_000));
+  const large = encodeFrame(writer, 'message', Buffer.alloc(20_000));
   // Copied, because `concat` may return a part of Node's pool, whose size differs between releases.
   parser.push(Buffer.from(Uint8Array.from(Buffer.concat([large, one])).buffer));
   expect([parser.next(), parser.next()]).toMatchObject([{ owned: true }, { owned: false }]);
@@ -132,15 +132,15 @@ test('reports whether a body owns its memory', () => {
 test('200,000 random streams never throw', () => {
   const prng = new Prng(seed, 'frame fuzz');
   const writer = new FrameWriter();
-  const pool = Array.from({ length: 64 }, () => make(writer, 'message', anyBytes(prng, 40)));
+  const pool = Array.from({ length: 64 }, () => encodeFrame(writer, 'message', anyBytes(prng, 40)));
   for (let i = 0; i < 200_000; i++) {
     const parser = new FrameParser(prng.pick([64, 1024, peerFrameBytesMax]));
     const bytes = Buffer.from(prng.pick(pool));
     bytes[prng.below(bytes.length)] = prng.below(256);
-    const at = prng.below(bytes.length);
-    parser.push(bytes.subarray(0, at));
+    const offset = prng.below(bytes.length);
+    parser.push(bytes.subarray(0, offset));
     const early = parser.next();
-    parser.push(bytes.subarray(at));
+    parser.push(bytes.subarray(offset));
     const next = early ?? parser.next();
     if (next !== undefined && typeof next !== 'string' && next.body.length + frameHeaderBytes > bytes.length) {
       throw new Error(`seed ${seed} round ${i}: a frame longer than its stream`);

@@ -78,26 +78,26 @@ test('200,000 mutated messages never throw, and those that decode can be encoded
 function mutate(prng: Prng, original: Buffer, pool: readonly Buffer[]): Buffer {
   let bytes = Buffer.from(original);
   for (let edits = prng.between(1, 4); edits > 0; edits--) {
-    const at = prng.below(bytes.length + 1);
+    const offset = prng.below(bytes.length + 1);
     switch (prng.below(6)) {
       case 0:
-        if (at < bytes.length) bytes[at] = bytes[at]! ^ (1 << prng.below(8));
+        if (offset < bytes.length) bytes[offset] = bytes[offset]! ^ (1 << prng.below(8));
         break;
       case 1:
-        if (at < bytes.length) bytes[at] = prng.pick([0, 1, 0x7f, 0x80, 0xff]);
+        if (offset < bytes.length) bytes[offset] = prng.pick([0, 1, 0x7f, 0x80, 0xff]);
         break;
       case 2:
-        bytes = bytes.subarray(0, at);
+        bytes = bytes.subarray(0, offset);
         break;
       case 3:
-        bytes = Buffer.concat([bytes.subarray(0, at), anyBytes(prng, 8), bytes.subarray(at)]);
+        bytes = Buffer.concat([bytes.subarray(0, offset), anyBytes(prng, 8), bytes.subarray(offset)]);
         break;
       case 4:
-        bytes = Buffer.concat([bytes.subarray(0, at), Buffer.alloc(prng.below(12), 0xff), bytes.subarray(at)]);
+        bytes = Buffer.concat([bytes.subarray(0, offset), Buffer.alloc(prng.below(12), 0xff), bytes.subarray(offset)]);
         break;
       default: {
         const other = prng.pick(pool);
-        bytes = Buffer.concat([bytes.subarray(0, at), other.subarray(prng.below(other.length + 1))]);
+        bytes = Buffer.concat([bytes.subarray(0, offset), other.subarray(prng.below(other.length + 1))]);
       }
     }
   }
@@ -131,9 +131,9 @@ test('a payload is a view of an owned body and a copy of a borrowed one', () => 
   for (const owned of [true, false]) {
     const decoded = decodePeerMessage(body, owned);
     if (!decoded.ok || decoded.message.type !== 'append') throw new Error('decodes');
-    const got = decoded.message.entries[0]!.payload;
-    expect(Buffer.compare(got, payload)).toBe(0);
-    expect(got.buffer === body.buffer).toBe(owned);
+    const actual = decoded.message.entries[0]!.payload;
+    expect(Buffer.compare(actual, payload)).toBe(0);
+    expect(actual.buffer === body.buffer).toBe(owned);
   }
 });
 

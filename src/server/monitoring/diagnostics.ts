@@ -3,10 +3,10 @@ import { unreachable } from '../../base/assert.ts';
 import type { Diagnostic } from '../../node/ports.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
-export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding: Diagnostic): void {
-  switch (finding.type) {
+export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diagnostic: Diagnostic): void {
+  switch (diagnostic.type) {
     case 'localMismatch': {
-      const { index, digest, majority } = finding;
+      const { index, digest, majority } = diagnostic;
       const problem = 'the state of this member differs from that of the majority';
       log.error(`${problem}: it stops serving until it has installed a snapshot; test its memory`, {
         index,
@@ -16,7 +16,7 @@ export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding
       return;
     }
     case 'peerMismatch': {
-      const { member, index, digest, majority } = finding;
+      const { member, index, digest, majority } = diagnostic;
       const action = 'once it serves again, run leasectl alarm disarm';
       log.error(`a member has diverged from the majority; raised its CORRUPT alarm; ${action}`, {
         member,
@@ -28,7 +28,7 @@ export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding
     }
     case 'memoryCorrupt': {
       const problem = 'the in-memory state of this member is corrupt';
-      const action = finding.stateDiscarded ? 'it stops serving until it has installed a snapshot' : 'restart it';
+      const action = diagnostic.stateDiscarded ? 'it stops serving until it has installed a snapshot' : 'restart it';
       log.error(`${problem}: ${action}; test its memory`);
       return;
     }
@@ -38,11 +38,11 @@ export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding
       );
       return;
     case 'disputed': {
-      const digests = [...finding.digests].map(([member, digest]) => `${member.toString(16)}: ${digest}`);
+      const digests = [...diagnostic.digests].map(([member, digest]) => `${member.toString(16)}: ${digest}`);
       log.error(
         'members have diverged, and no majority agrees on a state: see docs/operate/troubleshooting.md#diverged-state',
         {
-          index: finding.index,
+          index: diagnostic.index,
           digests,
         },
       );
@@ -52,12 +52,12 @@ export function logFinding(log: Pick<Logger, 'error' | 'warn' | 'info'>, finding
       log.warn(
         'transferring leadership because this member is much slower than the others; check its disk, network and CPU',
         {
-          diskMs: finding.diskMs,
-          roundTripMs: finding.linkMs,
+          diskMs: diagnostic.diskMs,
+          roundTripMs: diagnostic.linkMs,
         },
       );
       return;
     default:
-      unreachable(finding);
+      unreachable(diagnostic);
   }
 }
