@@ -62,7 +62,7 @@ export class StateLoader {
     } else if (decoded.type === 'member') this.#members.push(decoded);
     else if (decoded.type === 'alarms') this.#machine.alarms.restore(decoded.raised);
     else if (decoded.type === 'auth') this.#machine.users.restore(decoded);
-    else if (decoded.type === 'number') this.#machine.scalars.restore(decoded);
+    else if (decoded.type === 'scalar') this.#machine.scalars.restore(decoded);
     return undefined;
   }
 

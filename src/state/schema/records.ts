@@ -87,7 +87,7 @@ export type DecodedRecord =
   | ({ readonly type: 'member' } & MemberRecord)
   | { readonly type: 'alarms'; readonly raised: readonly RaisedAlarm[] }
   | AuthRecord
-  | { readonly type: 'number'; readonly id: number; readonly value: number };
+  | { readonly type: 'scalar'; readonly id: number; readonly value: number };
 
 /** Writes the checksum and separates key from value. The record may not change afterwards. */
 export function sealRecord({ bytes, keyLength }: RawRecord): BackendRecord {
@@ -226,7 +226,7 @@ export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRec
       return 'a write that did not end';
     case SCALAR_FAMILY:
       if (keyLength !== 2 || end !== SCALAR_BYTES) return 'a number of the wrong size';
-      return { type: 'number', id: bytes[1] as number, value: readUint64(bytes, 2) };
+      return { type: 'scalar', id: bytes[1] as number, value: readUint64(bytes, 2) };
     default:
       return {
         type: 'unknown',

@@ -44,7 +44,7 @@ export class BackendVerifier {
     member: new RecordSum(),
     alarms: new RecordSum(),
     auth: new RecordSum(),
-    number: new RecordSum(),
+    scalar: new RecordSum(),
   };
   /** The data format required by the records read so far, not counting the backend format and the membership. */
   dataFormat = oldestDataFormat;
@@ -65,7 +65,7 @@ export class BackendVerifier {
     if (typeof decoded === 'string') return this.#corruption(record, decoded);
     if (decoded.type === 'unknown') return new UnsupportedBackend(decoded.message);
     if (decoded.type === 'auth') this.dataFormat = usersDataFormat;
-    if (decoded.type === 'number') this.dataFormat = Math.max(this.dataFormat, dataFormatOfScalar(decoded.id));
+    if (decoded.type === 'scalar') this.dataFormat = Math.max(this.dataFormat, dataFormatOfScalar(decoded.id));
     if (decoded.type === 'meta') this.#meta = decoded;
     else if (decoded.type === 'lease') this.#addLeases(decoded);
     else this.sums[decoded.type].add(buffer.bytes, start, end - CRC_BYTES, buffer.view);

@@ -60,9 +60,9 @@ export class Tenures {
   readonly #appliedBefore = new Map<MemberId, Index>();
   readonly #lastIndex = new Map<MemberId, { term: Term; index: Index }>();
 
-  constructor(times: LessorTimes, known: PromotionDeadlines, graceMs: number) {
+  constructor(times: LessorTimes, promotionDeadlines: PromotionDeadlines, graceMs: number) {
     this.#times = times;
-    this.#promotionDeadlines = known;
+    this.#promotionDeadlines = promotionDeadlines;
     this.#graceMs = graceMs;
   }
 
