@@ -6,6 +6,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { accessTypes } from '../../state/auth/change.ts';
 import type { AuthRecord, AuthSettings, Permission, Role, User } from '../../state/auth/codec.ts';
+import { encodeField } from './records.ts';
 
 type Item = readonly [key: Buffer, value: Buffer];
 
@@ -110,17 +111,6 @@ function readPermission(bytes: Buffer): Permission | undefined {
   return { key: fieldBytes(2), rangeEnd: fieldBytes(3), access };
 }
 
-// Minimal protobuf support, including repeated fields.
-
-/** Encodes a length-delimited field. */
-function encodeField(number: number, bytes: Uint8Array): Buffer {
-  const header = [(number << 3) | 2];
-  let length = bytes.length;
-  for (; length >= 128; length = Math.floor(length / 128)) header.push((length % 128) | 128);
-  header.push(length);
-  return Buffer.concat([Buffer.from(header), bytes]);
-}
-
 interface Field {
   readonly number: number;
   readonly value: number;
@@ -128,6 +118,7 @@ interface Field {
   readonly bytes: Buffer;
 }
 
+/** Decodes all fields of a protobuf message, including repeated ones. Returns undefined if it is malformed. */
 function decodeFields(bytes: Buffer): readonly Field[] | undefined {
   const fields: Field[] = [];
   let offset = 0;

@@ -129,6 +129,14 @@ function encodeMessage(fields: readonly Field[]): Buffer {
   return bytes.subarray(0, offset);
 }
 
+/** Encodes one length-delimited field, even if it is empty. `number` must be below 16. */
+export function encodeField(number: number, value: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(1 + varintBytes(value.length) + value.length);
+  bytes[0] = (number << 3) | bytesType;
+  bytes.set(value, writeVarint(bytes, 1, value.length));
+  return bytes;
+}
+
 function varintBytes(value: number | bigint): number {
   let length = 1;
   if (typeof value === 'bigint') for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) length++;
