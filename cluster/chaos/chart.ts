@@ -19,10 +19,10 @@ interface Axis {
 }
 
 const roleTexts: Readonly<Record<Role, string>> = {
-  leads: 'leads',
-  follows: 'follows',
-  leaderless: 'knows no leader',
-  silent: 'does not answer',
+  leads: 'is leader',
+  follows: 'is a follower',
+  leaderless: 'has no leader',
+  silent: 'does not respond',
 };
 
 /** `width` is in pixels. A narrow page needs its own chart, so that the text keeps its size. */

@@ -26,13 +26,13 @@ export function checkLeasedKeys(
   violations: ViolationSink,
 ): void {
   for (const key of renewed.keys)
-    if (!keys.has(key)) violations.push(`S1/L1: ${key} is gone, its lease was kept alive`);
+    if (!keys.has(key)) violations.push(`S1/L1: ${key} was deleted although its lease was renewed`);
   for (const lease of expiring.live) {
     if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
     lease.expiredMs = receivedMs;
     if (receivedMs < lease.earliestExpiryMs)
       violations.push(
-        `L1: ${lease.key} (TTL ${lease.ttlSeconds} s) ended ${(lease.earliestExpiryMs - receivedMs).toFixed(0)} ms early`,
+        `L1: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.earliestExpiryMs - receivedMs).toFixed(0)} ms early`,
       );
   }
 }
@@ -93,12 +93,12 @@ export function checkExpiries(
   let worst = Number.NEGATIVE_INFINITY;
   for (const lease of expiring.leases) {
     const boundMs = deadlineMs(lease, changes);
-    if (lease.expiredMs === undefined) violations.push(`L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) never ended`);
+    if (lease.expiredMs === undefined) violations.push(`L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) never expired`);
     else {
       worst = Math.max(worst, lease.expiredMs - (boundMs - 2_000));
       if (lease.expiredMs > boundMs)
         violations.push(
-          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) ended ${(lease.expiredMs - boundMs).toFixed(0)} ms late`,
+          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.expiredMs - boundMs).toFixed(0)} ms late`,
         );
     }
   }

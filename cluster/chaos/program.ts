@@ -17,23 +17,23 @@ Starts three members as processes, with a proxy on every peer link, under leases
 that nobody renews, and a stream of puts. Then it injects faults in rounds. No renewed lease may be lost, none may expire early, the
 others must expire in time, every acknowledged put must exist, and all members must have the same state.
 
-  --minutes=N      all faults in turn for that long, and a page that shows what happened; 0.5 is half a minute
+  --minutes=N      cycle through the faults for this long (fractions allowed), and write an HTML report
   --fault=LIST     comma-separated                      (default kill,stop,cut,drop; with --minutes all)
                      kill, stop      SIGKILL or, for 5 s, SIGSTOP of the leader
-                     cut, drop       the leader's peer links reset or silent, its client port open
+                     cut, drop       reset or blackhole the leader's peer links; its client port stays open
                      machine         drop a member's incoming packets, outgoing packets, or both, for 5 s; needs root
                      power           SIGKILL of all members at once
-                     restart         SIGTERM and a new start, one member after the other, as an upgrade does
-                     replace         a member killed with its disk; a new one takes its place
+                     restart         a rolling restart with SIGTERM, as in an upgrade
+                     replace         kill a member, wipe its disk, and add a replacement
                      far             20 to 100 ms between members, as in three zones; the leader is killed meanwhile
                      slow-disk       synced writes of a member take up to 1 s for 5 s, or fail
                      full-disk       a member's disk is full for 5 s; needs root, as a small disk is mounted
   --rounds=N       rounds of each fault                              (default 20)
   --leases=N       leases kept alive, and as many that nobody renews (default 1000)
-  --ttl=SECONDS    TTL of the kept leases                            (default 15)
+  --ttl=SECONDS    TTL of the renewed leases                         (default 15)
   --heartbeat-interval=MS, --election-timeout=MS   of the members    (default 100, 1000)
   --seed=0x…       repeat a run's random choices                     (default: random)
-  -w json          one JSON object a fault; with --minutes one, with all that the page shows
+  -w json          print one JSON object per fault, or one for the whole run with --minutes
   --help
 `;
 
@@ -147,7 +147,7 @@ async function runTimed(): Promise<number> {
 function print(report: ChaosReport): void {
   log(`  ${report.rounds} rounds in ${report.seconds.toFixed(0)} s; ${report.renewals} renewals by etcd3`);
   const lagSeconds = (report.worstLagMs / 1_000).toFixed(2);
-  log(`  ${report.silentEnded} leases expired, the last ${lagSeconds} s after what leader changes allow`);
+  log(`  ${report.silentEnded} leases expired, worst lag ${lagSeconds} s excluding leader changes`);
   log(`  ${report.putsAcknowledged} puts acknowledged, ${report.putsUnknown} unknown`);
   log(`  ${report.cutRenewalsAcknowledged} renewals acknowledged by a member whose peer links were cut`);
   log(

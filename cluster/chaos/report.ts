@@ -18,10 +18,10 @@ export function renderReport(report: ChaosReport, repeat: string): string {
   const figures: readonly (readonly [label: string, value: string])[] = [
     ['time', formatClock(1_000 * seconds)],
     ['faults', String(report.rounds)],
-    ['longest until a put succeeded', formatDuration(report.unavailableMs.max)],
+    ['longest write outage', formatDuration(report.unavailableMs.max)],
     ['puts acknowledged', report.putsAcknowledged.toLocaleString('en')],
     ['renewals', report.renewals.toLocaleString('en')],
-    ['leases ended', report.silentEnded.toLocaleString('en')],
+    ['leases expired', report.silentEnded.toLocaleString('en')],
   ];
   return `<!doctype html>
 <html lang="en">
@@ -34,8 +34,8 @@ ${verdict}
 <p>Repeat it:</p>
 <pre>${escapeHtml(repeat)}</pre>
 <dl>${figures.map(([label, value]) => `<div><dt>${label}</dt><dd>${escapeHtml(value)}</dd></div>`).join('')}</dl>
-<p class="key">Members: <span><i class="leads"></i>leads</span> <span><i class="follows"></i>follows</span>
-<span><i class="leaderless"></i>knows no leader</span> <span><i class="silent"></i>no answer</span></p>
+<p class="key">Members: <span><i class="leads"></i>leader</span> <span><i class="follows"></i>follower</span>
+<span><i class="leaderless"></i>no leader</span> <span><i class="silent"></i>no response</span></p>
 <p class="key">Lines: <span><i class="median"></i>median</span> <span><i class="most"></i>longest</span></p>
 <figure class="wide">${renderChart(timeline, 1_100)}</figure>
 <figure class="narrow">${renderChart(timeline, 358)}</figure>

@@ -120,7 +120,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       await Promise.all([poller.stop(), roles.stop()]);
       throw error;
     });
-    log(`${renewed.keys.length} leases kept alive, ${expiring.leases.length} that nobody renews`);
+    log(`${renewed.keys.length} leases kept alive, ${expiring.leases.length} left to expire`);
     puts.start(client, 8);
 
     const changes: LeaderChange[] = [];
@@ -170,7 +170,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       for (const { name, exits } of cluster.members) log(`${name} exits: ${exits.join(', ') || 'none'}`);
     }
     await Promise.all([expiring.stop(), puts.stop(), poller.stop()]);
-    for (const loss of renewed.losses) violations.push(`kept lease lost: ${loss}`);
+    for (const loss of renewed.losses) violations.push(`renewed lease lost: ${loss}`);
     renewed.release();
     if (violations.all.length > 0) saveLogs(cluster, options);
     const outagesMs = strikes.map(({ awayMs }) => awayMs).sort((a, b) => a - b);

@@ -7,8 +7,8 @@ import { runChanges, type Step, steps } from './run.ts';
 const help = `Usage: npm run members -- [flags]
 
 Starts three members as processes, under leases kept alive by npm's etcd3, leases that nobody renews, puts, and a watch. Then it kills
-the leader, replaces a member that is killed with its disk, and adds two members and removes two others, the leader among them; round
-after round. No acknowledged put and no kept lease may be lost, none may expire early, and the watch must report every put.
+the leader, replaces a member that has lost its disk, and adds two members and removes two others, the leader among them; round
+after round. No acknowledged put and no renewed lease may be lost, none may expire early, and the watch must report every put.
 
   --rounds=N       rounds of each kind                               (default 20)
   --leases=N       leases kept alive, and as many that nobody renews (default 200)
@@ -18,8 +18,8 @@ after round. No acknowledged put and no kept lease may be lost, none may expire 
 `;
 
 const stepDescriptions: Readonly<Record<Step, string>> = {
-  leaderKilled: 'the leader killed',
-  replaced: 'a member replaced that was killed with its disk',
+  leaderKilled: 'leader killed',
+  replaced: 'member replaced after losing its disk',
   exchanged: 'two members added, two others removed',
 };
 

@@ -73,7 +73,7 @@ export async function runChanges({ rounds, leases, seed, log }: ChangesOptions):
     await expiring.stop();
     await puts.stop();
     await poller.stop();
-    for (const loss of renewed.losses) violations.push(`S1/L1: a kept lease is lost: ${loss}`);
+    for (const loss of renewed.losses) violations.push(`S1/L1: renewed lease lost: ${loss}`);
     await checkPuts(client, puts, violations);
     await checkStates(cluster.members, violations);
     const missed = (): string[] => puts.acknowledged.filter((key) => !watched.has(key));
