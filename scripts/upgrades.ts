@@ -10,7 +10,7 @@ if (process.argv.length > 2) {
   );
 } else {
   process.env['UPGRADES'] = 'all';
-  const counts = await runFiles(['test/cluster/upgrade/rolling-upgrade', 'test/scripts/install']);
+  const counts = await runFiles(['test/cluster/upgrade/', 'test/scripts/install']);
   process.stdout.write(`${summaryLine(counts)}\n`);
   process.exitCode = counts.failed === 0 ? 0 : 1;
 }

@@ -2,6 +2,7 @@
  * Tests that did not run must never count as passed.
  * @module-tag slow
  */
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { filesInLane, laneOf } from '../../scripts/lanes.ts';
 import { runStep, stepLine } from '../../scripts/steps.ts';
@@ -63,4 +64,11 @@ describe('lanes', () => {
     expect(known.length).toBeGreaterThan(400);
     expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);
   });
+});
+
+it('each filter of `npm run upgrades` selects a test file', () => {
+  const script = readFileSync(new URL('../../scripts/upgrades.ts', import.meta.url), 'utf8');
+  const files = filesInLane('slow', 'isolated');
+  const filters = script.match(/(?<=')test\/[^']+/g);
+  expect(filters.filter((filter) => !files.some((file) => file.includes(filter)))).toEqual([]);
 });
