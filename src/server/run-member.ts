@@ -1,7 +1,7 @@
 /**
  * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once the state is loaded.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { MemberConfig } from '../ops/config/config.ts';
 import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -86,12 +86,12 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
   const self =
     stored === undefined ? await bootstrap(config, credentials, log, stop) : restartingMember(config, stored);
   // Node compiles its socket modules on first use, so yield between the following steps.
-  await nextTurn();
+  await nextIteration();
   // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
   const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
   try {
     await checkClientPorts(config);
-    await nextTurn();
+    await nextIteration();
     stop.throwIfAborted();
     // 3. With an empty directory, query the peers first. A member that they know must not return without its data, or create any.
     if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
@@ -139,7 +139,7 @@ async function loadMember(
   });
   await loadTypes(stop);
   // Yield first, because constructing the member is slow.
-  await nextTurn();
+  await nextIteration();
   if (stop.aborted) {
     await booted.storage.close();
     stop.throwIfAborted();

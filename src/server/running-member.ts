@@ -5,7 +5,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { Logins } from '../api/auth/logins.ts';
 import { encodeLocalReport } from '../api/cluster/look.ts';
 import type { ClientPortOptions } from '../api/gateway/client-port.ts';
@@ -215,7 +215,7 @@ export class RunningMember {
       // Yield between these steps: cold code is slow, and the first measurement collects the garbage left by the load.
       await prepareListeners(this.#portOptions);
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
-      await nextTurn();
+      await nextIteration();
       await this.space.measure();
       this.#campaignIfSingleVoter();
       this.#integrity.scrubber.start();

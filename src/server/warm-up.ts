@@ -1,5 +1,5 @@
 /** Loads the protobuf types and generates their codecs in small background steps, so that the first RPCs do not block on it. */
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises';
 import { precompileCodecs, stepTypeLoading } from '../api/wire/codec.ts';
 import { isLongTurn } from '../transport/socket/long-turn.ts';
 
@@ -30,7 +30,7 @@ export async function loadTypes(stop: AbortSignal): Promise<void> {
 }
 
 async function runLoadSteps(stop: AbortSignal): Promise<void> {
-  do await nextTurn();
+  do await nextIteration();
   while (!stop.aborted && stepTypeLoading());
 }
 

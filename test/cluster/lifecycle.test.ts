@@ -4,10 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { retry } from '../../cluster/launcher/poll.ts';
 import { Client } from '../../src/client/client.ts';
 import { removePath } from '../../src/platform/files.ts';
 import { runLeasectl } from '../cli/run-leasectl.ts';
-import { insist, settledDigests } from './support/helpers.ts';
+import { settledDigests } from './support/helpers.ts';
 
 // Users' home directories have spaces and non-ASCII letters in their names.
 const dataDirs = mkdtempSync(join(tmpdir(), 'leasehold dätä 数据-'));
@@ -28,18 +29,18 @@ afterAll(async () => {
   await removePath(dataDirs);
 });
 
-const read = async (key: string) => (await insist(() => client.get(key)))?.text;
+const read = async (key: string) => (await retry(() => client.get(key)))?.text;
 
 test('a lock survives the death of the leader, and a lease that is not renewed expires', async () => {
   await client.lock('job', { ttl: '60s' }, async (held) => {
     const grantedMs = performance.now();
-    await insist(() => client.put('short', 'value', { ttl: '2s' }));
+    await retry(() => client.put('short', 'value', { ttl: '2s' }));
     const leader = await cluster.leader();
     await leader.stop('SIGKILL');
     await expect.poll(() => read('short')).toBeUndefined();
     expect(performance.now() - grantedMs).toBeGreaterThan(2_000);
     expect(held.held()).toBe(true);
-    expect(await insist(() => client.tryLock('job'))).toBeUndefined();
+    expect(await retry(() => client.tryLock('job'))).toBeUndefined();
     leader.start();
   });
   await cluster.ready(60_000);
@@ -51,14 +52,14 @@ test('offline tools refuse the data directory of a running member', async () => 
 });
 
 test.each(['SIGTERM', 'SIGKILL'])('all members restart with their keys and leases after %s', async (signal) => {
-  await insist(() => client.put(signal, 'kept', { ttl: '1h' }));
-  const { lease } = await insist(() => client.get(signal));
+  await retry(() => client.put(signal, 'kept', { ttl: '1h' }));
+  const { lease } = await retry(() => client.get(signal));
   await Promise.all(cluster.members.map((member) => member.stop(signal)));
   if (signal === 'SIGTERM') expect(cluster.members.map(({ exits }) => exits.at(-1))).toEqual(['0', '0', '0']);
   for (const member of cluster.members) member.start();
   await cluster.ready(60_000);
   expect(await read(signal)).toBe('kept');
-  expect(await insist(() => client.leases())).toContain(lease);
+  expect(await retry(() => client.leases())).toContain(lease);
 });
 
 test('a member that is behind the log catches up by snapshot, and restarts from it', {
@@ -70,8 +71,8 @@ test('a member that is behind the log catches up by snapshot, and restarts from 
   await follower.stop('SIGKILL');
   // More than the leader keeps of its log.
   const mebibyte = Buffer.alloc(1024 * 1024, 'x');
-  for (let i = 0; i < 100; i++) await insist(() => client.put('large', mebibyte));
-  const { revision } = await insist(() => client.put('missed', 'value'));
+  for (let i = 0; i < 100; i++) await retry(() => client.put('large', mebibyte));
+  const { revision } = await retry(() => client.put('missed', 'value'));
   follower.start();
   await cluster.ready(120_000);
   expect((await settledDigests(cluster)).size).toBe(1);

@@ -94,8 +94,8 @@ describe('layers', () => {
       'src/base/b.ts': `${header}import { x } from '../node/node.ts';\nexport const b = x;\n`,
     });
     expect(found).toEqual([
-      'src/raft/a.ts:2 raft must not import from state (src/state/x.ts)',
       'src/base/b.ts:2 base must not import from node (src/node/node.ts)',
+      'src/raft/a.ts:2 raft must not import from state (src/state/x.ts)',
     ]);
   });
 

@@ -71,16 +71,14 @@ export function readBootstrapConfig(
     );
     for (const one of ['name', 'data-dir', 'initial-cluster-token']) checkStrayCharacters(one, flags.text(one));
     if (usesDiscovery) return { members, advertised, errorMessage: undefined, urlMismatch: undefined, warnings };
-    const errorMessage = checkInitialCluster(members, name, texts);
+    const mismatch = checkInitialCluster(members, name, texts);
     checkPeerDial(dial, members);
     const evenSizeWarnings =
       members.length % 2 === 0
         ? [withFlagName(`${members.length} members tolerate no more failures than one fewer; use an odd number`)]
         : [];
     const urlMismatch =
-      errorMessage === undefined
-        ? undefined
-        : { ...errorMessage, errorMessage: withFlagName(errorMessage.errorMessage) };
+      mismatch === undefined ? undefined : { ...mismatch, errorMessage: withFlagName(mismatch.errorMessage) };
     return { members, advertised, errorMessage: undefined, urlMismatch, warnings: [...warnings, ...evenSizeWarnings] };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

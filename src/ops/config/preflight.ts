@@ -1,4 +1,4 @@
-/** Checks that the configured data directory is usable before anything is created, and formats listen errors. */
+/** Checks that the configured data directory is usable before anything is created. */
 import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, type Stats, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 
@@ -45,21 +45,6 @@ export function checkMisnamedDataDir(dataDir: string): string | undefined {
   if (found === undefined) return undefined;
   const where = `${resolve(dataDir)} contains no member, but ${JSON.stringify(found)} does`;
   return `--data-dir: ${where}, whose name has stray quotes or whitespace; rename that directory, or remove it`;
-}
-
-/** Formats the error of a listener that failed to open. */
-export function formatListenError(flag: string, url: string, error: NodeJS.ErrnoException): string {
-  const format = (reason: string): string => `leasehold: --${flag}: cannot listen on ${url}: ${reason}`;
-  switch (error.code) {
-    case 'EADDRINUSE':
-      return format('the port is in use; stop the other process or choose another port');
-    case 'EADDRNOTAVAIL':
-      return format('this machine has no such address');
-    case 'EACCES':
-      return format('no permission; choose a port above 1023');
-    default:
-      return format(error.message);
-  }
 }
 
 function nearestExisting(path: string): string {

@@ -22,8 +22,7 @@ export async function discoverFromSrv(
   { resolveHost, resolveSrv }: DnsResolver,
 ): Promise<InitialCluster> {
   const scheme = advertisePeerUrls.some((url) => url.startsWith('https:')) ? 'https' : 'http';
-  const [name, plainName] = [secureService, service].map((each) => `_${each}._tcp.${domain}`);
-  const srvName = (scheme === 'https' ? name : plainName) ?? '';
+  const srvName = `_${scheme === 'https' ? secureService : service}._tcp.${domain}`;
   const records = await resolveSrv(srvName).catch((error: unknown) => {
     const reason = `no SRV records for ${srvName} (${errorCode(error)})`;
     throw new StartupError(

@@ -34,9 +34,9 @@ export class BackendMaintenance {
   #defragmentation: Promise<void> | undefined;
 
   /** Call before the first turn of `node`. `timed` records the duration of a defragmentation. */
-  constructor(node: Node, storage: MaintenanceDeps, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
+  constructor(node: Node, deps: MaintenanceDeps, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
     this.#node = node;
-    this.#deps = storage;
+    this.#deps = deps;
     this.#log = log;
     this.#timed = timed;
     this.#lastAtStart = node.raft.lastIndex;

@@ -9,6 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import type { Sparse, WireType } from '../../../src/api/wire/codec.ts';
 import { toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { type RequestOp, type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
@@ -19,7 +20,6 @@ import {
   http2Frame,
   http2Preface,
   http2PrefaceAndPing,
-  insist,
   openConnection,
   RawSocket,
   residentBytes,
@@ -51,7 +51,7 @@ afterAll(async () => {
 /** Asserts that the member is running, still the leader, serving, and within its memory limit. */
 async function expectHealthy(): Promise<void> {
   expect(member.exits, member.logTail()).toEqual([]);
-  await insist(() => client.put('alive'), 10_000);
+  await retry(() => client.put('alive'), 10_000);
   expect(await metric(member, 'etcd_server_leader_changes_seen_total')).toBe(1);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 }
@@ -495,7 +495,7 @@ describe('HTTP/2 frame floods', () => {
     for (let i = 0; performance.now() < endMs && !socket.closed && i < 50_000; ) {
       const burst = Array.from({ length: 100 }, () => makeFrame(i++));
       socket.send(Buffer.concat(burst));
-      if (i % 5_000 === 0) await insist(() => otherClient.put('alive'), 10_000);
+      if (i % 5_000 === 0) await retry(() => otherClient.put('alive'), 10_000);
       await new Promise((resolve) => setImmediate(resolve));
     }
     socket.destroy();
@@ -517,7 +517,7 @@ describe('HTTP/2 frame floods', () => {
         Promise.all(three.members.map((each) => metric(each, 'etcd_server_leader_changes_seen_total')));
       const leaderConnection = openConnection(leader.endpoint);
       const otherClient = new TestClient(leaderConnection.client);
-      await insist(() => otherClient.put('alive'));
+      await retry(() => otherClient.put('alive'));
       const before = await elections();
       const endMs = performance.now() + 5_000;
       const again = async (makeFrame: (i: number) => Buffer): Promise<void> => {

@@ -6,9 +6,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import type { WireClient } from '../../api/wire-client.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 let cluster: ProcessCluster;
 let connections: GrpcConnection[] = [];
@@ -58,7 +59,7 @@ test('a lease renewed through each member in turn outlives its TTL, and expires 
     expect(await renew((connections[at % 3] as GrpcConnection).client, [id])).toEqual([3_000]);
     await pause(200);
   }
-  await insist(async () => expect(await testClient.leases()).not.toContain(id), 10_000);
+  await retry(async () => expect(await testClient.leases()).not.toContain(id), 10_000);
   for (const { client } of connections) expect(await renew(client, [id])).toEqual([0]);
 }, 60_000);
 
@@ -83,5 +84,5 @@ test('without a quorum, both kinds of stream fail alike and acknowledge no renew
   expect(survivor.running).toBe(true);
   for (const member of others) member.start();
   await cluster.ready(60_000);
-  expect(await insist(() => renew(client, [id]))).toEqual([600_000]);
+  expect(await retry(() => renew(client, [id]))).toEqual([600_000]);
 }, 120_000);

@@ -6,10 +6,11 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { lockWire } from '../../../src/api/wire/lock-messages.ts';
 import { type Fields, observe, type Plain, plainCall } from '../../api/plain-call.ts';
 import { bytes, type Status, type WireClient } from '../../api/wire-client.ts';
-import { type GrpcConnection, insist, openConnection, settledDigests } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests } from '../support/helpers.ts';
 
 const waiters = Number(process.env['WAITERS'] ?? 50);
 
@@ -44,7 +45,7 @@ async function callOk(client: WireClient, method: string, fields: Fields, timeou
 let lastLease = 0x1000;
 async function session(client: WireClient, ttlSeconds = 600): Promise<number> {
   const lease = ++lastLease;
-  await insist(() => callOk(client, 'Lease/LeaseGrant', { ID: lease, TTL: ttlSeconds }, 5_000));
+  await retry(() => callOk(client, 'Lease/LeaseGrant', { ID: lease, TTL: ttlSeconds }, 5_000));
   return lease;
 }
 
@@ -55,7 +56,7 @@ const countUnder = async (client: WireClient, name: string): Promise<number> => 
 const revisionOf = (response: Plain): number => (response['header'] as { revision: number }).revision;
 
 async function waitForQueueLength(client: WireClient, name: string, count: number): Promise<void> {
-  await insist(async () => expect(await countUnder(client, name)).toBe(count));
+  await retry(async () => expect(await countUnder(client, name)).toBe(count));
 }
 
 describe('F1, F3, C70: a queue', () => {
@@ -153,8 +154,8 @@ describe('C56, C58: on every member', () => {
     await waitForQueueLength(leaderClient, 'gate', 2);
     cluster.cutPeers(partitioned.name, true);
     try {
-      await insist(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: holder }));
-      await insist(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: waiter }));
+      await retry(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: holder }));
+      await retry(() => callOk(leaderClient, 'Lease/LeaseRevoke', { ID: waiter }));
     } finally {
       cluster.heal();
     }
@@ -183,9 +184,9 @@ test('after a graceful shutdown, a waiter retries on another member and keeps it
   // Not Canceled, which etcd's clients treat as their own cancellation and do not retry.
   expect(await interrupted).toMatchObject({ code: 14 });
   expect(await watching.raw.status).toMatchObject({ code: 14 });
-  const retry = plainCall(leaderClient, 'Lock/Lock', { name: 'port', lease: first }, 60_000);
+  const retried = plainCall(leaderClient, 'Lock/Lock', { name: 'port', lease: first }, 60_000);
   await callOk(leaderClient, 'Lock/Unlock', { key: lockKey('port', holder) });
-  expect(await retry).toMatchObject({ key: lockKey('port', first) });
+  expect(await retried).toMatchObject({ key: lockKey('port', first) });
   await callOk(leaderClient, 'Lock/Unlock', { key: lockKey('port', first) });
   expect(await behind).toMatchObject({ key: lockKey('port', second) });
   leaving.start();
@@ -216,13 +217,13 @@ describe('F5, C71: a leader dies', () => {
     await killed.stop('SIGKILL');
     expect(await interrupted).toMatchObject({ code: 14 });
     // Its key still exists, so the retry keeps its position in the queue.
-    const retry = campaign(two, leases[1], 'B');
+    const retried = campaign(two, leases[1], 'B');
     const { leader } = won as { leader: Fields };
-    await insist(() => callOk(one, 'Election/Resign', { leader }, 5_000));
-    expect(await retry).toMatchObject({ leader: { key: lockKey('chair', leases[1]) } });
+    await retry(() => callOk(one, 'Election/Resign', { leader }, 5_000));
+    expect(await retried).toMatchObject({ leader: { key: lockKey('chair', leases[1]) } });
     const stale = await plainCall(one, 'Election/Proclaim', { leader, value: 'late' });
     expect(stale).toEqual({ code: 2, text: 'election: not leader' });
-    await insist(() => callOk(two, 'Lease/LeaseRevoke', { ID: leases[1] }, 5_000));
+    await retry(() => callOk(two, 'Lease/LeaseRevoke', { ID: leases[1] }, 5_000));
     const last = (await waiting) as Plain;
     expect(last).toMatchObject({ leader: { key: lockKey('chair', leases[2]) } });
     expect(revisionOf(last)).toBeGreaterThan(0);

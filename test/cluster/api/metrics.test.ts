@@ -6,11 +6,12 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { toInt64 } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 type Type = 'counter' | 'gauge' | 'histogram';
 const rpc = ['grpc_method', 'grpc_service', 'grpc_type'];
@@ -139,24 +140,24 @@ const scrape = async (endpoint: string): Promise<ReadonlyMap<string, Family>> =>
   parse(await (await fetch(`http://${endpoint}/metrics`)).text());
 
 let cluster: ProcessCluster;
-let line: GrpcConnection;
+let connection: GrpcConnection;
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ proxied: false });
   await cluster.ready(60_000);
 });
 afterAll(async () => {
-  line?.close();
+  connection?.close();
   await cluster.stop();
 });
 
 test('all metrics exist and change under load', { timeout: 120_000 }, async () => {
   const leader = await cluster.leader();
-  line = openConnection(leader.endpoint);
-  const client = new TestClient(line.client);
-  const watch = line.client.watch();
+  connection = openConnection(leader.endpoint);
+  const client = new TestClient(connection.client);
+  const watch = connection.client.watch();
   watch.send({ createRequest: { key: bytes('m/'), rangeEnd: bytes('m0') } });
   await watch.next();
-  const lease = await insist(() => client.grant(60));
+  const lease = await retry(() => client.grant(60));
   await client.grant(1);
   await client.put('m/leased', 'x', lease);
   await client.put('m/gone');
@@ -164,10 +165,12 @@ test('all metrics exist and change under load', { timeout: 120_000 }, async () =
   await client.count('m/', 'm0');
   await client.revoke(await client.grant(60));
   const success = [{ requestPut: { key: bytes('m/1') } }, { requestPut: { key: bytes('m/2') } }];
-  const { header } = await line.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, { success });
+  const { header } = await connection.client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, {
+    success,
+  });
   const compaction = { revision: header?.revision ?? 0, physical: true };
-  await line.client.call('/etcdserverpb.KV/Compact', wire.CompactionRequest, wire.CompactionResponse, compaction);
-  const renewals = line.client.keepAlive();
+  await connection.client.call('/etcdserverpb.KV/Compact', wire.CompactionRequest, wire.CompactionResponse, compaction);
+  const renewals = connection.client.keepAlive();
   renewals.send({ ID: toInt64(lease) });
   await renewals.next();
   await fetch(`http://${leader.endpoint}/health`);

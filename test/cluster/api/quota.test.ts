@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { EtcdFile } from '../../../src/storage/bbolt/reader.ts';
@@ -19,7 +20,7 @@ import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { fileBytes } from '../../storage/bbolt/build-file.ts';
 import { etcdInstalled, RealEtcd } from '../../support/real-etcd.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
 const quotaBytes = 100_000;
 const open: (ProcessCluster | RealEtcd)[] = [];
@@ -83,7 +84,7 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
     outcomes.push(results[0]);
     for (const result of results) expect(result).toEqual(results[0]);
   };
-  const short = await insist(() => client.grant(2));
+  const short = await retry(() => client.grant(2));
   const long = await client.grant(3_600);
   const revoked = await client.grant(3_600);
   for (const [key, lease] of [['short', short] as const, ['long', long] as const, ['revoked', revoked] as const])
@@ -140,7 +141,7 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
   await onAllMembers((each) =>
     each.client.call('/etcdserverpb.Maintenance/Defragment', wire.DefragmentRequest, wire.DefragmentResponse, {}),
   );
-  await insist(async () => {
+  await retry(async () => {
     await client.disarm();
     for (const [i, each] of clients.entries()) await each.put(`again/${i}`, Buffer.alloc(10_000));
   });
@@ -167,7 +168,7 @@ test('an alarm survives a restart, and a negative quota means no limit', { timeo
   const cluster = await start(['--quota-backend-bytes=-1']);
   const [member, other] = cluster.members as [MemberProcess, MemberProcess];
   const client = connectTo(other.endpoint);
-  await insist(() => client.put('a', Buffer.alloc(200_000)));
+  await retry(() => client.put('a', Buffer.alloc(200_000)));
   expect(await alarm(client, 1, 5n, 1)).toEqual(['header true', 'alarm 1']);
   const status = await client.client.call(
     '/etcdserverpb.Maintenance/Status',
@@ -181,7 +182,7 @@ test('an alarm survives a restart, and a negative quota means no limit', { timeo
   member.start();
   await cluster.ready(60_000);
   const restarted = connectTo(member.endpoint);
-  expect(await insist(() => restarted.alarms())).toEqual(['5/1']);
+  expect(await retry(() => restarted.alarms())).toEqual(['5/1']);
   await expect(restarted.put('b')).rejects.toMatchObject({ code: 8 });
   expect(await (await fetch(`http://${member.endpoint}/health`)).json()).toEqual({
     health: 'false',
@@ -200,7 +201,7 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
   const cluster = await start();
   const follower = cluster.members.find((member) => member.endpoint !== undefined) as MemberProcess;
   const client = connectTo(follower.endpoint);
-  const lease = await insist(() => client.grant(3_600));
+  const lease = await retry(() => client.grant(3_600));
   for (let i = 0; i < 40; i++) await client.put(`k/${i}`, Buffer.alloc(50_000, i), lease);
   let writing = true;
   const writer = (async () => {
@@ -255,7 +256,7 @@ test('under load: a snapshot holds all that was acknowledged, hashes agree, and 
   const targetId = toBigInt(header?.memberId ?? 0).toString(16);
   const moved = await runLeasectl(['--endpoints', cluster.endpoints.join(','), 'move-leader', targetId]);
   expect(moved.out).toBe(`Leadership transferred from ${toBigInt(before).toString(16)} to ${targetId}\n`);
-  const after = await insist(async () => (await fetchStatus(target)).leader);
+  const after = await retry(async () => (await fetchStatus(target)).leader);
   expect(toBigInt(after).toString(16)).toBe(targetId);
 });
 

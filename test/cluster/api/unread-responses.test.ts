@@ -6,9 +6,10 @@
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
-import { insist, openConnection, residentBytes, TestClient } from '../support/helpers.ts';
+import { openConnection, residentBytes, TestClient } from '../support/helpers.ts';
 
 const mebibyte = 1024 * 1024;
 const connections = 8;
@@ -30,7 +31,7 @@ test(`${connections * callsEach} unread responses of 1 MiB`, { timeout: 120_000 
   const connection = openConnection(member.endpoint);
   open.push(connection);
   const client = new TestClient(connection.client);
-  await insist(() => client.put('big', Buffer.alloc(mebibyte, 7)));
+  await retry(() => client.put('big', Buffer.alloc(mebibyte, 7)));
   const body = wire.RangeRequest.encode({ key: bytes('big') });
   const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, body.length]), body]);
   const outcomes = { whole: 0, broken: 0 };
@@ -53,7 +54,7 @@ test(`${connections * callsEach} unread responses of 1 MiB`, { timeout: 120_000 
     }
   }
   for (let puts = 0; puts < 200; puts++) {
-    await insist(() => client.put('alive'), 10_000);
+    await retry(() => client.put('alive'), 10_000);
     expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
   }
   expect(outcomes).toEqual({ whole: 0, broken: 0 });

@@ -13,10 +13,10 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, freeLayout } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { root } from '../../../scripts/steps.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { insist } from '../support/helpers.ts';
 import { firingAlerts, hasPromtool, rules, scrape } from './promtool.ts';
 
 const polling = { timeout: 40_000, interval: 300 };
@@ -37,7 +37,7 @@ async function post({ endpoint }, path, body) {
 const put = (member, value = '') => post(member, 'kv/put', { key: btoa('k'), value: btoa(value) });
 
 const leasectl = ({ endpoint }, ...words) =>
-  insist(async () => expect(await runLeasectl([...words, `--endpoints=${endpoint}`])).toMatchObject({ code: 0 }));
+  retry(async () => expect(await runLeasectl([...words, `--endpoints=${endpoint}`])).toMatchObject({ code: 0 }));
 
 /** Causes a fault, and waits until the alerts fire. `expected` has some of their labels, by name. */
 async function expectAlerts(members, expected, cause) {
@@ -76,10 +76,10 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     const cluster = await start({ tls: true, flags: ['--quota-backend-bytes=-1'] });
     const { members } = cluster;
     await expectNoAlerts(members);
-    const memberID = (await insist(() => put(members[0]))).header.member_id;
+    const memberID = (await retry(() => put(members[0]))).header.member_id;
     const server_id = BigInt(memberID).toString(16);
     const raise = (alarm) =>
-      insist(() => post(members[0], 'maintenance/alarm', { action: 'ACTIVATE', memberID, alarm }));
+      retry(() => post(members[0], 'maintenance/alarm', { action: 'ACTIVATE', memberID, alarm }));
     await expectAlerts([members[1]], { LeaseholdNoSpaceAlarm: { server_id } }, () => raise('NOSPACE'));
     await expectAlerts([members[1]], { LeaseholdCorruptAlarm: { server_id } }, () => raise('CORRUPT'));
     await leasectl(members[0], 'alarm', 'disarm');
@@ -136,7 +136,7 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
     // A directory in place of the file makes the repair fail.
     const file = join(members[0].dataDir, 'member/PEERS');
     await expectAlerts(members, { LeaseholdDiskDamaged: {}, LeaseholdScrubOverdue: {} }, () =>
-      insist(async () => {
+      retry(async () => {
         rmSync(file);
         mkdirSync(join(file, 'obstacle'), { recursive: true });
       }),
@@ -189,6 +189,6 @@ async function startWithLowLimits() {
   });
   onTestFinished(() => child.kill('SIGKILL') && once(child, 'exit'));
   const member = { ...spec, child, endpoint: `127.0.0.1:${spec.clientPort}` };
-  await insist(() => put(member), 60_000);
+  await retry(() => put(member), 60_000);
   return member;
 }

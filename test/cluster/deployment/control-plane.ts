@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { root } from '../../../scripts/steps.ts';
-import { insist } from '../support/helpers.ts';
 
 const programs = ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'];
 
@@ -59,7 +59,7 @@ export async function startControlPlane(onStop) {
     `--service-account-signing-key-file=${file('accounts.key')}`,
   ]);
   const restrict = 'kubectl label namespace default pod-security.kubernetes.io/enforce=restricted';
-  await insist(() => sh(`sleep 1; kubectl get --raw=/readyz; ${restrict}`), 90_000);
+  await retry(() => sh(`sleep 1; kubectl get --raw=/readyz; ${restrict}`), 90_000);
   start('kube-controller-manager', [
     `--kubeconfig=${file('kubeconfig')}`,
     '--secure-port=0',

@@ -3,7 +3,7 @@
  * @module-tag slow
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { insist } from '../support/helpers.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { controlPlaneMissing, startControlPlane } from './control-plane.ts';
 import { readCodeBlocks } from './empty-hosts.ts';
 
@@ -24,7 +24,7 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
     sh("kubectl get pods -l app.kubernetes.io/name=leasehold -o jsonpath='{.items[*].metadata.uid}'");
   const setReady = (ordinal, status) => {
     const patch = JSON.stringify({ status: { phase: 'Running', conditions: [{ type: 'Ready', status }] } });
-    return insist(() => sh(`kubectl patch pod leasehold-${ordinal} --subresource=status -p '${patch}'`));
+    return retry(() => sh(`kubectl patch pod leasehold-${ordinal} --subresource=status -p '${patch}'`));
   };
   await sh('kubectl apply --dry-run=server -f cluster/kubernetes/leasehold.yaml');
   await sh('helm install leasehold cluster/helm/leasehold --set members=4');
@@ -32,7 +32,7 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
   const pods = await memberPods();
 
   await sh(documented('backupSchedule'));
-  await insist(async () => expect(await sh('kubectl get pods -o name')).toContain('pod/first-backup-'));
+  await retry(async () => expect(await sh('kubectl get pods -o name')).toContain('pod/first-backup-'));
   await sh('kubectl apply -f cluster/kubernetes/tools/backup-reader.yaml');
   await sh(documented('disk=8Gi'));
   expect(await sh('kubectl get statefulset leasehold -o yaml')).toContain('storage: 8Gi');

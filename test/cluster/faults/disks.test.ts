@@ -21,16 +21,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
-import { until } from '../../../cluster/launcher/poll.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import {
-  type GrpcConnection,
-  insist,
-  openConnection,
-  settledDigests,
-  storagePaths,
-  TestClient,
-} from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, storagePaths, TestClient } from '../support/helpers.ts';
 
 const mebibyte = 1024 * 1024;
 const noSpace = { code: 8, text: 'etcdserver: mvcc: database space exceeded' };
@@ -100,7 +93,7 @@ class DiskFiller {
   }
 
   async expectStored(client: TestClient, deleted = 0): Promise<void> {
-    const found = await insist(() => client.count(this.prefix, `${this.prefix}~`));
+    const found = await retry(() => client.count(this.prefix, `${this.prefix}~`));
     expect(found).toBe(this.count - deleted);
   }
 }
@@ -154,11 +147,11 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
     );
   }, 'the alarm stays disarmed');
   writeFileSync(join(mount, 'ballast'), Buffer.alloc(64 * mebibyte, 1));
-  const kept = await insist(() => client.grant(3_600));
-  const revoked = await insist(() => client.grant(3_600));
-  const short = await insist(() => client.grant(15));
+  const kept = await retry(() => client.grant(3_600));
+  const revoked = await retry(() => client.grant(3_600));
+  const short = await retry(() => client.grant(15));
   for (const [key, lease] of [['kept', kept] as const, ['revoked', revoked] as const, ['short', short] as const])
-    await insist(() => client.put(`lease/${key}`, 'x', lease));
+    await retry(() => client.put(`lease/${key}`, 'x', lease));
   const fill = new DiskFiller(client, 'fill/');
   await fill.untilRejected();
   expect(fill.count).toBeGreaterThan(40);
@@ -276,7 +269,7 @@ test('V4: a leader repairs its damaged backend and sends a snapshot to a followe
   const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
   for (let i = 0; i < 100; i += 4)
-    await Promise.all([0, 1, 2, 3].map((j) => insist(() => client.put(`large/${i + j}`, value))));
+    await Promise.all([0, 1, 2, 3].map((j) => retry(() => client.put(`large/${i + j}`, value))));
   await pause(1_500);
   expect(damageBackend(storagePaths(leader).backend)).toBeGreaterThan(0);
 
@@ -296,7 +289,7 @@ test('V4: a leader repairs its damaged backend and sends a snapshot to a followe
   expect(leader.logTail(1_000)).not.toContain('is lost');
   expect((await settledDigests(cluster)).size).toBe(1);
   const restarted = connectTo(leader);
-  expect(await insist(() => restarted.count('large/', 'large/~'))).toBe(100);
+  expect(await retry(() => restarted.count('large/', 'large/~'))).toBe(100);
 });
 
 /** Changes a few bytes in the middle of every table and version file. Returns their number. */

@@ -9,11 +9,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
 const corrupt = { code: 15, text: 'etcdserver: corrupt cluster' };
 let cluster: ProcessCluster | undefined;
@@ -56,28 +57,28 @@ test.each(['follower', 'leader'])(
     await watch.next();
 
     writeFileSync(`${trigger}.${faulty.name}`, '');
-    await insist(() => healthyClient.put('k', 'right'));
-    await insist(async () => expect(await localValue(faultyClient)).toBe('strange'));
+    await retry(() => healthyClient.put('k', 'right'));
+    await retry(async () => expect(await localValue(faultyClient)).toBe('strange'));
     rmSync(`${trigger}.${faulty.name}`);
 
     expect(await watch.raw.status).toEqual(corrupt);
     // Log lines are written asynchronously.
-    await insist(async () => expect(faulty.logTail(50)).toContain('the state of this member differs'));
+    await retry(async () => expect(faulty.logTail(50)).toContain('the state of this member differs'));
     // Kill the follower during its recovery, and restart it without the fault.
     if (role === 'follower') {
       await faulty.stop('SIGKILL');
       faulty.start();
     }
     const endpoints = `--endpoints=${healthy.endpoint}`;
-    await insist(async () =>
+    await retry(async () =>
       expect((await runLeasectl(['alarm', 'list', endpoints])).out).toMatch(/^memberID:\d+ alarm:CORRUPT/),
     );
     expect(await healthyClient.put('k', 'later').catch((error: unknown) => error)).toEqual(corrupt);
     expect(await healthyClient.count('k')).toBe(1);
 
-    await insist(async () => expect(await localValue(faultyClient)).toBe('right'), 60_000);
+    await retry(async () => expect(await localValue(faultyClient)).toBe('right'), 60_000);
     expect((await runLeasectl(['alarm', 'disarm', endpoints])).code).toBe(0);
-    await insist(() => faultyClient.put('k', 'later'));
+    await retry(() => faultyClient.put('k', 'later'));
     expect((await settledDigests(cluster)).size).toBe(1);
     await pause(100);
     expect(await healthyClient.alarms()).toEqual([]);

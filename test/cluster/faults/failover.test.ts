@@ -7,7 +7,8 @@ import { status as codes } from '@grpc/grpc-js';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 /** Long enough to tell, even on a busy machine, whether the members waited for it. */
 const electionTimeoutMs = 10_000;
@@ -38,13 +39,13 @@ async function connectToFollowers(
 ): Promise<{ leader: MemberProcess; others: readonly TestClient[] }> {
   const leader = await cluster.leader();
   const others = cluster.members.filter((member) => member !== leader).map(connectTo);
-  for (const other of others) await insist(() => other.grant(60));
+  for (const other of others) await retry(() => other.grant(60));
   return { leader, others };
 }
 
 /** The first lease that one of the members grants; undefined if they wait for the election timeout. */
 function firstGrant(clients: readonly TestClient[]): Promise<bigint | undefined> {
-  const granted = Promise.any(clients.map((client) => insist(() => client.grant(600), electionTimeoutMs)));
+  const granted = Promise.any(clients.map((client) => retry(() => client.grant(600), electionTimeoutMs)));
   return Promise.race([granted, pause(0.9 * electionTimeoutMs, undefined)]);
 }
 
@@ -78,7 +79,7 @@ test('a leader transfers leadership on SIGTERM, and all of its requests complete
   for (let round = 0; round < 2; round++) {
     const { leader, others } = await connectToFollowers(cluster);
     const leaderClient = connectTo(leader);
-    await insist(() => leaderClient.grant(60));
+    await retry(() => leaderClient.grant(60));
     const outcomes = new Set<string>();
     let isRunning = true;
     const calling = Promise.all(
@@ -114,7 +115,7 @@ test('L7: a leadership transfer does not restart the TTL of a lease', { timeout:
   for (let round = 0; round < 2; round++) {
     const { leader, others } = await connectToFollowers(cluster);
     await leader.stop('SIGTERM');
-    const { ttl } = await insist(() => others[0].timeToLive(lease));
+    const { ttl } = await retry(() => others[0].timeToLive(lease));
     expect(ttl).toBeGreaterThan(0);
     expect(ttl).toBeLessThan(598);
     leader.start();
@@ -139,7 +140,7 @@ test('R10: flapping connections and brief pauses do not depose a leader', {
     member.signal('SIGSTOP');
     await pause(300);
     member.signal('SIGCONT');
-    await Promise.all(others.map((other) => insist(() => other.grant(60))));
+    await Promise.all(others.map((other) => retry(() => other.grant(60))));
   }
   expect(await agreedTerm(cluster)).toBe(term);
   expect((await cluster.leader()).name).toBe(leader.name);

@@ -9,8 +9,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, residentBytes, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, residentBytes, TestClient } from '../support/helpers.ts';
 import { StandaloneMember } from '../support/standalone-member.ts';
 
 const mebibyte = 1024 * 1024;
@@ -18,12 +19,12 @@ let home = '';
 let mounted: string | undefined;
 const open: ProcessCluster[] = [];
 const standalone: StandaloneMember[] = [];
-const lines: GrpcConnection[] = [];
+const connections: GrpcConnection[] = [];
 beforeEach(() => {
   home = tempDir('leasehold-log-');
 });
 afterEach(async () => {
-  for (const line of lines.splice(0)) line.close();
+  for (const connection of connections.splice(0)) connection.close();
   for (const cluster of open.splice(0)) await cluster.stop();
   for (const member of standalone.splice(0)) await member.remove();
   if (mounted !== undefined) execFileSync('umount', [mounted]);
@@ -31,9 +32,9 @@ afterEach(async () => {
 });
 
 function connectTo(member: MemberProcess): TestClient {
-  const line = openConnection(member.endpoint);
-  lines.push(line);
-  return new TestClient(line.client);
+  const connection = openConnection(member.endpoint);
+  connections.push(connection);
+  return new TestClient(connection.client);
 }
 
 test('members that log to a full disk fail over and shut down cleanly', {
@@ -54,8 +55,8 @@ test('members that log to a full disk fail over and shut down cleanly', {
   await cluster.ready(60_000);
   const leader = await cluster.leader();
   const survivors = cluster.members.filter((member) => member !== leader);
-  const caller = connectTo(survivors[0] as MemberProcess);
-  await insist(() => caller.put('before'));
+  const client = connectTo(survivors[0] as MemberProcess);
+  await retry(() => client.put('before'));
   const ballast = join(disk, 'ballast');
   // Also fill the last page of each log file.
   for (const path of [ballast, ...survivors.map(({ logFile }) => logFile)])
@@ -63,9 +64,9 @@ test('members that log to a full disk fail over and shut down cleanly', {
 
   // The election makes both survivors log.
   await leader.stop('SIGKILL');
-  await insist(() => caller.put('after'));
+  await retry(() => client.put('after'));
   await pause(1_500);
-  await insist(() => caller.put('later'));
+  await retry(() => client.put('later'));
   for (const member of survivors) expect(residentBytes(member.pid)).toBeLessThan(400 * mebibyte);
 
   // One stops while the disk is full. The other reports the dropped lines once there is space.
@@ -73,7 +74,7 @@ test('members that log to a full disk fail over and shut down cleanly', {
   await first.stop('SIGTERM');
   expect(first.exits).toEqual(['0']);
   rmSync(ballast);
-  await insist(async () => expect(second.logTail(100)).toContain('"error":"ENOSPC","msg":"dropped log lines'));
+  await retry(async () => expect(second.logTail(100)).toContain('"error":"ENOSPC","msg":"dropped log lines'));
   expect(Number(/"lines":(\d+)/.exec(second.logTail(100))?.[1])).toBeGreaterThan(0);
   await second.stop('SIGTERM');
   expect(second.exits).toEqual(['0']);
@@ -95,10 +96,10 @@ test('an unwritable log does not prevent an exit after SIGTERM or a disk failure
   });
   standalone.push(failing);
   await failing.ready();
-  const line = openConnection(failing.endpoint);
-  lines.push(line);
+  const connection = openConnection(failing.endpoint);
+  connections.push(connection);
   for (const what of ['hang', 'fail']) writeFileSync(`${disk}.${what}`, '');
-  await new TestClient(line.client).put('lost').catch(() => undefined);
+  await new TestClient(connection.client).put('lost').catch(() => undefined);
   for (let i = 0; failing.running && i < 100; i++) await pause(50);
   expect(failing.process.exitCode).toBe(1);
 });

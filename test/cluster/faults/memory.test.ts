@@ -7,11 +7,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { type GrpcConnection, insist, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
 const quotaBytes = 120 * 2 ** 20;
 const heap = { NODE_OPTIONS: '--max-old-space-size=64' };
@@ -73,7 +74,7 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
   await cluster.ready(90_000);
 
   const restarted = connectTo(member);
-  await insist(() => restarted.delete('k/0'));
+  await retry(() => restarted.delete('k/0'));
   const revision = String(await readRevision(restarted));
   const all = ['--endpoints', cluster.endpoints.join(',')];
   // Both commands rewrite the backend, which can be slow.
@@ -91,6 +92,6 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
       .match(/rejecting puts and grants|accepting puts and grants again/g)
       ?.at(-1);
   for (const one of cluster.members)
-    await insist(async () => expect(lastSpaceMessage(one)).toBe('accepting puts and grants again'));
+    await retry(async () => expect(lastSpaceMessage(one)).toBe('accepting puts and grants again'));
   expect((await settledDigests(cluster)).size).toBe(1);
 });

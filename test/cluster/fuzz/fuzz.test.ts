@@ -7,6 +7,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { declaredMethods, methodTypes } from '../../../src/api/wire/codec.ts';
 import { errorText } from '../../../src/api/wire/errors.ts';
 import { Prng } from '../../../src/base/prng.ts';
@@ -33,7 +34,6 @@ import {
   type GrpcConnection,
   http2Preface,
   http2PrefaceAndPing,
-  insist,
   openConnection,
   RawSocket,
   residentBytes,
@@ -104,7 +104,7 @@ test(`${overWire} requests to a live member`, { timeout: limitMs }, async () => 
     }),
   );
   for (const code of [0, 3, 5, 11, 13]) expect(counts.get(code) ?? 0, `responses with code ${code}`).toBeGreaterThan(0);
-  await insist(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
+  await retry(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
   expect(member.exits).toEqual([]);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 });
@@ -134,7 +134,7 @@ test(`${overWire} random HTTP/2 frames on the client port of a live member`, { t
     expect(member.exits, `seed ${seed}, connection ${connections}: ${member.logTail()}`).toEqual([]);
   }
   openConnections.push(openConnection(member.endpoint));
-  await insist(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
+  await retry(() => new TestClient((openConnections[0] as GrpcConnection).client).put('after'));
   expect(member.exits, member.logTail()).toEqual([]);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 });
@@ -160,7 +160,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   await cluster.leader();
   openConnections.push(openConnection(first.endpoint));
   const testClient = new TestClient((openConnections[0] as GrpcConnection).client);
-  await insist(() => testClient.put('before'));
+  await retry(() => testClient.put('before'));
 
   // 1. Unauthenticated peers send corrupt hellos, corrupt frames or another cluster's ID. All are rejected without effect.
   const before = await leaderChanges();
@@ -197,7 +197,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
     expect(await socket.closedWithin(15_000), `seed ${seed}: unauthenticated peer ${attempt}`).toBe(true);
   }
   expect(await leaderChanges()).toBe(before);
-  await insist(() => testClient.put('between'));
+  await retry(() => testClient.put('between'));
 
   // 2. A peer with a member's ID and secret sends all kinds of messages, many corrupt, and reconnects when it is dropped.
   const secrets = await PeerSecretsFile.open(memberPaths(dataPaths(third.dataDir).member).secrets, idOf('n3'));
@@ -221,7 +221,7 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
     expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
   }
   // A leader is elected even if the terms were driven up.
-  await insist(() => testClient.put('after'), 60_000);
+  await retry(() => testClient.put('after'), 60_000);
 });
 
 test(`${inProcess} messages and frames, in process`, { timeout: limitMs }, () => {

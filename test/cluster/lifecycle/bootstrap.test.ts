@@ -9,9 +9,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { createMemberSpec, freePorts } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { DnsServer } from '../../support/dns-server.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -69,8 +70,8 @@ test('members discover each other through a running leasehold, and a surplus mem
   ];
   for (const one of [a, b]) one.start();
   await Promise.all([a, b].map(ready));
-  await insist(() => connectTo(a).put('kept'));
-  expect(await insist(() => connectTo(b).count('kept'))).toBe(1);
+  await retry(() => connectTo(a).put('kept'));
+  expect(await retry(() => connectTo(b).count('kept'))).toBe(1);
   late.start();
   while (late.running) await pause(50);
   expect(late.logTail(1)).toBe(
@@ -88,8 +89,8 @@ test('members find each other by the SRV records of a domain', async () => {
     const members = ['a', 'b'].map((name, i) => member(name, ports.slice(2 * i), '--discovery-srv=example.test'));
     for (const one of members) one.start(faultEnv);
     await Promise.all(members.map(ready));
-    await insist(() => connectTo(members[0] as MemberProcess).put('kept'));
-    expect(await insist(() => connectTo(members[1] as MemberProcess).count('kept'))).toBe(1);
+    await retry(() => connectTo(members[0] as MemberProcess).put('kept'));
+    expect(await retry(() => connectTo(members[1] as MemberProcess).count('kept'))).toBe(1);
   } finally {
     dnsServer.close();
   }
@@ -108,7 +109,7 @@ test('a new member waits while an old cluster still runs at a peer’s address',
   const b = member('b', [oldClient, shared], list, '--initial-cluster-token=next');
   b.start();
   await Promise.all([a, b].map(ready));
-  await insist(() => connectTo(a).put('kept'));
+  await retry(() => connectTo(a).put('kept'));
 });
 
 /** Requests a page with the given `Host` header. Returns the status and the CORS header. */

@@ -7,10 +7,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { EtcdFile } from '../../../src/storage/bbolt/reader.ts';
 import { EtcdState } from '../../../src/storage/bbolt/state.ts';
 import { fileBytes } from '../../storage/bbolt/build-file.ts';
-import { insist, openConnection, storagePaths, TestClient } from '../support/helpers.ts';
+import { openConnection, storagePaths, TestClient } from '../support/helpers.ts';
 
 const puts = 2_000;
 const open: ProcessCluster[] = [];
@@ -25,7 +26,7 @@ async function fillAndKill(members: number): Promise<[ProcessCluster, MemberProc
   await cluster.ready(60_000);
   const connection = openConnection((await cluster.leader()).endpoint);
   const client = new TestClient(connection.client);
-  await insist(() => client.put('first'));
+  await retry(() => client.put('first'));
   for (let i = 1; i < puts; i += 50) {
     const batch = Array.from({ length: Math.min(50, puts - i) }, (_, j) => client.put(`k/${i + j}`, 'x'.repeat(500)));
     await Promise.all(batch);

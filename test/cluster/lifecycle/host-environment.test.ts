@@ -10,15 +10,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import {
-  type GrpcConnection,
-  http2PrefaceAndPing,
-  insist,
-  openConnection,
-  RawSocket,
-  TestClient,
-} from '../support/helpers.ts';
+import { type GrpcConnection, http2PrefaceAndPing, openConnection, RawSocket, TestClient } from '../support/helpers.ts';
 import { StandaloneMember, type StandaloneOptions } from '../support/standalone-member.ts';
 
 interface Receiver {
@@ -81,10 +75,10 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
   socket.bind(join(home, 'notify'));
   try {
     const member = await start({ env: { NOTIFY_SOCKET: join(home, 'notify') } });
-    await insist(async () => expect(notifications).toEqual(['READY=1']));
+    await retry(async () => expect(notifications).toEqual(['READY=1']));
     expect(member.stderr).toContain('"msg":"published"');
     expect(await member.stop('SIGTERM')).toMatchObject({ end: '0' });
-    await insist(async () => expect(notifications).toEqual(['READY=1', 'STOPPING=1']));
+    await retry(async () => expect(notifications).toEqual(['READY=1', 'STOPPING=1']));
   } finally {
     socket.close();
   }
@@ -96,7 +90,7 @@ test('with a low open file limit, excess connections are refused with a reason a
   const connection = openConnection(member.endpoint);
   connections.push(connection);
   const client = new TestClient(connection.client);
-  await insist(() => client.put('first'));
+  await retry(() => client.put('first'));
   const port = Number(member.endpoint.split(':')[1]);
   const idle: RawSocket[] = [];
   for (let i = 0; i < 400; i++) {
@@ -118,6 +112,6 @@ test('with a low open file limit, excess connections are refused with a reason a
     true,
   );
   for (const socket of idle) socket.destroy();
-  await insist(async () => expect(await metric(member, 'client_connections_refused_total')).toBeGreaterThan(200));
+  await retry(async () => expect(await metric(member, 'client_connections_refused_total')).toBeGreaterThan(200));
   expect(member.stderr.split('a shared limit is nearly reached').length - 1).toBe(1);
 });

@@ -9,8 +9,9 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { checkPortsFree, freePorts, layout } from '../../../cluster/launcher/layout.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: ProcessCluster[] = [];
 const connections: GrpcConnection[] = [];
@@ -41,7 +42,7 @@ test('a second SIGTERM does not interrupt the leadership transfer', async () => 
   const others = cluster.members.filter((member) => member !== leader);
   const connection = openConnection(leader.endpoint);
   connections.push(connection);
-  await insist(() => new TestClient(connection.client).put('settled'));
+  await retry(() => new TestClient(connection.client).put('settled'));
   for (const member of others) member.signal('SIGSTOP');
   leader.signal('SIGTERM');
   await pause(100);

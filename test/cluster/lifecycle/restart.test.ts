@@ -10,10 +10,10 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { createMemberSpec, freePorts } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
 import {
   type GrpcConnection,
-  insist,
   openConnection,
   runProgram,
   settledDigests,
@@ -31,7 +31,7 @@ beforeEach(() => {
   home = tempDir('leasehold-later-');
 });
 afterEach(async () => {
-  for (const line of connections.splice(0)) line.close();
+  for (const connection of connections.splice(0)) connection.close();
   // A later member may run in the folder that an earlier cluster removes.
   for (const one of open.splice(0).reverse()) await one.stop();
 });
@@ -111,7 +111,7 @@ test('a single member serves its data after its initial flags, name and peer add
     await before.stop('SIGTERM');
     before = start(data, client, port, flags);
     await waitUntilReady(before);
-    expect(await insist(() => connectTo(before).count('kept'))).toBe(1);
+    expect(await retry(() => connectTo(before).count('kept'))).toBe(1);
     // The rename is logged only after it has been published.
     const endMs = performance.now() + 10_000;
     while (flagWarnings(before).length < expectedWarnings.length && performance.now() < endMs) await pause(50);
@@ -130,15 +130,13 @@ test('one of three members restarts without initial flags, and then at a new add
     const before = open.length;
     await n1.stop('SIGTERM');
     if (before > 1) await open.pop()?.stop();
-    await insist(() => connectTo(n2).put(`without n1 ${peerPort}`));
+    await retry(() => connectTo(n2).put(`without n1 ${peerPort}`));
     const restarted = start(n1.dataDir, n1.clientPort, peerPort, ['--name=n1']);
     await waitUntilReady(restarted);
-    expect(await insist(() => connectTo(restarted).count('without n1 ', 'without n2'))).toBe(
-      peerPort === moved ? 2 : 1,
-    );
+    expect(await retry(() => connectTo(restarted).count('without n1 ', 'without n2'))).toBe(peerPort === moved ? 2 : 1);
     // The member counts toward the quorum: writes continue when another one stops.
     await n3.stop('SIGTERM');
-    await insist(() => connectTo(restarted).put('with two'));
+    await retry(() => connectTo(restarted).put('with two'));
     n3.start();
   }
   expect((await settledDigests(cluster)).size).toBe(1);
@@ -215,5 +213,5 @@ test('quotes and carriage returns from an environment file do not create a secon
   expect(existsSync(data)).toBe(false);
   const misnamed = start(`${data}\r`, client, peer, []);
   await waitUntilReady(misnamed);
-  expect(await insist(() => connectTo(misnamed).count('kept'))).toBe(1);
+  expect(await retry(() => connectTo(misnamed).count('kept'))).toBe(1);
 });

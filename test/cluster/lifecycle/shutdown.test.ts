@@ -11,8 +11,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeAll, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import { type GrpcConnection, insist, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
 const mebibyte = 1024 * 1024;
 
@@ -91,7 +92,7 @@ test('SIGTERM at any point during startup exits with 0, and the next start succe
     }
     member.start();
     await cluster.ready(60_000);
-    await insist(() => connectTo(member).put('kept'));
+    await retry(() => connectTo(member).put('kept'));
   }
 });
 
@@ -107,7 +108,7 @@ test('SIGTERM while the disk hangs during startup exits with 0, and the next sta
   expect(await terminate(member)).toBe('0');
   member.start();
   await cluster.ready(60_000);
-  expect(await insist(() => connectTo(member).count('kept'))).toBe(1);
+  expect(await retry(() => connectTo(member).count('kept'))).toBe(1);
 });
 
 test('S4: a disk failure during shutdown exits with 1', async () => {
@@ -117,7 +118,7 @@ test('S4: a disk failure during shutdown exits with 1', async () => {
   member.start({ STRANGE_DISK: disk });
   await cluster.ready(60_000);
   const client = connectTo(member);
-  await insist(() => client.put('before'));
+  await retry(() => client.put('before'));
   writeFileSync(`${disk}.hang`, '');
   const put = client.put('after').then(
     () => 'acknowledged',
@@ -142,7 +143,7 @@ test.each(['hang', 'stuck'])(
     member.start({ STRANGE_DISK: disk });
     await cluster.ready(60_000);
     const client = connectTo(member);
-    await insist(() => client.put('before'));
+    await retry(() => client.put('before'));
     if (how === 'hang') writeFileSync(`${disk}.hang`, '');
     else execFileSync('mkfifo', [`${disk}.stuck`]);
     const put = client.put('after').catch(() => 'unknown');
@@ -156,7 +157,7 @@ test.each(['hang', 'stuck'])(
     expect(await put).toBe('unknown');
     member.start();
     await cluster.ready(60_000);
-    expect(await insist(() => connectTo(member).count('before'))).toBe(1);
+    expect(await retry(() => connectTo(member).count('before'))).toBe(1);
   },
 );
 
@@ -188,7 +189,7 @@ test('SIGTERM while sending or receiving a snapshot exits with 0, and the transf
   const client = connectTo(leader);
   const value = Buffer.alloc(mebibyte, 'large');
   for (let i = 0; i < 100; i += 4)
-    await Promise.all([0, 1, 2, 3].map((j) => insist(() => client.put(`large/${i + j}`, value))));
+    await Promise.all([0, 1, 2, 3].map((j) => retry(() => client.put(`large/${i + j}`, value))));
 
   const transfersBefore = countLogged(lagging, 'receiving a snapshot');
   lagging.start();
@@ -218,13 +219,13 @@ test('leases expire on time with wall clocks that differ by decades and change a
     await startAt(round);
     const expiries = cluster.members.map(async (member) => {
       const client = connectTo(member);
-      const long = await insist(() => client.grant(600));
+      const long = await retry(() => client.grant(600));
       kept.push(long);
-      await insist(() => client.put(`long/${long}`, 'x', long));
+      await retry(() => client.put(`long/${long}`, 'x', long));
       const fromMs = performance.now();
-      const short = await insist(() => client.grant(2));
-      await insist(() => client.put(`short/${member.name}`, 'x', short));
-      while ((await insist(() => client.count(`short/${member.name}`))) > 0) await pause(20);
+      const short = await retry(() => client.grant(2));
+      await retry(() => client.put(`short/${member.name}`, 'x', short));
+      while ((await retry(() => client.count(`short/${member.name}`))) > 0) await pause(20);
       return performance.now() - fromMs;
     });
     for (const tookMs of await Promise.all(expiries)) {
@@ -234,7 +235,7 @@ test('leases expire on time with wall clocks that differ by decades and change a
   expect(cluster.members.filter((member) => countLogged(member, '"ts":"1970-01-01T') > 0)).toHaveLength(2);
   const client = connectTo(cluster.members[0] as MemberProcess);
   for (const id of kept) {
-    const { ttl, keys } = await insist(() => client.timeToLive(id));
+    const { ttl, keys } = await retry(() => client.timeToLive(id));
     expect(keys).toEqual([`long/${id}`]);
     expect(ttl).toBeGreaterThan(400);
   }

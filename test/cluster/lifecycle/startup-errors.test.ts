@@ -9,10 +9,10 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
 import {
   type GrpcConnection,
-  insist,
   openConnection,
   type ProgramResult,
   residentBytes,
@@ -176,12 +176,12 @@ test('a data directory in use', async () => {
   expectStartupError(await runProgram(flags), new RegExp(`in use by process ${member.pid} on \\S+; stop it`));
   const connection = openConnection(member.endpoint);
   connections.push(connection);
-  await insist(() => new TestClient(connection.client).put('still'));
+  await retry(() => new TestClient(connection.client).put('still'));
   await member.stop('SIGTERM');
   // The failed start changed nothing, so the original member still starts.
   member.start();
   await cluster.ready(60_000);
-  expect(await insist(() => new TestClient(connection.client).count('still'))).toBe(1);
+  expect(await retry(() => new TestClient(connection.client).count('still'))).toBe(1);
 });
 
 test('a full quota rejects puts and grants with etcd’s error, allows deletes, and fails the health check', async () => {
@@ -237,7 +237,7 @@ test('a full quota rejects puts and grants with etcd’s error, allows deletes, 
   await member.stop('SIGTERM');
   member.start();
   await cluster.ready(60_000);
-  await expect(insist(() => client.count('fill/', 'fill0'))).resolves.toBe(0);
+  await expect(retry(() => client.count('fill/', 'fill0'))).resolves.toBe(0);
   await expect(client.put('again')).rejects.toEqual(noSpace);
   expect(residentBytes(member.pid)).toBeLessThan(600 * 1024 * 1024);
 });

@@ -22,16 +22,10 @@ import { afterEach, expect, test } from 'vitest';
 import { createEtcd3Client, PutStream } from '../../../cluster/chaos/workload.ts';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../../src/storage/datadir/identity.ts';
-import {
-  type GrpcConnection,
-  insist,
-  openConnection,
-  settledDigests,
-  storagePaths,
-  TestClient,
-} from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, settledDigests, storagePaths, TestClient } from '../support/helpers.ts';
 
 const missed = Number(process.env['MISSED'] ?? 3_000);
 const powerRounds = Number(process.env['POWER_ROUNDS'] ?? 1);
@@ -43,7 +37,7 @@ const beyondLogMebibytes = 100;
 const open: { stop(): Promise<void> }[] = [];
 const connections: GrpcConnection[] = [];
 afterEach(async () => {
-  for (const line of connections.splice(0)) line.close();
+  for (const connection of connections.splice(0)) connection.close();
   for (const cluster of open.splice(0)) await cluster.stop();
 });
 
@@ -64,9 +58,9 @@ function connectTo(member: MemberProcess): TestClient {
 async function grantLeases(testClient: TestClient, count: number): Promise<ReadonlyMap<bigint, readonly string[]>> {
   const leases = new Map<bigint, readonly string[]>();
   for (let i = 0; i < count; i++) {
-    const id = await insist(() => testClient.grant(3_600));
+    const id = await retry(() => testClient.grant(3_600));
     const keys = i === 0 ? [] : [`lease/${i}/a`, `lease/${i}/b`];
-    for (const key of keys) await insist(() => testClient.put(key, 'held', id));
+    for (const key of keys) await retry(() => testClient.put(key, 'held', id));
     leases.set(id, keys);
   }
   return leases;
@@ -74,10 +68,10 @@ async function grantLeases(testClient: TestClient, count: number): Promise<Reado
 
 async function expectLeases(member: MemberProcess, leases: ReadonlyMap<bigint, readonly string[]>): Promise<void> {
   const testClient = connectTo(member);
-  const stored = await insist(() => testClient.leases());
+  const stored = await retry(() => testClient.leases());
   expect(new Set(stored)).toEqual(new Set(leases.keys()));
   for (const [id, keys] of leases) {
-    const found = await insist(() => testClient.timeToLive(id));
+    const found = await retry(() => testClient.timeToLive(id));
     expect(found.keys).toEqual(keys);
     expect(found.granted).toBe(3_600);
     expect(found.ttl).toBeGreaterThan(3_000);
@@ -88,7 +82,7 @@ async function expectPuts(member: MemberProcess, puts: PutStream): Promise<void>
   expect(puts.acknowledged.length).toBeGreaterThan(0);
   const client = createEtcd3Client([member.endpoint]);
   try {
-    const stored = new Set(await insist(() => client.getAll().prefix('put/').keys()));
+    const stored = new Set(await retry(() => client.getAll().prefix('put/').keys()));
     expect(puts.acknowledged.filter((key) => !stored.has(key))).toEqual([]);
   } finally {
     client.close();
@@ -98,8 +92,8 @@ async function expectPuts(member: MemberProcess, puts: PutStream): Promise<void>
 /** Writes more bytes than the leader's log retains, and then `entries` small values. */
 async function writeBeyondLog(testClient: TestClient, entries: number): Promise<void> {
   const large = Buffer.alloc(mebibyte, 'large');
-  await runConcurrently(beyondLogMebibytes, 4, (i) => insist(() => testClient.put(`large/${i}`, large)));
-  await runConcurrently(entries, 64, (i) => insist(() => testClient.put(`missed/${i}`, 'y')));
+  await runConcurrently(beyondLogMebibytes, 4, (i) => retry(() => testClient.put(`large/${i}`, large)));
+  await runConcurrently(entries, 64, (i) => retry(() => testClient.put(`missed/${i}`, 'y')));
 }
 
 async function runConcurrently(count: number, concurrency: number, step: (i: number) => Promise<void>): Promise<void> {
@@ -199,8 +193,8 @@ test('members with a lost, damaged or outdated backend catch up while the others
     for (const member of cluster.members) await expectLeases(member, leases);
     await expectPuts(cluster.members[0] as MemberProcess, puts);
     const testClient = connectTo(cluster.members[1] as MemberProcess);
-    expect(await insist(() => testClient.count('missed/', 'missed0'))).toBe(missed);
-    expect(await insist(() => testClient.count('large/', 'large0'))).toBe(beyondLogMebibytes);
+    expect(await retry(() => testClient.count('missed/', 'missed0'))).toBe(missed);
+    expect(await retry(() => testClient.count('large/', 'large0'))).toBe(beyondLogMebibytes);
   } finally {
     await puts.stop();
     client.close();
@@ -210,7 +204,7 @@ test('members with a lost, damaged or outdated backend catch up while the others
 test('a member whose whole data directory is gone refuses to start under its old id', async () => {
   const cluster = await startCluster();
   const testClient = connectTo(cluster.members[0] as MemberProcess);
-  await insist(() => testClient.put('a'));
+  await retry(() => testClient.put('a'));
   const lost = await pickFollower(cluster);
   const length = logLength(lost);
   await lost.stop('SIGTERM');
@@ -229,7 +223,7 @@ test('a member whose whole data directory is gone refuses to start under its old
   expect(existsSync(lost.dataDir)).toBe(false);
   // The other two keep serving.
   const other = cluster.members.find((member) => member.running) as MemberProcess;
-  await insist(() => connectTo(other).put('b'));
+  await retry(() => connectTo(other).put('b'));
 });
 
 test('a member started from an older copy of its data is rejected every time', async () => {

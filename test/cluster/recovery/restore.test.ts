@@ -8,10 +8,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 import { hashTree, RestoredCluster, restore } from '../support/restored-cluster.ts';
 
 const keys = 300;
@@ -48,7 +49,7 @@ beforeAll(async () => {
   await source.ready(60_000);
   const leader = await source.leader();
   const client = connectTo(leader);
-  await insist(() => client.grant(leaseSeconds, 77n));
+  await retry(() => client.grant(leaseSeconds, 77n));
   for (let i = 0; i < keys; i += 50)
     await Promise.all(Array.from({ length: 50 }, (_, j) => client.put(`k/${i + j}`, 'x', j % 2 === 0 ? 77n : 0n)));
   await client.put('k/1', 'again');
@@ -62,7 +63,7 @@ beforeAll(async () => {
   survivor = leader;
 });
 afterEach(async () => {
-  for (const line of connections.splice(0)) line.close();
+  for (const connection of connections.splice(0)) connection.close();
   for (const cluster of clusters.splice(0)) await cluster.remove();
 });
 afterAll(() => source.stop());

@@ -7,11 +7,12 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { historyMissing, releaseProgram } from '../../support/build-release.ts';
 import { oldReleases } from '../../support/old-releases.ts';
-import { insist, openConnection } from '../support/helpers.ts';
+import { openConnection } from '../support/helpers.ts';
 import { hashTree, RestoredCluster } from '../support/restored-cluster.ts';
 
 const fastElections = ['--heartbeat-interval=30', '--election-timeout=300'];
@@ -20,7 +21,7 @@ let backup: string;
 
 /** Retries until the member serves. */
 function request({ endpoint }, path, body) {
-  return insist(async () => {
+  return retry(async () => {
     const response = await fetch(`http://${endpoint}/v3/kv/${path}`, { method: 'POST', body: JSON.stringify(body) });
     expect(response.status).toBe(200);
     return response.json();
@@ -141,7 +142,7 @@ test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks 
   const old = a.start([], oldProgram);
   const current = b.start(['--bump-revision-on-start']);
   expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
-  await insist(async () => expect(current.logTail(100)).toContain('oldMember'));
+  await retry(async () => expect(current.logTail(100)).toContain('oldMember'));
   expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
   await old.stop('SIGTERM');
   const upgraded = a.start();

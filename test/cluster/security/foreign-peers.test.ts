@@ -10,18 +10,18 @@ import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { createMemberSpec } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
-import { until } from '../../../cluster/launcher/poll.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { computeMemberId, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
 import { localPeerInfo, writeHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { newRejection, writeRejection } from '../../../src/transport/peer/handshake/rejection.ts';
 import { encodeFrame } from '../../transport/peer/raw.ts';
-import { type GrpcConnection, insist, openConnection, RawSocket, TestClient } from '../support/helpers.ts';
+import { type GrpcConnection, openConnection, RawSocket, TestClient } from '../support/helpers.ts';
 
 const open: ProcessCluster[] = [];
 const others: MemberProcess[] = [];
 const connections: GrpcConnection[] = [];
 afterEach(async () => {
-  for (const line of connections.splice(0)) line.close();
+  for (const connection of connections.splice(0)) connection.close();
   for (const other of others.splice(0)) await other.stop('SIGKILL');
   for (const cluster of open.splice(0)) await cluster.stop();
 });
@@ -39,9 +39,9 @@ async function startCluster() {
   const ids = members.map(({ id }) => id) as [bigint, bigint, bigint];
   const { clusterId } = initialMembership(cluster.directory, members);
   const connectTo = (member: MemberProcess): TestClient => {
-    const line = openConnection(member.endpoint);
-    connections.push(line);
-    return new TestClient(line.client);
+    const connection = openConnection(member.endpoint);
+    connections.push(connection);
+    return new TestClient(connection.client);
   };
   return { cluster, first, second, third, ids, clusterId, connectTo };
 }
@@ -81,7 +81,7 @@ test('a member of another cluster at a dead member’s address does not disturb 
   );
   // Long enough for many attempts.
   await pause(3_000);
-  await insist(() => connectTo(first).put('after'));
+  await retry(() => connectTo(first).put('after'));
   for (const member of [first, second]) {
     expect(member.exits, member.logTail()).toEqual([]);
     const warnings = member
@@ -119,12 +119,12 @@ test('impersonating a running member has no effect on it', { timeout: 180_000 },
   impostor.send(encodeFrame('hello', (writer) => writeHello(writer, { ...hello, ...localPeerInfo(1, '') })));
   expect(await impostor.closedWithin(5_000)).toBe(true);
   expect(impostor.received.toString('latin1')).toMatch(/two processes run on copies of one data directory/);
-  await insist(() => connectTo(third).put('still here'));
+  await retry(() => connectTo(third).put('still here'));
   // Its next boot only needs to be newer than its own last one.
   await third.stop('SIGKILL');
   third.start();
   await cluster.ready(60_000);
-  await insist(() => connectTo(third).put('here again'));
+  await retry(() => connectTo(third).put('here again'));
   expect(third.exits).toEqual(['SIGKILL']);
 });
 
@@ -156,7 +156,7 @@ test('impersonating a stopped member affects neither that member nor its peers',
   }
   third.start();
   await cluster.ready(60_000);
-  await insist(() => connectTo(third).put('here again'));
+  await retry(() => connectTo(third).put('here again'));
   expect(third.exits).toEqual(['SIGKILL']);
   expect(dials).toBe(0);
   server.close();

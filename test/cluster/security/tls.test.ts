@@ -8,12 +8,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeLayout, freePorts, type MemberSpec } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram, MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { start } from '../../../cluster/launcher/start.ts';
 import { Client, type Lease } from '../../../src/client/client.ts';
 import { until } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
-import { insist } from '../support/helpers.ts';
 
 const home = tempDir('leasehold-tls-');
 
@@ -102,7 +102,7 @@ test('a cluster enables TLS and authentication under load', { tags: ['slow'], ti
   }
   await restartAll('https', 'https');
   // A put may succeed before the last member has published its new URL.
-  await insist(async () => expect(await leasectl('https', 'member', 'list')).not.toContain('http://'));
+  await retry(async () => expect(await leasectl('https', 'member', 'list')).not.toContain('http://'));
   const plain = new Client({ endpoints: endpointsOf('http'), timeout: '1s' });
   await expect(plain.get('app/0')).rejects.toThrow();
   plain.close();

@@ -21,6 +21,6 @@ if (mode === 'die' && number === 2) {
 }
 onShutdownRequest(() => (mode === 'stubborn' ? console.error('no') : process.exit(0)));
 
-createServer((request, answer) => {
-  answer.end(request.url === '/metrics' ? `etcd_server_is_leader ${number === 1 ? 1 : 0}\n` : 'ok\n');
+createServer((request, response) => {
+  response.end(request.url === '/metrics' ? `etcd_server_is_leader ${number === 1 ? 1 : 0}\n` : 'ok\n');
 }).listen(Number(flags['listen-client-urls'].split(':').at(-1)), '127.0.0.1');

@@ -9,8 +9,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { checkPortsFree, freePorts, layout } from '../../../cluster/launcher/layout.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
-import { insist, openConnection, TestClient } from '../support/helpers.ts';
+import { openConnection, TestClient } from '../support/helpers.ts';
 
 const program = fileURLToPath(new URL('../../../dist/bin/cluster.js', import.meta.url));
 let home = '';
@@ -62,7 +63,7 @@ async function stop(): Promise<void> {
 async function withClient<T>(port: number, action: (client: TestClient) => Promise<T>): Promise<T> {
   const connection = openConnection(`127.0.0.1:${port}`);
   try {
-    return await insist(() => action(new TestClient(connection.client)));
+    return await retry(() => action(new TestClient(connection.client)));
   } finally {
     connection.close();
   }

@@ -1,10 +1,9 @@
-/** Unusable directories and listeners are reported in one line, and nothing is created. */
+/** Unusable directories are reported in one line, and nothing is created. */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { checkDataDir, formatListenError, resolveDataDir } from '../../../src/ops/config/preflight.ts';
+import { checkDataDir, resolveDataDir } from '../../../src/ops/config/preflight.ts';
 import { tempDir } from '../../support/temp.ts';
 
 let dir = '';
@@ -49,27 +48,6 @@ function checkAsNobody(path: string): string {
   const run = spawnSync(process.execPath, args, { uid: 65_534, gid: 65_534, encoding: 'utf8', env });
   return run.stdout.trim() || run.stderr;
 }
-
-it('a listen error is formatted as one line', async () => {
-  const first = createServer();
-  await new Promise<void>((resolve) => first.listen(0, '127.0.0.1', resolve));
-  const address = first.address();
-  const port = typeof address === 'object' && address !== null ? address.port : 0;
-  const error = await new Promise<NodeJS.ErrnoException>((resolve) => {
-    createServer().once('error', resolve).listen(port, '127.0.0.1');
-  });
-  expect(formatListenError('listen-client-urls', `http://127.0.0.1:${port}`, error)).toBe(
-    `leasehold: --listen-client-urls: cannot listen on http://127.0.0.1:${port}: the port is in use; stop the other process or choose another port`,
-  );
-  await new Promise((resolve) => first.close(resolve));
-  expect(
-    formatListenError(
-      'listen-peer-urls',
-      'http://192.0.2.1:1',
-      Object.assign(new Error('x'), { code: 'EADDRNOTAVAIL' }),
-    ),
-  ).toContain('this machine has no such address');
-});
 
 it('a directory with a carriage return in its name is used unless the intended one contains a member', {
   tags: ['posix'],
