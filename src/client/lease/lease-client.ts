@@ -18,7 +18,8 @@ export class LeaseClient {
   readonly #leaseCalls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
-  /** @internal The client's watch streams. */ readonly lanes: WatchStreamPool;
+  /** @internal The client's watch streams. */
+  readonly lanes: WatchStreamPool;
 
   /** @internal */
   constructor(core: Core) {

@@ -176,8 +176,8 @@ test('a graceful shutdown fails only writes that are in flight', async () => {
 }, 120_000);
 
 test('a stream on a member that loses its leader ends with "no leader"', async () => {
-  const members = new Balancer(target.endpoints.slice(2), grpcConnect({ pingMs: 6_000 }), systemClock);
-  const streams = new Streams(members, new Calls(members, systemClock, undefined, 10_000));
+  const balancer = new Balancer(target.endpoints.slice(2), grpcConnect({ pingMs: 6_000 }), systemClock);
+  const streams = new Streams(balancer, new Calls(balancer, systemClock, undefined, 10_000));
   const received: string[] = [];
   const sink = {
     message: () => received.push('message'),
@@ -191,7 +191,7 @@ test('a stream on a member that loses its leader ends with "no leader"', async (
     await until(() => received.length === 2, 'the stream ends', 20_000);
     expect(received).toEqual(['message', 'etcdserver: no leader']);
   } finally {
-    members.close();
+    balancer.close();
     await Promise.all([target.restart(0), target.restart(1)]);
   }
 }, 60_000);
@@ -278,42 +278,42 @@ describe('avoidance', () => {
   test('avoids a failed member for a while, and counts concurrent failures once', async () => {
     let nowMs = 0;
     const clock = { ...systemClock, monotonicMs: () => nowMs, random: () => 0.5 };
-    const members = new Balancer(['a', 'b'], connect, clock);
-    const first = await members.choose(limit);
-    for (let i = 0; i < 50; i++) members.reportFailure(first, unavailable);
-    const second = await members.choose(limit);
+    const balancer = new Balancer(['a', 'b'], connect, clock);
+    const first = await balancer.choose(limit);
+    for (let i = 0; i < 50; i++) balancer.reportFailure(first, unavailable);
+    const second = await balancer.choose(limit);
     expect(second.endpoint).not.toBe(first.endpoint);
     // The member is avoided for 100 ms after the first failure, regardless of the number of calls.
-    members.prefer(first);
-    expect(await members.choose(limit)).toBe(second);
+    balancer.prefer(first);
+    expect(await balancer.choose(limit)).toBe(second);
     nowMs = 101;
-    members.prefer(first);
-    expect(await members.choose(limit)).toBe(first);
-    members.reportFailure(first, unavailable);
+    balancer.prefer(first);
+    expect(await balancer.choose(limit)).toBe(first);
+    balancer.reportFailure(first, unavailable);
     nowMs += 150;
-    members.prefer(first);
-    expect(await members.choose(limit)).toBe(second);
+    balancer.prefer(first);
+    expect(await balancer.choose(limit)).toBe(second);
     nowMs += 51;
-    members.prefer(first);
-    expect(await members.choose(limit)).toBe(first);
-    members.close();
+    balancer.prefer(first);
+    expect(await balancer.choose(limit)).toBe(first);
+    balancer.close();
   });
 
   test('chooses a failed member if there is no other', async () => {
-    const members = new Balancer(['a'], connect, systemClock);
-    const only = await members.choose(limit);
-    members.reportFailure(only, unavailable);
-    expect(await members.choose(limit)).toBe(only);
-    members.close();
-    await expect(members.choose(limit)).rejects.toMatchObject({ code: 'closed' });
+    const balancer = new Balancer(['a'], connect, systemClock);
+    const only = await balancer.choose(limit);
+    balancer.reportFailure(only, unavailable);
+    expect(await balancer.choose(limit)).toBe(only);
+    balancer.close();
+    await expect(balancer.choose(limit)).rejects.toMatchObject({ code: 'closed' });
   });
 
   test('keeps at most 64 distinct endpoints', () => {
-    const members = new Balancer(['a', 'a'], connect, systemClock);
-    expect(members.channels).toHaveLength(1);
-    for (let i = 0; i < 100; i++) members.add(`b${i}`);
-    expect(members.channels).toHaveLength(64);
-    members.close();
+    const balancer = new Balancer(['a', 'a'], connect, systemClock);
+    expect(balancer.channels).toHaveLength(1);
+    for (let i = 0; i < 100; i++) balancer.add(`b${i}`);
+    expect(balancer.channels).toHaveLength(64);
+    balancer.close();
   });
 });
 
