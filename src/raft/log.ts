@@ -76,7 +76,7 @@ export class RaftLog {
     let low = this.#base.index;
     // Terms never decrease along a log. The result lies in [low, high), and term(high) > term throughout.
     while (high - low > 1) {
-      const middle = (low + high) >> 1;
+      const middle = low + Math.floor((high - low) / 2);
       if ((this.term(middle) as Term) <= term) low = middle;
       else high = middle;
     }

@@ -48,6 +48,12 @@ describe('RaftLog', () => {
     expect(log.isUpToDate(9, 1)).toBe(false);
   });
 
+  test.each([2 ** 30, 2 ** 31, 2 ** 32, 2 ** 51])('findConflictByTerm works above index %d', (base) => {
+    const entries = [1, 2, 2, 3, 3].map((term, i) => entry(base + i + 1, term));
+    const log = new RaftLog({ index: base, term: 1 }, entries);
+    expect(log.findConflictByTerm(base + 5, 2)).toBe(base + 3);
+  });
+
   test('findConflictByTerm returns the last index up to `index` whose term is at most `term`', () => {
     fc.assert(
       fc.property(
