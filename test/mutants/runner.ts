@@ -73,13 +73,13 @@ export class MutantRunner {
       };
     };
     const totals: SearchTotals = { seeds: 0, crashes: 0, line: '', violation: undefined };
-    for (const test of mutant.searches) {
+    for (const search of mutant.searches) {
       const secondsLeft = (): number => limits.seconds - (performance.now() - startMs) / 1_000;
-      const patchError = await this.#runUntilCaught(mutant, test, limits, secondsLeft, totals);
+      const patchError = await this.#runUntilCaught(mutant, search, limits, secondsLeft, totals);
       if (patchError !== undefined) return makeResult({ outcome: 'misfit', line: patchError.message });
       const { violation, seeds, crashes, line } = totals;
       if (violation !== undefined)
-        return makeResult({ outcome: 'caught', invariant: violation.invariant, hunt: test, seeds, crashes, line });
+        return makeResult({ outcome: 'caught', invariant: violation.invariant, hunt: search, seeds, crashes, line });
     }
     const outcome = mutant.equivalent === undefined ? 'survived' : 'harmless';
     return makeResult({ outcome, seeds: totals.seeds, crashes: totals.crashes, line: totals.line });
@@ -88,16 +88,16 @@ export class MutantRunner {
   /** Runs one search until it finds a violation that the unmodified code does not have with the same seed. */
   async #runUntilCaught(
     mutant: Mutant,
-    test: SearchName,
+    search: SearchName,
     limits: SearchLimits,
     secondsLeft: () => number,
     totals: SearchTotals,
   ): Promise<Error | undefined> {
-    let { firstSeed, seeds } = { ...limits, seeds: Math.min(limits.seeds, seedsMax(test)) };
+    let { firstSeed, seeds } = { ...limits, seeds: Math.min(limits.seeds, seedsMax(search)) };
     while (seeds > 0 && secondsLeft() > 0) {
       const revert = this.#tree.plant(mutant);
       if (revert instanceof Error) return revert;
-      const events = await this.run(test, { firstSeed, seeds, seconds: secondsLeft() });
+      const events = await this.run(search, { firstSeed, seeds, seconds: secondsLeft() });
       revert();
       const caught = events.find(({ type }) => type === 'caught');
       const last = events.findLast(({ type }) => type !== 'end');
@@ -105,12 +105,12 @@ export class MutantRunner {
       totals.seeds += events.find(({ type }) => type === 'end')?.seeds ?? 0;
       if (last !== undefined) totals.line = firstLine(last.message ?? '');
       if (caught?.seed === undefined) return undefined;
-      const clean = await this.run(test, { firstSeed: caught.seed, seeds: 1, seconds: 60 });
+      const clean = await this.run(search, { firstSeed: caught.seed, seeds: 1, seconds: 60 });
       if (clean.every(({ type }) => type === 'end')) {
         totals.violation = caught;
         return undefined;
       }
-      totals.line = `the clean tree fails with seed ${caught.seed} of ${test} as well`;
+      totals.line = `the clean tree fails with seed ${caught.seed} of ${search} as well`;
       seeds -= caught.seed + 1 - firstSeed;
       firstSeed = caught.seed + 1;
     }

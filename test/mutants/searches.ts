@@ -4,7 +4,7 @@
  */
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
-import { PrimarySimulation as PrimaryWorld } from '../lessor/primary/simulation.ts';
+import { PrimarySimulation } from '../lessor/primary/simulation.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
 import { generateSchedule } from '../sim/schedule/generate.ts';
@@ -16,7 +16,7 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
   const members = [3, 3, 5, 3, 5][seed % 5] as number;
   if (name === 'raft' || name === 'changes')
     runRaftSimulation({ seed, members, faultsMs: 6_000, changes: name === 'changes' });
-  else if (name === 'primary') for (let part = 0; part < 20; part++) new PrimaryWorld(seed * 20 + part).run(250);
+  else if (name === 'primary') for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
   else if (name === 'holders') await runRound(generatePlan(BigInt(seed)));
   else if (name.startsWith('scenario:')) {
     const scenario = scenarios[name.slice('scenario:'.length)];

@@ -38,31 +38,37 @@ export function applyConfChange(
   if (rejection !== undefined) return rejection;
   const { configuration, members } = membership;
   const { action, member: id } = change;
-  const rising = membership.change?.autoPromote ?? [];
+  const autoPromote = membership.change?.autoPromote ?? [];
   const without = (ids: readonly MemberId[]): readonly MemberId[] => ids.filter((each) => each !== id);
   const others = members.filter((member) => member.id !== id);
-  const next = (parts: { readonly [part in 'voters' | 'learners' | 'rising']?: readonly MemberId[] }, list = members) =>
+  const next = (
+    parts: { readonly [part in 'voters' | 'learners' | 'autoPromote']?: readonly MemberId[] },
+    list = members,
+  ) =>
     ({
       configuration: {
         voters: parts.voters ?? configuration.voters,
         learners: parts.learners ?? configuration.learners,
       },
       members: list,
-      change: { number: membershipVersion(membership) + 1, autoPromote: parts.rising ?? rising, origin },
+      change: { number: membershipVersion(membership) + 1, autoPromote: parts.autoPromote ?? autoPromote, origin },
     }) satisfies Membership;
   switch (action) {
     case 'add':
     case 'addLearner': {
       const learners = sortAscending([...configuration.learners, id]);
       const list = sortById([...members, { id, name: '', peerUrls: sortAscending(change.peerUrls) }]);
-      return next({ learners, rising: action === 'add' ? sortAscending([...rising, id]) : rising }, list);
+      return next(
+        { learners, autoPromote: action === 'add' ? sortAscending([...autoPromote, id]) : autoPromote },
+        list,
+      );
     }
     case 'remove':
       return next(
         {
           voters: without(configuration.voters),
           learners: without(configuration.learners),
-          rising: without(rising),
+          autoPromote: without(autoPromote),
         },
         others,
       );
@@ -75,7 +81,7 @@ export function applyConfChange(
       return next({
         voters: sortAscending([...configuration.voters, id]),
         learners: without(configuration.learners),
-        rising: without(rising),
+        autoPromote: without(autoPromote),
       });
   }
 }

@@ -15,14 +15,14 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U2',
     what: 'a delete returns previous values without read permission',
     edits: [edit(authorizer, ' && (!op.prevKv || this.#mayRead(user, op));', ';')],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U3',
@@ -35,7 +35,7 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U4',
@@ -48,14 +48,14 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U5',
     what: 'only the first key of a range is authorized',
     edits: [edit('src/state/auth/ranges.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;')],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U6',
@@ -68,14 +68,14 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U7',
     what: 'the cached authorization of a lease survives when another user attaches a key',
     edits: [edit('src/state/apply.ts', '  parts.authorizer.onApplied(caller, command);\n', '')],
     caughtBy: ['A1'],
-    searches: ['scenario:attached-by-somebody-else'],
+    searches: ['scenario:lease-cache-invalidation'],
   },
   {
     id: 'U8',
@@ -88,7 +88,7 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1', 'A2', 'K2'],
-    searches: ['scenario:ruled', 'sim:users'],
+    searches: ['scenario:auth-model', 'sim:users'],
   },
   {
     id: 'U9',
@@ -101,7 +101,7 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:loses-its-range'],
+    searches: ['scenario:permission-revoked'],
   },
   {
     id: 'U10',
@@ -114,7 +114,7 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:gets-another-password'],
+    searches: ['scenario:password-changed'],
   },
   {
     id: 'U11',
@@ -127,14 +127,14 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['A1'],
-    searches: ['scenario:count-again'],
+    searches: ['scenario:auth-reenabled'],
   },
   {
     id: 'U12',
     what: 'an unauthenticated peer can convince a member that it was removed',
     edits: [edit('src/transport/peer/peers.ts', 'fatal: isFinal && isAuthenticated', 'fatal: isFinal')],
     caughtBy: ['S9'],
-    searches: ['scenario:says-removed'],
+    searches: ['scenario:forged-removal'],
   },
   {
     id: 'U13',
@@ -147,7 +147,7 @@ export const authMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['S9'],
-    searches: ['scenario:says-newer'],
+    searches: ['scenario:forged-boot'],
   },
   {
     id: 'U14',

@@ -63,6 +63,6 @@ export const corruptionMutants: readonly Mutant[] = [
       edit('src/node/node.ts', '        if (input.damaged === true) this.corruptionChecker.onBackendCorrupt();\n', ''),
     ],
     caughtBy: ['V2'],
-    searches: ['scenario:flip-in-a-leader-that-must-lend'],
+    searches: ['scenario:corrupt-snapshot-sender'],
   },
 ];

@@ -107,7 +107,7 @@ export const etcdMutants: readonly Mutant[] = [
         proposer,
         '    while (proposals.unsent().length > 0) {\n',
         `    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
-    const commands = leaderTasks.decide().map((command) => encodeCommand({ origin, command }));
+    const commands = leaderTasks.decide(this.#ports.peers).map((command) => encodeCommand({ origin, command }));
     if (commands.length > 0) this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     while (proposals.unsent().length > 0) {
 `,
@@ -139,7 +139,7 @@ export const etcdMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'R12', 'L2'],
-    searches: ['scenario:handed-over-and-cut', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:transfer-while-partitioned', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
     without: 'the grace that a promotion gives every lease',
   },
   {

@@ -87,7 +87,7 @@ export const leaseStateMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L7', 'L6'],
-    searches: ['scenario:leaders-come-and-go', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:frequent-leader-changes', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'M38',
@@ -150,14 +150,14 @@ export const leaseStateMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L15'],
-    searches: ['scenario:list-while-they-change'],
+    searches: ['scenario:lease-listing'],
   },
   {
     id: 'M68',
     what: 'a page of leases begins with the last one of the page before',
     edits: [edit('src/lessor/search.ts', 'if (unsignedId <= this.#after ||', 'if (unsignedId < this.#after ||')],
     caughtBy: ['L15'],
-    searches: ['scenario:list-while-they-change'],
+    searches: ['scenario:lease-listing'],
   },
   {
     id: 'M72',

@@ -51,7 +51,7 @@ export const membershipMutants: readonly Mutant[] = [
     what: 'a new leader assumes that dead members are healthy and removes a live one',
     edits: [edit('src/raft/status.ts', 'progress.hasResponded && canTakeOver', 'canTakeOver')],
     caughtBy: ['V1'],
-    searches: ['scenario:hasty-removal'],
+    searches: ['scenario:removal-after-election'],
   },
   {
     id: 'M53',
@@ -111,6 +111,6 @@ export const membershipMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['R16', 'R4'],
-    searches: ['scenario:word-of-one'],
+    searches: ['scenario:join-through-stale-member'],
   },
 ];

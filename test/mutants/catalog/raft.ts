@@ -170,7 +170,7 @@ export const raftMutants: readonly Mutant[] = [
           input.reply({ type: 'reached' });
           break;
         }
-        this.#clients.submit(input, this.#machine, nowMs);
+        this.#clients.submit(input, this.#machine, this.#leaderTasks.isCurrent, nowMs);
         break;
 `,
       ),

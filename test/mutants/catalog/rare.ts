@@ -72,7 +72,7 @@ export const rareMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L2-mirror', 'L2', 'L1', 'L11'],
-    searches: ['scenario:asked-in-two-boots'],
+    searches: ['scenario:requests-from-two-boots'],
   },
   {
     id: 'X7',
@@ -94,14 +94,14 @@ export const rareMutants: readonly Mutant[] = [
       edit('src/node/backend-writer.ts', '    this.#pins.delete(member);', '    if (ok) this.#pins.delete(member);'),
     ],
     caughtBy: ['V6'],
-    searches: ['scenario:stream-fails-for-good', 'sim:usual'],
+    searches: ['scenario:abandoned-snapshot', 'sim:usual'],
   },
   {
     id: 'X9',
     what: 'a sweep that was lost in an earlier term blocks the next sweep of the same leader',
     edits: [edit('src/node/leader/sweep-scheduler.ts', '    if (term !== this.#term) this.reset();\n', '')],
     caughtBy: ['V6'],
-    searches: ['scenario:sweep-of-a-lost-term'],
+    searches: ['scenario:sweep-from-lost-term'],
   },
   {
     id: 'X10',
@@ -114,7 +114,7 @@ export const rareMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['W3', 'W6', 'W9', 'W11'],
-    searches: ['scenario:leap-under-watches', 'sim:snapshots'],
+    searches: ['scenario:snapshot-under-watches', 'sim:snapshots'],
   },
   {
     id: 'X11',
@@ -127,6 +127,6 @@ export const rareMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['F3'],
-    searches: ['scenario:comes-back-while-it-waits', 'sim:usual'],
+    searches: ['scenario:rejoin-while-waiting', 'sim:usual'],
   },
 ];

@@ -109,7 +109,7 @@ export const storageMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['S7'],
-    searches: ['scenario:later-image-stays'],
+    searches: ['scenario:newer-backend-preserved'],
   },
   {
     id: 'M56',
@@ -127,6 +127,6 @@ export const storageMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['D5'],
-    searches: ['scenario:seal-comes-first'],
+    searches: ['scenario:format-raised-first'],
   },
 ];
