@@ -199,16 +199,16 @@ function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
   };
 }
 
-/** Compares leasehold releases if all members report one, and etcd versions otherwise. */
+/** Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a rolling upgrade. */
 function checkVersions(members: readonly MemberStatus[]): Finding | undefined {
-  const hasReleases = members.every(({ release }) => release);
-  const all = [...new Set(members.map(({ release, version }) => (hasReleases ? release : version)))].sort();
-  if (all.length === 0) return undefined;
-  const ok = all.length === 1;
+  if (members.length === 0) return undefined;
+  const versions = [...new Set(members.map(({ version }) => version))].sort();
+  const releases = [...new Set(members.map(({ release }) => release))].sort();
+  const ok = versions.length === 1;
   return {
     check: 'versions',
     ok,
-    says: all.join(', '),
+    says: (ok && releases.every(Boolean) ? releases : versions).join(', '),
     fix: ok ? '' : 'finish the upgrade: give all members the same release',
   };
 }

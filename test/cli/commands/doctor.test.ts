@@ -117,9 +117,9 @@ test('reports a member that is waiting for a snapshot', () => {
 
 test.each([
   ['0.3.0', { ok: true, says: '0.3.0' }],
-  ['0.2.0', { ok: false, says: '0.2.0, 0.3.0' }],
+  ['0.2.0', { ok: true, says: '0.2.0, 0.3.0', fix: '' }],
   [undefined, { ok: true, says: '3.7.4' }],
-])('compares release 0.3.0 with release %s', (release, expected) => {
+])('accepts release 0.3.0 together with release %s', (release, expected) => {
   const members = [member('n1', '', { release: '0.3.0' }), member('n2', '', { release })];
   expect(diagnose(members, [], nowSeconds).find(({ check }) => check === 'versions')).toMatchObject(expected);
 });
