@@ -13,6 +13,8 @@ export interface ClusterEvent {
   readonly details: string;
 }
 
+// The patterns in this file must also match the messages of release 0.2.0, whose members appear during a rolling upgrade.
+
 /** State changes, which all members log at about the same time. They are merged within a short window; other lines, within a long one. */
 const stateChanges = /^(elected leader|lost leader|started|stopping|added|removed|a member)/;
 const changeWindowMs = 5_000;

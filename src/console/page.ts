@@ -29,14 +29,12 @@ const leasesMax = 25;
 /** The maximum number of removed leases that are looked up per poll. */
 const checkedMax = 10;
 
-const [summary, errorBanner, view, signInError] = ['summary', 'trouble', 'view', 'refusal'].map((id) => byId(id)) as [
-  HTMLElement,
-  HTMLElement,
-  HTMLElement,
-  HTMLElement,
-];
+const summary = byId('summary');
+const errorBanner = byId('error-banner');
+const view = byId('view');
+const signInError = byId('sign-in-error');
 const form = byId<HTMLFormElement>('sign-in');
-const [pauseButton, signOutButton] = [byId<HTMLButtonElement>('pause'), byId<HTMLButtonElement>('leave')];
+const [pauseButton, signOutButton] = [byId<HTMLButtonElement>('pause'), byId<HTMLButtonElement>('sign-out')];
 let lastStatus: ClusterStatus | undefined;
 /** Id of the member that served the page. */
 let ownMemberId: string | undefined;

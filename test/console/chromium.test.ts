@@ -142,7 +142,10 @@ describe('the console', () => {
   });
 
   test('shows a problem on the card of the member that has it', async () => {
-    await expectText('#members li:has(.silent)', `${leader.name} is unreachable: ${follower.name} receives nothing`);
+    await expectText(
+      '#members li:has(.unreachable)',
+      `${leader.name} is unreachable: ${follower.name} receives nothing`,
+    );
   });
 
   test('fits wide and narrow screens in both themes, without browser errors', async () => {
@@ -155,7 +158,7 @@ describe('the console', () => {
     await cluster.ready(60_000);
     await expectText('#summary', '3 of 3 members responding');
     await follower.stop('SIGKILL');
-    await expectText('#trouble', `${follower.name} is not responding. Showing data from n`);
+    await expectText('#error-banner', `${follower.name} is not responding. Showing data from n`);
     await expectText('#summary', '2 of 3 members responding');
     await expectText('#leases', 'workers/7200/a');
     await search('invoice');
@@ -163,7 +166,7 @@ describe('the console', () => {
     await checkLayout('own-member-died');
     follower.start();
     await cluster.ready(60_000);
-    await page.locator('#trouble').waitFor({ state: 'hidden' });
+    await page.locator('#error-banner').waitFor({ state: 'hidden' });
     await expectText('#summary', '3 of 3 members responding');
   });
 
@@ -178,14 +181,14 @@ describe('the console', () => {
     await post('/v3/auth/enable', {});
     await page.locator('#sign-in').waitFor();
     await signIn('app', 'wrong');
-    await expectText('#refusal', 'authentication failed');
+    await expectText('#sign-in-error', 'authentication failed');
     await signIn('app', 'app-secret');
     await expectText('#leases-note', 'You may not read the keys');
     await expectText('#events-note', 'only to root');
     expect(await page.locator('#why').textContent()).toBe('');
     await search('invoice');
     await expectText('#why-note', 'permission denied');
-    await page.locator('#leave').click();
+    await page.locator('#sign-out').click();
     await page.locator('#sign-in').waitFor();
     await signIn('root', 'root-secret');
     await page.locator('#view').waitFor();

@@ -58,6 +58,18 @@ test('merges an event that several members logged, with its cause and their name
   ]);
 });
 
+test('classifies the messages of release 0.2.0', () => {
+  const lines = [
+    line(1, 'empty data directory: asking the other members first', {}),
+    line(2, 'first formation: 3 of 3 are new', {}),
+    line(3, 'no member of the cluster knows this one with data', {}),
+    line(4, 'a member votes from now on', { member: '4' }),
+    line(5, 'a member votes from now on', { member: '5' }),
+  ];
+  const events = mergeEvents(status({ 1: { lines } }), []);
+  expect(events.map(({ details }) => details)).toEqual(['member 5 · logged by n1', 'member 4 · logged by n1']);
+});
+
 test('merges repeated warnings', () => {
   const slow = (time: number, spent: string) =>
     line(time, 'request stats', { 'response type': '/etcdserverpb.KV/Put', 'time spent': spent, slowCalls: 1 }, 'warn');

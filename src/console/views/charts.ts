@@ -17,7 +17,7 @@ export function showCharts(rates: readonly Rates[]): void {
   );
   draw('renewals', `M${points.join('L')}`);
   setText(byId('renewals-value'), `${formatCount(Math.round(latest.renewals))} per second`);
-  setText(byId('renewals-most'), `up to ${formatCount(Math.round(peak))}`);
+  setText(byId('renewals-peak'), `up to ${formatCount(Math.round(peak))}`);
 
   const expiries = rates.filter(({ expired }) => expired > 0);
   const latestExpiry = expiries.at(-1);
@@ -28,7 +28,7 @@ export function showCharts(rates: readonly Rates[]): void {
   );
   draw('lag', bars.join(''));
   setText(byId('lag-value'), latestExpiry === undefined ? 'none yet' : formatDelay(latestExpiry.lagMs));
-  setText(byId('lag-most'), latestExpiry === undefined ? '' : `up to ${formatDelay(slowest)}`);
+  setText(byId('lag-peak'), latestExpiry === undefined ? '' : `up to ${formatDelay(slowest)}`);
 }
 
 function draw(id: string, path: string): void {

@@ -50,7 +50,7 @@ export function showMembers(status: ClusterStatus): void {
       'h3',
       '',
       memberName(member),
-      element('span', `role ${report === undefined ? 'silent' : role}`),
+      element('span', `role ${report === undefined ? 'unreachable' : role}`),
     );
     const card = element('li', '', title);
     setText(title.lastChild as Node, report === undefined ? 'unreachable' : role);

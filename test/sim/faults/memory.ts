@@ -15,9 +15,9 @@ export const stateFaults: FaultHandlers<Extract<FaultKind, 'stateFlip'>> = {
     const { node } = member;
     const damaged = sim.members.filter((each) => each !== member && each.damaged);
     if (node === undefined || member.backendLost || 2 * (damaged.length + 1) >= sim.members.length) return;
-    const { lanes: streams } = node.machine.alarms.records.sum;
-    const lane = prng.below(streams.length);
-    streams[lane] = (streams[lane] as number) ^ (1 << prng.below(32));
+    const { lanes } = node.machine.alarms.records.sum;
+    const lane = prng.below(lanes.length);
+    lanes[lane] = (lanes[lane] as number) ^ (1 << prng.below(32));
     member.isMemoryCorrupt = true;
     // The backend may be written with the wrong digest before the flip is detected.
     member.mayBeCorrupt = true;
