@@ -8,9 +8,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { retry } from '../../cluster/launcher/poll.ts';
 import { wire } from '../../src/api/wire/messages.ts';
 import { bytes, framed } from '../api/wire-client.ts';
-import { type GrpcConnection, insist, openConnection, TestClient } from '../cluster/support/helpers.ts';
+import { type GrpcConnection, openConnection, TestClient } from '../cluster/support/helpers.ts';
 import { tempDir } from '../support/temp.ts';
 import { checkPackages } from './targets.ts';
 
@@ -29,7 +30,7 @@ beforeAll(async () => {
   [endpoint = ''] = cluster.endpoints;
   connection = openConnection(endpoint);
   const { client } = connection;
-  await insist(() => new TestClient(client).put('big', Buffer.alloc(300_000, 7)));
+  await retry(() => new TestClient(client).put('big', Buffer.alloc(300_000, 7)));
   writeFileSync(join(folder, 'range'), framed([wire.RangeRequest.encode({ key: bytes('big') })]));
   writeFileSync(join(folder, 'status'), framed([wire.StatusRequest.encode({})]));
   writeFileSync(join(folder, 'grant'), framed([wire.LeaseGrantRequest.encode({ TTL: 600 })]));
