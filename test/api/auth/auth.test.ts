@@ -13,7 +13,7 @@ import { authChange } from '../../../src/state/auth/change.ts';
 import { put as putCommand } from '../../state/support/commands.ts';
 import { Probe, probeOnce } from '../../support/rpc-probe.ts';
 import { FakeMember, otherMember } from '../fake-member.ts';
-import { bytes, Fixture, text, until, type WireClient } from '../wire-client.ts';
+import { bytes, Fixture, until, type WireClient } from '../wire-client.ts';
 import { authReenabled, passwordChanged, permissionRevoked } from './revocation-scenarios.ts';
 
 let fixture: Fixture;
@@ -244,7 +244,6 @@ describe('a login', () => {
     const state = (headers: Record<string, string>) => fetch(`${at}/state`, { headers }).then(({ status }) => status);
     expect([await state({}), await state({ Authorization: token })]).toEqual([400, 403]);
     expect(await state({ Authorization: (await authenticate('root')).token })).toBe(200);
-    expect(text(bytes('a'))).toBe('a');
   });
 });
 

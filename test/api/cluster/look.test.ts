@@ -1,5 +1,6 @@
 /** Tests Cluster/Look and Lease/Soonest. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { Tokens } from '../../../src/api/auth/tokens.ts';
 import { encodeLocalReport, lookWire } from '../../../src/api/cluster/look.ts';
 import { soonestWire } from '../../../src/api/lease/soonest.ts';
 import { toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
@@ -23,8 +24,8 @@ afterEach(async () => {
 
 const soonest = (limit = 0) =>
   client.call('/leasehold.v1.Lease/Soonest', soonestWire.SoonestRequest, soonestWire.SoonestResponse, { limit });
-const look = (history = false) =>
-  client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, { history });
+const look = (history = false, metadata: Record<string, string> = {}) =>
+  client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, { history }, metadata);
 
 test('a report has the longest pause of the last ten minutes', async () => {
   const { member } = fixture;
@@ -110,15 +111,22 @@ test('Look returns the bounded history only on request', async () => {
   expect((await look()).members.flatMap(({ report }) => report?.history ?? [])).toEqual([]);
 });
 
-test('with authentication, an anonymous client cannot read log lines', async () => {
+test('with authentication, only root can read log lines', async () => {
   const { member } = fixture;
   member.lines.push({ atMs: 5, level: 'info', text: 'elected leader', fields: {} });
   const change = (...[action, fields]: Parameters<typeof authChange>): void =>
     void member.apply(authChange(action, fields), internalCaller);
   for (const user of ['root', 'ann']) change('addUser', { user });
   change('grantRole', { user: 'root', role: 'root' });
-  const linesFor = async () => (await look()).members.flatMap(({ report }) => report?.lines ?? []).length;
+  const linesFor = async (metadata: Record<string, string> = {}) =>
+    (await look(false, metadata)).members.flatMap(({ report }) => report?.lines ?? []).length;
   expect(await linesFor()).toBe(1);
   change('enable', { secret: Buffer.from('key') });
   await expect(linesFor()).rejects.toMatchObject({ text: 'etcdserver: user name is empty' });
+
+  const { users } = member.state;
+  const tokens = new Tokens(member.header().clusterId, 300_000);
+  const logIn = (name: string) => ({ token: tokens.issue(users.settings, users.user(name) ?? expect.unreachable()) });
+  expect(await linesFor(logIn('ann'))).toBe(0);
+  expect(await linesFor(logIn('root'))).toBe(1);
 });

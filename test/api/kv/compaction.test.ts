@@ -102,20 +102,22 @@ describe('after a compaction', () => {
     expect(await nextSummary()).toEqual(['delete @4', 'put @5', 'put @6 was @5']);
   });
 
-  test('a watcher is canceled when compaction overtakes it', async () => {
+  test('a watcher whose undelivered events are compacted is canceled, and a synced one continues', async () => {
     const [synced, lagging] = [client.watch(), client.watch()];
-    synced.send({ createRequest: { key: bytes('a') } });
+    synced.send({ createRequest: { key: bytes('b') } });
     expect((await synced.next()).created).toBe(true);
-    await put('a', '1');
+    await put('b', '1');
     expect((await synced.next()).events.length).toBe(1);
     lagging.send({ createRequest: { key: bytes('a'), startRevision: 3 } });
     expect((await lagging.next()).created).toBe(true);
-    // In one step, so that the stream has no chance to read in between.
+    // These run synchronously, so the stream cannot deliver the events before the compaction.
     for (const value of ['2', '3', '4']) fixture.member.put('a', value);
     fixture.member.apply({ type: 'compact', revision: 5 });
-    for (const watch of [synced, lagging]) {
-      const { canceled, compactRevision } = await watch.next();
-      expect([canceled, toNumber(compactRevision)]).toEqual([true, 5]);
-    }
+    const { canceled, compactRevision } = await lagging.next();
+    expect([canceled, toNumber(compactRevision)]).toEqual([true, 5]);
+
+    await put('b', '2');
+    const { events } = await synced.next();
+    expect(events.map(({ kv }) => toNumber(kv?.modRevision ?? 0))).toEqual([6]);
   });
 });

@@ -195,14 +195,18 @@ test('W12: an event is encoded once while it is cached, and the cache is bounded
   const events = new EventCache(10_000);
   const encode = (event: EventView): Uint8Array => events.run([event]).pieces[0] as Uint8Array;
   const first = view(0, 100);
-  expect(encode(first)).toBe(encode(first));
+  const original = encode(first);
+  expect(encode(first)).toBe(original);
   expect(events.encoded).toBe(1);
   for (let at = 1; at < 1_000; at++) {
     encode(view(at, 100));
     expect(events.cachedBytes).toBeLessThanOrEqual(10_000);
   }
   // The event was evicted, so it is encoded again.
-  expect(encode(first).length).toBe(encode(first).length);
+  const reencoded = encode(first);
+  expect(reencoded).not.toBe(original);
+  expect(reencoded).toEqual(original);
+  expect(encode(first)).toBe(reencoded);
   expect(events.encoded).toBe(1_001);
   // An event larger than the cache is encoded but not cached.
   const huge = view(1, 20_000);
