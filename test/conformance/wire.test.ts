@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
+import { retry } from '../../cluster/launcher/poll.ts';
 import { TcpProxy } from '../../cluster/launcher/tcp-proxy.ts';
 import type { Sparse } from '../../src/api/wire/codec.ts';
 import { toBigInt, toInt64, toNumber } from '../../src/api/wire/int64.ts';
@@ -21,7 +22,6 @@ import { type Fields, observe, plainCall } from '../api/plain-call.ts';
 import { bytes, text, type WireClient } from '../api/wire-client.ts';
 import {
   type GrpcConnection,
-  insist,
   openConnection,
   RawSocket,
   residentBytes,
@@ -37,10 +37,10 @@ beforeAll(async () => {
   cluster = await ProcessCluster.start({ proxied: false });
   await cluster.ready(60_000);
   connections = cluster.members.map((member) => openConnection(member.endpoint));
-  callers = connections.map((line) => new TestClient(line.client));
+  callers = connections.map(({ client }) => new TestClient(client));
 });
 afterAll(async () => {
-  for (const line of connections) line.close();
+  for (const connection of connections) connection.close();
   await cluster.stop();
 });
 
@@ -692,7 +692,7 @@ test('C16 during leader changes, each keep-alive succeeds or fails with a retrya
   for (let moves = 0; moves < 3; moves++) {
     const leader = await cluster.leader();
     await moveLeader(leader);
-    await insist(async () => expect(await keepAlive(firstCaller().client, [id])).toEqual([20]));
+    await retry(async () => expect(await keepAlive(firstCaller().client, [id])).toEqual([20]));
   }
   moving = false;
   await Promise.all(renewers);
@@ -753,7 +753,7 @@ test('C52 the member releases 10,000 keep-alive streams within a minute of losin
     if (performance.now() > endMs) throw new Error(`${await openStreams()} streams, ${await openFiles()} files`);
     await pause(50);
   }
-  for (const line of many) line.close();
+  for (const connection of many) connection.close();
   await proxy.close();
 }, 120_000);
 
@@ -770,23 +770,23 @@ test('C68 after the preceding tests, all members have the same state, also after
 
 test('C5 leases with negative ids survive a full restart with their keys, and can be revoked', async () => {
   for (const id of [-1n, int64Min]) {
-    await insist(() => firstCaller().grant(600, id));
-    await insist(() => firstCaller().put(`c5/${id}`, 'x', id));
+    await retry(() => firstCaller().grant(600, id));
+    await retry(() => firstCaller().put(`c5/${id}`, 'x', id));
   }
   await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
   for (const member of cluster.members) member.start();
   await cluster.ready(60_000);
   expect((await settledDigests(cluster)).size).toBe(1);
   for (const caller of callers) {
-    await insist(() => caller.count('c5'));
+    await retry(() => caller.count('c5'));
     const listed = await caller.leases();
     for (const id of [-1n, int64Min]) {
       expect(listed).toContain(id);
-      expect((await insist(() => caller.timeToLive(id))).keys).toEqual([`c5/${id}`]);
+      expect((await retry(() => caller.timeToLive(id))).keys).toEqual([`c5/${id}`]);
     }
   }
-  for (const id of [-1n, int64Min]) await insist(() => callerAt(1).revoke(id));
-  expect(await insist(() => firstCaller().count('c5/', 'c50'))).toBe(0);
+  for (const id of [-1n, int64Min]) await retry(() => callerAt(1).revoke(id));
+  expect(await retry(() => firstCaller().count('c5/', 'c50'))).toBe(0);
 }, 120_000);
 
 test('C59 without a leader, hasleader streams fail with "no leader" after 3 election timeouts, and others stay open', async () => {
@@ -816,6 +816,6 @@ test('C59 without a leader, hasleader streams fail with "no leader" after 3 elec
   for (const member of others) member.start();
   await cluster.ready(60_000);
   expect(survivor.running).toBe(true);
-  await insist(() => callerAt(1).put('c59', 'x'));
+  await retry(() => callerAt(1).put('c59', 'x'));
   expect((await ordinary.watch.next()).events).toHaveLength(1);
 }, 120_000);

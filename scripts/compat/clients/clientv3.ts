@@ -14,7 +14,7 @@ const since: Readonly<Record<string, number>> = { 'try-lock.go': 5, 'kubernetes.
 export const clientv3s: readonly Client[] = releases.map((release) => ({
   name: `clientv3-${release.series}`,
   version: release.version,
-  what: 'keys, txns, watches, leases, locks, elections, compressed calls; through the death of a leader',
+  what: 'keys, txns, watches, leases, locks, elections, compressed calls; leader failure',
   prepare: async () => {
     const files = readdirSync(sources).filter((file) => (since[file] ?? 0) <= minorVersion(release));
     const folder = await goPrograms(`clientv3-${release.series}`, {

@@ -15,7 +15,7 @@ import { goPrograms } from '../go-module.ts';
 export const coredns: Client = {
   name: 'coredns',
   version: '1.15.0',
-  what: 'names from the cluster, a leased one that ends; through the death of a leader',
+  what: 'permanent and expiring DNS records; leader failure',
   prepare: async () => {
     const source = fileURLToPath(new URL('../programs/coredns/main.go', import.meta.url));
     const folder = await goPrograms('coredns', {

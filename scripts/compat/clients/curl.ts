@@ -18,7 +18,7 @@ interface CurlRequest {
 export const curl: Client = {
   name: 'tls-curl',
   version: 'installed',
-  what: 'the JSON API and pages, with a certificate and tokens',
+  what: 'the JSON API and HTTP endpoints, with a certificate and tokens',
   members: 1,
   security: 'user',
   prepare: async () => {

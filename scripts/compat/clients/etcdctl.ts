@@ -25,7 +25,7 @@ export const etcdctls: readonly Client[] = releases.map((release) => ({
 export const authEtcdctls: readonly Client[] = releases.map((release) => ({
   name: `tls-etcdctl-${release.series}`,
   version: release.version,
-  what: 'users, roles, and what they may do, by password and by certificate',
+  what: 'users, roles and permissions, with passwords and certificates',
   members: 1,
   security: 'certificate',
   prepare: async () => scriptRunner(await etcdctlPrograms(release), minorVersion(release), userLines),

@@ -8,7 +8,7 @@ import type { Client } from '../client.ts';
 import { type Program, runProgram } from '../program.ts';
 
 const programs = fileURLToPath(new URL('../programs/', import.meta.url));
-const what = 'keys, txns, leases, watches, locks; through the death of a leader';
+const what = 'keys, txns, leases, watches, locks; leader failure';
 
 /** `prepare` returns the program to run. */
 function library(name: string, version: string, prepare: () => Promise<Program>): Client {

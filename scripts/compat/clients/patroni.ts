@@ -30,7 +30,7 @@ const version = '4.1.5';
 export const patroni: Client = {
   name: 'patroni',
   version,
-  what: 'two PostgreSQL servers, one primary; through the death of the leader and of the primary',
+  what: 'two PostgreSQL servers, one primary; leader failure and primary failover',
   prepare: async () => {
     const bin = postgresBin();
     const user = await findUnprivilegedUser();

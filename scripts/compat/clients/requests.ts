@@ -7,7 +7,7 @@ const count = 5_000;
 export const requests: Client = {
   name: 'requests',
   version: newestRelease.version,
-  what: `${count.toLocaleString('en')} random requests, answered field by field as etcd does`,
+  what: `${count.toLocaleString('en')} random requests, with responses compared field by field`,
   members: 0,
   prepare: async () => {
     // The module looks for etcd when it is loaded, and that may have just been built.

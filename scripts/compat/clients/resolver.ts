@@ -11,7 +11,7 @@ const source = (file: string): string => fileURLToPath(new URL(`../programs/${fi
 export const resolver: Client = {
   name: 'grpc-resolver',
   version: newestRelease.version,
-  what: 'three services found by name; one signs off, one comes back; through the death of a leader',
+  what: 'service discovery, deregistration and re-registration; leader failure',
   prepare: async () => {
     const folder = await goPrograms('grpc-resolver', {
       requires: [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`],
