@@ -113,7 +113,10 @@ export function selectNewSecrets(
 
 /** Compares in constant time. */
 function secretsEqual(claimed: string | undefined, known: string): boolean {
-  return claimed?.length === known.length && timingSafeEqual(Buffer.from(claimed), Buffer.from(known));
+  if (claimed === undefined) return false;
+  // `timingSafeEqual` throws unless the byte lengths match, and a peer may send non-ASCII text.
+  const [a, b] = [Buffer.from(claimed), Buffer.from(known)];
+  return a.length === b.length && timingSafeEqual(a, b);
 }
 
 /** Appended to the log message of a fatal rejection that is ignored because it is not authenticated. */

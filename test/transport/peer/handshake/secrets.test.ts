@@ -10,7 +10,9 @@ import {
   writeRejection,
 } from '../../../../src/transport/peer/handshake/rejection.ts';
 import {
+  checkProof,
   computeProof,
+  isAuthenticRejection,
   readSecrets,
   type SecretMap,
   writeSecrets,
@@ -91,7 +93,7 @@ test('secrets of unlisted members are not stored, and a stored one never changes
 
 /** Starts a server that responds to each hello with the result of `respond`. */
 async function startFakeAcceptor(
-  respond: (hellos: Hello) => Buffer,
+  respond: (hello: Hello) => Buffer,
 ): Promise<{ url: string; hellos: Hello[]; received: Frame[] }> {
   const hellos: Hello[] = [];
   const received: Frame[] = [];
@@ -131,13 +133,20 @@ const rejections: readonly [RejectionReason, string | undefined, boolean][] = [
   ['staleBoot', testSecret(1n), true],
 ];
 test.each(rejections)('the rejection %s, signed with secret %s, is fatal: %s', async (reason, secret, isFatal) => {
-  const { url, hellos: dialerHello } = await startFakeAcceptor(rejectWith(reason, secret));
+  const { url, hellos } = await startFakeAcceptor(rejectWith(reason, secret));
   const { member } = await startMember2({ 1: url });
-  await until('dialed on', () => dialerHello.length >= 3);
+  await until('three dial attempts', () => hellos.length >= 3);
   expect(member.rejections.map(({ fatal }) => fatal)).toContain(isFatal);
   expect(member.rejections.map(({ fatal }) => fatal)).not.toContain(!isFatal);
   expect(member.rejections[0]?.text).toMatch(isFatal ? /^you are out$/ : /^you are out; ignored, .* as member 1$/);
-  expect(new Set(dialerHello.map(({ challenge }) => challenge)).size).toBe(dialerHello.length);
+  expect(new Set(hellos.map(({ challenge }) => challenge)).size).toBe(hellos.length);
+});
+
+test('a proof with non-ASCII characters fails authentication without throwing', () => {
+  const secrets = new MemorySecrets(1n, secretsFor(2n));
+  const proof = 'é'.repeat(32);
+  expect(checkProof(validHello, { ...validHello, proof }, secrets)?.reason).toBe('mark');
+  expect(isAuthenticRejection(validHello, { reason: 'removed', text: '', proof }, secrets)).toBe(false);
 });
 
 test('a proof is bound to one hello and one reason', () => {
@@ -170,7 +179,7 @@ test('an acceptor without a valid proof gets no secrets, and its boot is not rec
   const without = await startFakeAcceptor(acceptWith({}));
   const other = await startFakeAcceptor(acceptWith({}, testSecret(9n)));
   const { member, boots } = await startMember2({ 1: without.url, 3: other.url });
-  await until('both met', () => member.outgoing(1n).up && other.hellos.length > 1);
+  await until('both handshakes', () => member.outgoing(1n).up && other.hellos.length > 1);
   expect(member.outgoing(3n).up).toBe(false);
   expect([...without.received, ...other.received].filter(({ type }) => type === 'marks')).toEqual([]);
   expect(boots.recorded).toEqual([]);
