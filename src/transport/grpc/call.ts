@@ -152,7 +152,7 @@ export class Call
     if (response instanceof Uint8Array && !this.#compresses) {
       // The response counts against the budget but is never rejected, because the command has already been applied.
       this.tryReserve(response.length);
-      if (!this.#finished) this.#stream.message(response);
+      if (!this.#finished) this.#stream.sendMessage(response);
       this.end();
     } else this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
   }
@@ -174,7 +174,7 @@ export class Call
 
   write(message: Uint8Array): boolean {
     if (this.#compresses && canCompressSync(message)) return this.writeFramed([compressSync(message)]);
-    if (this.#mayWrite(message.length)) this.#stream.message(message);
+    if (this.#mayWrite(message.length)) this.#stream.sendMessage(message);
     return this.#isWritable();
   }
 

@@ -120,7 +120,7 @@ export class Stream {
   }
 
   /** Queues a message, which is sent as windows allow. */
-  message(message: Uint8Array): void {
+  sendMessage(message: Uint8Array): void {
     this.#send(message, prefixBytes);
   }
 

@@ -88,7 +88,7 @@ export class TlsAcceptor {
   }
 
   /** Calls `callback` after the handshake, or destroys the socket. The caller enforces a timeout. */
-  open(socket: Socket, callback: (secure: TLSSocket) => void): void {
+  accept(socket: Socket, callback: (secure: TLSSocket) => void): void {
     this.#scheduler.add(socket, (done) => {
       const key = connectionKey(socket);
       this.#handshakes.set(key, (secure) => {

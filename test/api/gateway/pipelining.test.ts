@@ -68,7 +68,7 @@ test('exceeding the total send budget closes the connection', async () => {
   await start({ accept: { unreadBytesMax: 10 * valueBytes } });
   const client = new Client(fixture.port);
   requestLargeValues(client);
-  await until(() => fixture.member.barriers > 0, 'it is there');
+  await until(() => fixture.member.barriers > 0, 'the first read starts');
   await until(() => fixture.listener.count === 0, 'the connection is closed');
 });
 
@@ -132,7 +132,7 @@ test('a pipelined partial body releases its budget when the connection closes', 
   (await sendPartialPut()).resetAndDestroy();
   await until(() => member.hub.count === 0, 'no watcher is left');
   (await sendPartialPut()).write(put.slice(-1));
-  await until(() => member.state.keyCount === 1, 'the second put is taken');
+  await until(() => member.state.keyCount === 1, 'the second put is applied');
 });
 
 test('a response queued behind a watch does not extend the half-close timeout', async () => {
@@ -165,7 +165,7 @@ test('a body that arrives after its deadline does not disable the idle timeout',
   await start({ http: { idleMs: 200 } });
   const client = new Client(fixture.port);
   client.socket.resume().write('POST /v3/kv/put HTTP/1.1\r\nHost: m\r\nGrpc-Timeout: 2m\r\nContent-Length: 2\r\n\r\n');
-  await until(() => client.count('HTTP/1.1 ') === 1, 'it is late');
+  await until(() => client.count('HTTP/1.1 ') === 1, 'the deadline expires');
   client.socket.write('{}');
   await until(() => client.closed, 'it idles and is closed');
 });
@@ -181,7 +181,7 @@ test('shutdown closes idle connections at once, and busy ones after their respon
   busy.post('/v3/lease/keepalive', { ID: 7 });
   await until(
     () => idle.count('HTTP/1.1 200 ') === 1 && member.held.get(7n)?.length === 1,
-    'both are where they should be',
+    'one is idle and one is busy',
   );
   // The test times out if closing waits for the grace period.
   const graceMs = 3_600_000;

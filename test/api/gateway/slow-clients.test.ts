@@ -61,7 +61,7 @@ test('a half-closed client gets its responses before the connection closes', asy
   });
   socket.end(`GET /health HTTP/1.1\r\nHost: m\r\n\r\n${post('/v3/kv/put', { key: base64('a'), value: base64('1') })}`);
   await once(socket, 'end');
-  await until(() => fixture.listener.count === 0, 'it is over');
+  await until(() => fixture.listener.count === 0, 'the connection is closed');
   expect(received.match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 200']);
   expect(received).toContain('"revision":"2"');
 });
@@ -71,7 +71,7 @@ test('a watch is cancelled after its client half-closes', async () => {
   socket.write(post('/v3/watch', { create_request: { key: base64('a') } }));
   await until(() => fixture.member.hub.count === 1, 'it watches');
   socket.end();
-  await until(() => fixture.member.hub.count === 0, 'it does not');
+  await until(() => fixture.member.hub.count === 0, 'the watcher is removed');
 });
 
 test('a lock waiter leaves the queue when its client half-closes', async () => {

@@ -175,7 +175,10 @@ test('disconnected clients leave no watchers, keep-alives or connections behind'
     stream.send(i % 3 === 1 ? '{"ID":7}' : '{"key":"');
     return stream;
   });
-  await until(() => fixture.member.hub.count === 10 && fixture.member.held.get(7n)?.length === 10, 'all are there');
+  await until(
+    () => fixture.member.hub.count === 10 && fixture.member.held.get(7n)?.length === 10,
+    'all streams are open',
+  );
   for (const stream of streams) stream.destroy();
   await until(() => fixture.member.hub.count === 0 && fixture.listener.count === 0, 'all are gone');
   // Responses to disconnected clients are discarded.

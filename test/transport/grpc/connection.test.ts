@@ -59,7 +59,7 @@ test('stops writing when the send budget destroys its socket', () => {
   connection.listen();
   const windows = [settings([4, large]), windowUpdate(0, large)];
   socket.emit('data', Buffer.concat([preface, emptySettings, ...windows, headers(1)]));
-  streams[0]?.message(Buffer.alloc(8 * writerBytes));
+  streams[0]?.sendMessage(Buffer.alloc(8 * writerBytes));
   connection.send(new FrameWriter(writerBytes), clientSocketBytesMax);
   expect([socket.destroyed, socket.writesAfterDestroy]).toEqual([true, 0]);
 });

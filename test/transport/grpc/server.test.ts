@@ -74,7 +74,7 @@ const table: ServiceTable = {
       seen.ran++;
       ctx.signal.addEventListener('abort', () => {
         seen.aborted++;
-        reply.failed(new RpcError('Canceled', 'nobody hears it'));
+        reply.failed(new RpcError('Canceled', 'cancelled'));
       });
     },
   },
@@ -484,7 +484,7 @@ test('shutdown lets open and in-flight RPCs finish', async () => {
   const responses = Array.from({ length: 20 }, (_, i) =>
     call(client, '/t/echo', i % 2 === 0 ? [framed([bytes('x')])] : [Buffer.from([0]), Buffer.from([0, 0, 0, 1, 7])]),
   );
-  await until(() => seen.ran > 0, 'the first has come');
+  await until(() => seen.ran > 0, 'the first RPC runs');
   // The test times out if closing waits for the grace period.
   const closing = listener.close(3_600_000);
   for (const response of responses) expect((await response).status).toBe('0');

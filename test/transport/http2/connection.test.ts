@@ -47,7 +47,7 @@ const codes = {
   frameSize: 6,
   refused: 7,
   compression: 9,
-  calm: 11,
+  enhanceYourCalm: 11,
 };
 const message = (length: number, fill = 7): Buffer => Buffer.alloc(length, fill);
 /** Adds gRPC's length prefix. */
@@ -108,10 +108,10 @@ describe('requests', () => {
       call.requestHeaders.path,
       call.requestHeaders.get('te'),
     ]).toEqual(['abc', true, '/a/b', 'trailers']);
-    call.stream.message(message(3));
-    call.stream.message(message(0));
+    call.stream.sendMessage(message(3));
+    call.stream.sendMessage(message(0));
     call.stream.end(ok);
-    call.stream.message(message(9));
+    call.stream.sendMessage(message(9));
     client.receive();
     expect(client.received.map(({ type, flags }) => [type, flags])).toEqual([
       [1, endHeaders],
@@ -175,7 +175,7 @@ describe('requests', () => {
   test('a client reset notifies the handler and releases buffered output', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 0]), headers(1));
-    lastCall(client).stream.message(message(1_000));
+    lastCall(client).stream.sendMessage(message(1_000));
     expect(client.connection.bufferedBytes).toBe(1_005 + waitingMessageBytes);
     client.send(reset(1));
     expect([lastCall(client).isAborted, client.connection.bufferedBytes, client.connection.streamCount]).toEqual([
@@ -183,7 +183,7 @@ describe('requests', () => {
       0,
       0,
     ]);
-    lastCall(client).stream.message(message(1));
+    lastCall(client).stream.sendMessage(message(1));
     lastCall(client).stream.end(ok);
     client.receive();
     expect(client.connection.bufferedBytes).toBe(0);
@@ -317,7 +317,7 @@ describe('stream errors', () => {
         ),
       ],
       3,
-      codes.calm,
+      codes.enhanceYourCalm,
     ],
     ['DATA after END_STREAM', [data(1, Buffer.alloc(1), true), data(1, Buffer.alloc(1))], 1, codes.streamClosed],
     ['HEADERS after END_STREAM', [data(1, Buffer.alloc(1), true), headers(1, true)], 1, codes.streamClosed],
@@ -444,7 +444,7 @@ describe('flow control', () => {
         client.send(headers(id, true));
         const messages = Array.from({ length: random.below(6) }, () => message(random.below(30_000), id));
         for (const each of messages) {
-          if (random.chance(0.5)) lastCall(client).stream.message(each);
+          if (random.chance(0.5)) lastCall(client).stream.sendMessage(each);
           else lastCall(client).stream.sendRaw(framed(each));
         }
         lastCall(client).stream.end(ok);
@@ -489,11 +489,11 @@ describe('flow control', () => {
   test('an exhausted window blocks DATA but not a status', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 2_000_000]), headers(1, true), headers(3, true), headers(5, true));
-    client.calls[0]?.stream.message(message(100_000));
+    client.calls[0]?.stream.sendMessage(message(100_000));
     client.receive();
     expect(client.responseBody(1)).toHaveLength(65_535);
     client.calls[1]?.stream.end({ code: 5, text: '' });
-    client.calls[2]?.stream.message(message(1));
+    client.calls[2]?.stream.sendMessage(message(1));
     client.receive();
     expect(client.fields).toContain('3 grpc-status: 5');
     expect(client.responseBody(5)).toHaveLength(0);
@@ -504,7 +504,7 @@ describe('flow control', () => {
   test('large responses are interleaved', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 2_000_000]), windowUpdate(0, 10_000_000), headers(1, true), headers(3, true));
-    for (const { stream } of client.calls) stream.message(message(500_000));
+    for (const { stream } of client.calls) stream.sendMessage(message(500_000));
     client.receive();
     const order = client.received.filter(({ type }) => type === 0).map(({ id }) => id);
     expect(order.slice(0, 8)).toEqual([1, 1, 1, 1, 3, 3, 3, 3]);
@@ -515,7 +515,7 @@ describe('flow control', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 10_000]), headers(1));
     const call = lastCall(client);
-    call.stream.message(message(20_000));
+    call.stream.sendMessage(message(20_000));
     call.stream.setDrainThreshold(5_000);
     client.receive();
     expect([call.stream.unsentBytes, call.drainCount]).toEqual([10_005, 0]);
@@ -571,7 +571,7 @@ describe('PING and GOAWAY', () => {
   test('a PING is acknowledged ahead of responses', () => {
     const client = Http2Client.connect();
     client.send(headers(1));
-    lastCall(client).stream.message(message(1));
+    lastCall(client).stream.sendMessage(message(1));
     client.send(ping('12345678'));
     expect(client.takeFrames()[0]).toBe(`6/1 0: ${Buffer.from('12345678').toString('hex')}`);
   });
@@ -580,9 +580,9 @@ describe('PING and GOAWAY', () => {
     const client = Http2Client.connect();
     client.connection.ping();
     client.receive();
-    const asked = client.received[0]?.payload ?? Buffer.alloc(0);
+    const serverPing = client.received[0]?.payload ?? Buffer.alloc(0);
     expect(client.connection.alive).toBe(false);
-    client.send(http2Frame(6, 1, 0, asked));
+    client.send(http2Frame(6, 1, 0, serverPing));
     expect(client.connection.alive).toBe(true);
   });
 
@@ -592,10 +592,10 @@ describe('PING and GOAWAY', () => {
     client.connection.shutdown();
     client.connection.shutdown();
     client.receive();
-    const [first, asked] = client.received.splice(0);
+    const [first, serverPing] = client.received.splice(0);
     expect([first?.type, first?.payload.readUInt32BE(0), client.received.length]).toEqual([7, 2 ** 31 - 1, 0]);
     client.send(headers(3));
-    client.send(http2Frame(6, 1, 0, asked?.payload));
+    client.send(http2Frame(6, 1, 0, serverPing?.payload));
     expect(client.takeFrames()).toEqual(['7/0 0: 0000000300000000']);
     client.send(headers(5), data(5, Buffer.alloc(1)), headers(7, true));
     expect(client.resets).toEqual([
@@ -606,7 +606,7 @@ describe('PING and GOAWAY', () => {
     client.send(data(1, Buffer.alloc(0), true), data(3, Buffer.alloc(0), true));
     for (const { stream } of client.calls) {
       expect(client.connection.ended).toBe(false);
-      stream.message(message(2));
+      stream.sendMessage(message(2));
       stream.end(ok);
       client.receive();
     }
@@ -627,7 +627,7 @@ describe('PING and GOAWAY', () => {
 });
 
 describe('limits', () => {
-  const calm = (client: Http2Client): void => expect(client.goAwayCode).toBe(codes.calm);
+  const expectFloodError = (client: Http2Client): void => expect(client.goAwayCode).toBe(codes.enhanceYourCalm);
 
   test.each<[string, Buffer]>([
     ['PING', ping()],
@@ -654,7 +654,7 @@ describe('limits', () => {
       return client;
     };
     // Data resets the count, but PING acknowledgements do not.
-    calm(flood(10 * idleFramesPerSecondMax, false));
+    expectFloodError(flood(10 * idleFramesPerSecondMax, false));
     expect(flood(idleFramesPerSecondMax - 1_000, false).connection.ended).toBe(false);
     expect(flood(3 * idleFramesPerSecondMax, true).connection.ended).toBe(false);
   });
@@ -667,7 +667,7 @@ describe('limits', () => {
     for (let left = settingsPerSecondMax; left > 0; left--) client.send(emptySettings);
     expect(client.connection.ended).toBe(false);
     client.send(emptySettings);
-    calm(client);
+    expectFloodError(client);
   });
 
   test('rapid resets are rate-limited', () => {
@@ -684,14 +684,14 @@ describe('limits', () => {
     openAndReset(cancelledCallsPerSecondMax);
     expect(client.connection.ended).toBe(false);
     openAndReset(1);
-    calm(client);
+    expectFloodError(client);
   });
 
   test('a reset after the response has begun is not counted', () => {
     const client = Http2Client.connect();
     for (let id = 1; id < 2 * (cancelledCallsMax + 100); id += 2) {
       client.send(headers(id));
-      lastCall(client).stream.message(message(1));
+      lastCall(client).stream.sendMessage(message(1));
       client.receive();
       client.send(reset(id));
       client.received.length = 0;
@@ -707,29 +707,29 @@ describe('limits', () => {
     for (; !long.connection.ended; bytes += 16_000) long.send(http2Frame(9, 0, 1, Buffer.alloc(16_000, 0x82)));
     expect(bytes).toBeGreaterThan(headerBlockBytesMax);
     expect(bytes - 16_000).toBeLessThanOrEqual(headerBlockBytesMax);
-    calm(long);
+    expectFloodError(long);
     const small = Http2Client.connect();
     small.send(http2Frame(1, 0, 1, requestBlock));
     for (let left = continuationsMax; left > 0; left--) small.send(http2Frame(9, 0, 1));
     expect(small.connection.ended).toBe(false);
     small.send(http2Frame(9, 0, 1));
-    calm(small);
+    expectFloodError(small);
   });
 
   test('a setting repeated in one frame is applied to the streams once', () => {
     const client = Http2Client.connect(10_000);
     for (let id = 1; id < 20_000; id += 2) client.connection.read(headers(id), client.nowMs);
     expect(client.connection.streamCount).toBe(10_000);
-    let asked = 0;
+    let sendableReads = 0;
     for (const { stream } of client.calls)
       Object.defineProperty(stream, 'sendable', {
         get: () => {
-          asked++;
+          sendableReads++;
           return false;
         },
       });
     client.send(settings(...Array.from({ length: 2_000 }, (_, i) => [4, i] as const)));
-    expect([client.connection.ended, asked]).toEqual([false, 10_000]);
+    expect([client.connection.ended, sendableReads]).toEqual([false, 10_000]);
   });
 
   test('a pending status counts as buffered until it is written or its stream closes', () => {
@@ -747,8 +747,8 @@ describe('limits', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 10]), headers(1), headers(3));
     const [first, second] = client.calls;
-    for (let n = 0; n < 200; n++) first?.stream.message(message(1));
-    second?.stream.message(message(1));
+    for (let n = 0; n < 200; n++) first?.stream.sendMessage(message(1));
+    second?.stream.sendMessage(message(1));
     const each = 6 + waitingMessageBytes;
     expect([client.connection.bufferedBytes, first?.stream.bufferedBytes]).toEqual([201 * each, 200 * each]);
     client.receive();
@@ -765,8 +765,8 @@ describe('limits', () => {
     const { stream } = lastCall(client);
     const written = ((): WeakRef<Buffer> => {
       const first = message(1_000);
-      stream.message(first);
-      stream.message(message(1));
+      stream.sendMessage(first);
+      stream.sendMessage(message(1));
       return new WeakRef(first);
     })();
     client.receive();
@@ -796,7 +796,7 @@ describe('limits', () => {
     expect(chunks * 17_000).toBeGreaterThan(controlBytesMax);
     expect(chunks * 17_000).toBeLessThan(2 * controlBytesMax);
     client.receive();
-    calm(client);
+    expectFloodError(client);
   });
 });
 
@@ -811,7 +811,7 @@ test('30,000 random frames cause no exception or leak', {
     const client = Http2Client.connect(1 + random.below(5));
     client.onCall = (call) => {
       call.autoConsume = random.chance(0.7);
-      if (random.chance(0.3)) call.stream.message(message(random.below(60_000)));
+      if (random.chance(0.3)) call.stream.sendMessage(message(random.below(60_000)));
       if (random.chance(0.3)) call.stream.end({ code: random.below(17), text: 'x'.repeat(random.below(300)) });
       if (random.chance(0.1)) call.stream.reject(405);
     };

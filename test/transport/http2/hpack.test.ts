@@ -55,14 +55,14 @@ describe('appendix C', () => {
 
   test('C.6: a table of 256 bytes drops its oldest fields', () => {
     const decoder = new HpackDecoder();
-    const kept = { date: 'Mon, 21 Oct 2013 20:13:21 GMT', location: 'https://www.example.com' };
+    const indexed = { date: 'Mon, 21 Oct 2013 20:13:21 GMT', location: 'https://www.example.com' };
     const blocks = [
       '3fe1 01 4882 6402 5885 aec3 771a 4b61 96d0 7abe 9410 54d4 44a8 2005 9504 0b81 66e0 82a6 2d1b ff6e 919d 29ad 1718 63c7 8f0b 97c8 e9ae 82ae 43d3',
       '4883 640e ffc1 c0bf',
     ];
     expect(blocks.map((block) => read(decoder, hex(block)))).toEqual([
-      [':status: 302', 'cache-control: private', `date: ${kept.date}`, `location: ${kept.location}`],
-      [':status: 307', 'cache-control: private', `date: ${kept.date}`, `location: ${kept.location}`],
+      [':status: 302', 'cache-control: private', `date: ${indexed.date}`, `location: ${indexed.location}`],
+      [':status: 307', 'cache-control: private', `date: ${indexed.date}`, `location: ${indexed.location}`],
     ]);
     // Four fields fill 222 bytes. The fifth evicted the first, so index 66 is invalid.
     expect(() => read(decoder, hex('c2'))).toThrow('a header block cannot be read');
@@ -165,7 +165,7 @@ describe('the table', () => {
         add: fc.tuple(fc.constantFrom('a', 'bb', 'ccc'), fc.string({ maxLength: 400, unit: 'grapheme-ascii' })),
       }),
       fc.record({ size: fc.integer({ min: 0, max: 4_096 }) }),
-      fc.record({ ask: fc.integer({ min: 0, max: 140 }) }),
+      fc.record({ lookup: fc.integer({ min: 0, max: 140 }) }),
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
@@ -187,8 +187,8 @@ describe('the table', () => {
             ({ size } = each);
             read(decoder, size < 31 ? Buffer.of(0x20 | size) : integer(0x3f, size - 31));
             trim();
-          } else if (each.ask < model.length)
-            expect(read(decoder, integer(0xff, 62 + each.ask - 127))).toEqual([model[each.ask]?.field]);
+          } else if (each.lookup < model.length)
+            expect(read(decoder, integer(0xff, 62 + each.lookup - 127))).toEqual([model[each.lookup]?.field]);
         }
       }),
     );
@@ -203,14 +203,14 @@ describe('the table', () => {
 });
 
 describe('request headers', () => {
-  const head = (fields: readonly (readonly [string, string])[]): RequestHeaders => {
+  const parseHeaders = (fields: readonly (readonly [string, string])[]): RequestHeaders => {
     const block = literals(fields);
     return new RequestHeadersReader().read(block, 0, block.length);
   };
   const without = (name: string) => requestFields.filter(([each]) => each !== name);
 
   test('exposes the gRPC fields, and all regular fields by name', () => {
-    const it = head([...requestFields, ['grpc-timeout', '5S'], ['token', 'x'], ['token', 'y']]);
+    const it = parseHeaders([...requestFields, ['grpc-timeout', '5S'], ['token', 'x'], ['token', 'y']]);
     expect([it.method, it.path, it.contentType, it.grpcTimeout, it.grpcEncoding, it.wellFormed]).toEqual([
       'POST',
       '/a/b',
@@ -248,22 +248,22 @@ describe('request headers', () => {
     ['a length that is no number', [...requestFields, ['content-length', '1x']]],
     ['two lengths', [...requestFields, ['content-length', '1'], ['content-length', '1']]],
   ])('%s: malformed', (_name, fields) => {
-    expect(head(fields).wellFormed).toBe(false);
+    expect(parseHeaders(fields).wellFormed).toBe(false);
   });
 
   test('space around a value is stripped, and counted in the table', () => {
-    const it = head([...requestFields, ['a', ' \tb c '], ['d', ' ']]);
+    const it = parseHeaders([...requestFields, ['a', ' \tb c '], ['d', ' ']]);
     expect([it.wellFormed, it.get('a'), it.get('d')]).toEqual([true, 'b c', '']);
-    expect(it.bytes - head(requestFields).bytes).toBe('a \tb c d '.length + 2 * 32);
+    expect(it.bytes - parseHeaders(requestFields).bytes).toBe('a \tb c d '.length + 2 * 32);
   });
 
   test('an identical block returns the cached headers until the table changes', () => {
     const reader = new RequestHeadersReader();
     const once = reader.read(requestBlock, 0, requestBlock.length);
     expect(reader.read(Buffer.from(requestBlock), 0, requestBlock.length)).toBe(once);
-    const kept = Buffer.concat([requestBlock, Buffer.of(0x40), text('a'), text('b')]);
+    const indexed = Buffer.concat([requestBlock, Buffer.of(0x40), text('a'), text('b')]);
     const number = Buffer.concat([requestBlock, Buffer.of(0xbe)]);
-    expect(reader.read(kept, 0, kept.length).get('a')).toBe('b');
+    expect(reader.read(indexed, 0, indexed.length).get('a')).toBe('b');
     expect(reader.read(number, 0, number.length).get('a')).toBe('b');
     const other = Buffer.concat([requestBlock, Buffer.of(0x40), text('a'), text('c')]);
     expect(reader.read(other, 0, other.length).get('a')).toBe('c');
@@ -291,7 +291,9 @@ describe('response headers', () => {
   };
 
   test('any sequence of headers and trailers decodes correctly', () => {
-    const kinds = fc.array(fc.constantFrom('head', 'ok', 'failed', 'refused', 'small', 'http'), { maxLength: 30 });
+    const kinds = fc.array(fc.constantFrom('headers', 'ok', 'failed', 'trailersOnly', 'small', 'http'), {
+      maxLength: 30,
+    });
     fc.assert(
       fc.property(kinds, (steps) => {
         const encoder = new HpackEncoder();
@@ -306,19 +308,19 @@ describe('response headers', () => {
           if (step === 'ok' && !headersSent) continue;
           const long = 'x'.repeat(200);
           const block = encode((it, out) => {
-            if (step === 'head') it.writeHeaders(out, 1);
+            if (step === 'headers') it.writeHeaders(out, 1);
             else if (step === 'ok') it.writeTrailers(out, 1, { code: 0, text: '' });
             else if (step === 'failed') it.writeTrailers(out, 1, { code: 13, text: long });
-            else if (step === 'refused') it.writeTrailersOnly(out, 1, { code: 12, text: 'no' });
+            else if (step === 'trailersOnly') it.writeTrailersOnly(out, 1, { code: 12, text: 'no' });
             else it.writeHttpHeaders(out, 1, 415);
           }, encoder);
-          headersSent ||= step === 'head';
+          headersSent ||= step === 'headers';
           expect(read(decoder, block)).toEqual(
             {
-              head: [':status: 200', 'content-type: application/grpc'],
+              headers: [':status: 200', 'content-type: application/grpc'],
               ok: ['grpc-status: 0', 'grpc-message: '],
               failed: ['grpc-status: 13', `grpc-message: ${long}`],
-              refused: [':status: 200', 'content-type: application/grpc', 'grpc-status: 12', 'grpc-message: no'],
+              trailersOnly: [':status: 200', 'content-type: application/grpc', 'grpc-status: 12', 'grpc-message: no'],
               http: [':status: 415'],
             }[step],
           );

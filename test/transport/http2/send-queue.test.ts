@@ -31,7 +31,7 @@ function connection(): { readonly streams: Streams; respond(id: number, bytes: n
     streams,
     respond: (id, bytes) => {
       streams.onHeaders(headers, id, true);
-      last?.message(Buffer.alloc(bytes));
+      last?.sendMessage(Buffer.alloc(bytes));
       return last as Stream;
     },
     write: () => {

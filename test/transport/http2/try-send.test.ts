@@ -16,7 +16,7 @@ function startResponse(windowBytes = 65_535): { readonly client: Http2Client; re
   const client = Http2Client.connect();
   client.send(settings([4, windowBytes]), headers(1));
   const { stream } = client.calls[0] as RecordingHandler;
-  expect(trySend(stream, Buffer.of(1)), 'before the head').toBe(false);
+  expect(trySend(stream, Buffer.of(1)), 'before the headers').toBe(false);
   stream.sendRaw(Buffer.of(1));
   client.receive();
   client.takeFrames();

@@ -99,7 +99,7 @@ test('two of three form a cluster one after the other; the third may join later'
   a!.peers.start(1);
   expect((await b!.peers.probe(() => {}))?.type).toBe('proceed');
   b!.peers.start(1);
-  await until('they talk', () => a!.outgoing(2n).up && b!.outgoing(1n).up);
+  await until('both links are up', () => a!.outgoing(2n).up && b!.outgoing(1n).up);
   a!.fresh = false;
   b!.fresh = false;
   const c = await TestMember.listening(3n, [a!.address, b!.address], { fresh: true });

@@ -113,7 +113,7 @@ test('a member that has moved is dialed at its advertised URL', async () => {
     moved.peers.start(2);
     await until(`found, not at ${old}`, () => other.outgoing(1n).up);
     other.sendNumber(1n, 7);
-    await until('heard', () => moved.receivedNumbers().includes(7));
+    await until('the message arrives', () => moved.receivedNumbers().includes(7));
     // The advertised URL survives a change to another wrong listed URL.
     other.peers.setPeers([{ member: 1n, url: 'http://127.0.0.1:2' }]);
     await until('found again', () => other.outgoing(1n).up);
@@ -127,7 +127,7 @@ test('a fixed address is used instead of the advertised URL', async () => {
   other.peers.start(1);
   const moved = await listenAtAdvertisedUrl([other.address]);
   moved.peers.start(1);
-  await until('heard of', () => other.peers.counters()[0]!.incoming.up);
+  await until('the incoming link is up', () => other.peers.counters()[0]!.incoming.up);
   for (let attempt = 1; attempt <= 3; attempt++) {
     other.sendNumber(1n, attempt);
     await until('an attempt that fails', () => other.outgoing(1n).droppedMessages === attempt);

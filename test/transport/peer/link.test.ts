@@ -80,7 +80,7 @@ test('a heartbeat overtakes appends that wait', async () => {
   const { a, b, ab } = await startPair();
   ab.stall('up');
   for (let i = 0; i < 24; i++) a.peers.send(2n, append(1n, 2n, Buffer.alloc(1024 * 1024)));
-  await until('a queue of our own', () => a.outgoing(2n).queuedBytes > 4 * 1024 * 1024);
+  await until('the outbox fills', () => a.outgoing(2n).queuedBytes > 4 * 1024 * 1024);
   a.peers.send(2n, { type: 'heartbeat', from: 1n, to: 2n, term: 1, commit: 0, round: 9 });
   ab.heal();
   await until('all messages', () => b.messages.length === 25);
@@ -171,7 +171,7 @@ test('a peer that is cut off comes back when the network heals', async () => {
   await until('both up', () => a.outgoing(2n).up && b.outgoing(1n).up);
   a.sendNumber(2n, 1);
   b.sendNumber(1n, 2);
-  await until('both heard', () => a.messages.length === 1 && b.messages.length === 1);
+  await until('both messages arrive', () => a.messages.length === 1 && b.messages.length === 1);
 });
 
 test('a connection stalled in either direction times out', async () => {
@@ -251,7 +251,7 @@ test('a new boot replaces a silent one, whose remaining bytes are not read', asy
   await restarted.listen();
   restarted.peers.start(2);
   await until('link lost by the new boot', () => b.lost.length === 1);
-  await until('the new boot is noted', () => b.boots.highestBoot(1n) === 2);
+  await until('the new boot is recorded', () => b.boots.highestBoot(1n) === 2);
   a.sendNumber(2n, 666);
   restarted.sendNumber(2n, 2);
   ab.heal();

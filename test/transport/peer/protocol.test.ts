@@ -89,7 +89,7 @@ test('a newer data format rejects release 0.1 in both directions, with a reason 
   const options = { overrides: { dataFormat: () => 2 }, timings: { logIntervalMs: 0 } };
   const a = await TestMember.listening(1n, [old.address], options);
   a.peers.start(1);
-  await until('told', () => a.rejections.length > 0);
+  await until('a rejection', () => a.rejections.length > 0);
   const needs = /^this cluster's data need leasehold 0\.2\.0 or newer; member 2 runs 0\.1\.0: upgrade it$/;
   expect(a.rejections[0]).toMatchObject({ who: 'them', reason: 'dataFormat', member: 2n, fatal: false });
   expect(a.rejections[0]?.text).toMatch(needs);
@@ -126,7 +126,7 @@ test('raising the data format disconnects members that do not support it', async
     text: expect.stringMatching(/need leasehold 0\.2\.0/),
   });
   a.sendNumber(2n, 1);
-  await until('refused by us', () => a.rejections.some(({ address }) => address === old.address.url));
+  await until('a local rejection', () => a.rejections.some(({ address }) => address === old.address.url));
   expect(a.outgoing(2n).up).toBe(false);
   expect([a.messages, old.types.filter((type) => type === 'message')]).toEqual([[], []]);
 });

@@ -81,7 +81,7 @@ test('a certificate that names no host of the member is rejected, unless that ch
   const good = await openAcceptor('a', hostCertificate('127.0.0.1'));
   const client = await openAcceptor('b', hostCertificate('worker.example'));
   const { first } = await pair([good, client]);
-  await until('a refusal', () => first.rejections.length > 0);
+  await until('a rejection', () => first.rejections.length > 0);
   expect(first.rejections[0]).toMatchObject({ reason: 'certificate', member: 2n, fatal: false });
   expect(first.rejections[0]?.text).toContain('names none of its hosts (127.0.0.1)');
   const lax = await pair([
@@ -117,7 +117,7 @@ test('with an intermediate CA and allowed common names, hosts are checked if the
     openAcceptor('a', chain(issue('member', intermediate, profile), intermediate), rules);
   const tls = await member(loopback);
   const elsewhere = await pair([tls, await member({ hosts: ['10.0.0.9'] })]);
-  await until('a refusal', () => elsewhere.first.rejections.length > 0);
+  await until('a rejection', () => elsewhere.first.rejections.length > 0);
   expect(elsewhere.first.rejections[0]).toMatchObject({ reason: 'certificate' });
   for (const other of [tls, await member()]) {
     const { first, second } = await pair([tls, other]);

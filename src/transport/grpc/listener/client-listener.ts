@@ -212,7 +212,7 @@ export class ClientListener {
     });
     detectProtocol(socket, (detected) => {
       if (detected === 'tls' && tls !== undefined && !isSecure)
-        tls.acceptor.open(socket, (secure) => this.#onSecure(connection, secure));
+        tls.acceptor.accept(socket, (secure) => this.#onSecure(connection, secure));
       else if (detected === 'tls' || detected === 'invalid') socket.destroy();
       else if (tls?.only === true && !isSecure) rejectPlaintext(socket, detected);
       else {

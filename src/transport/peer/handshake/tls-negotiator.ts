@@ -42,7 +42,7 @@ export class TlsNegotiator {
     }
     this.#track(socket);
     const startTls = (): void =>
-      tls.open(socket, (tlsSocket) => {
+      tls.accept(socket, (tlsSocket) => {
         this.#pending.delete(socket);
         this.#onReady({ socket: tlsSocket, secure: tlsSocket });
       });

@@ -144,7 +144,7 @@ describe('the ProtocolServer interface', () => {
       events.push('late');
       http2.connections[0]?.setTimeout(50);
     });
-    await until(() => late.closed, 'it is late once, then cut');
+    await until(() => late.closed, 'the second timeout closes it');
     expect(events).toEqual(['late']);
     expect(unlimited.closed).toBe(false);
     await listener.close(20);
@@ -192,7 +192,7 @@ describe('HTTP/2 connection setup', () => {
     await start({ accept: { firstRequestMs: 100 } });
     const early = await RawClient.connected(fixture.port);
     early.send(http2Preface + emptySettings);
-    await until(() => early.received.endsWith(settingsAck), 'it is greeted');
+    await until(() => early.received.endsWith(settingsAck), 'SETTINGS are acknowledged');
     // Once a later, silent connection has timed out, the first-request deadline of this one has passed too.
     const silent = await RawClient.connected(fixture.port);
     await until(() => silent.closed, 'a silent one is disconnected');
@@ -208,7 +208,7 @@ describe('limits', () => {
     const warnings: unknown[] = [];
     await start({ accept: { connectionsMax: 3 }, log: { warn: (_, fields) => warnings.push(fields) } });
     const three = await Promise.all([1, 2, 3].map(() => RawClient.connected(fixture.port)));
-    await until(() => fixture.listener.count === 3, 'three are in');
+    await until(() => fixture.listener.count === 3, 'three are accepted');
     const fourth = await RawClient.connected(fixture.port);
     fourth.send('GET /health HTTP/1.1\r\nHost: x\r\n\r\n');
     await until(() => fourth.closed, 'the fourth is rejected');
@@ -483,7 +483,7 @@ describe('closing', () => {
     member.held.set(7n, []);
     const stream = fixture.client().keepAlive();
     stream.send({ ID: 7 });
-    await until(() => member.held.get(7n)?.length === 1, 'the renewal is asked');
+    await until(() => member.held.get(7n)?.length === 1, 'the renewal is pending');
     const idle = await RawClient.connected(fixture.port);
     const closing = fixture.listener.close(500);
     member.held.get(7n)?.[0]?.();

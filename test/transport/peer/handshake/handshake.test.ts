@@ -155,7 +155,7 @@ test('a valid dialer is accepted, and a new boot is persisted before any message
     open = resolve;
   });
   const raw = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 6 }), message]));
-  await until('it is being noted', () => member.boots.highestBoot(1n) === 6);
+  await until('the boot is being recorded', () => member.boots.highestBoot(1n) === 6);
   // The boot is not on disk yet, so a second connection of that boot waits too.
   const second = new RawPeer(member.port).send(Buffer.concat([encodeHello({ boot: 6, purpose: 'snapshot' })]));
   const older = new RawPeer(member.port).send(encodeHello({ boot: 5 }));
@@ -256,7 +256,7 @@ test('new connections evict unauthenticated ones, but not members', { tags: ['li
   expect(b.peers.connections).toBeLessThanOrEqual(peerConnectionsMax);
   expect(silent.at(-1)!.closed).toBe(false);
   a.sendNumber(2n, 1);
-  await until('heard', () => b.receivedNumbers().length === 1);
+  await until('the message arrives', () => b.receivedNumbers().length === 1);
   const late = new RawPeer(b.port).send(encodeHello({ purpose: 'ask' }));
   await late.whenResponded();
   expect(late.frames[0]?.type).toBe('hello');
@@ -404,14 +404,14 @@ test('the link stays down until the dialer can persist the boot of the acceptor'
   b.peers.start(1);
   const boots = new MemoryBoots();
   const record = boots.record.bind(boots);
-  let asked = 0;
+  let attempts = 0;
   boots.record = () => {
-    asked++;
+    attempts++;
     return Promise.reject(new Error('disk full'));
   };
   const a = await TestMember.listening(1n, [b.address], { boots });
   a.peers.start(1);
-  await until('tried again', () => asked >= 2);
+  await until('tried again', () => attempts >= 2);
   expect(a.outgoing(2n).up).toBe(false);
   const sent = await a.peers.sendSnapshot(
     { from: 1n, to: 2n, term: 1, meta: { index: 1, term: 1, configuration: { voters: [1n, 2n], learners: [] } } },
@@ -476,9 +476,9 @@ test('dialer and acceptor apply the same validation', () => {
   expect(checkDialer(hello, local)).toBeUndefined();
   expect(checkDialer({ ...hello, boot: 3 }, local)?.reason).toBe('staleBoot');
   expect(checkDialer({ ...hello, boot: 0, purpose: 'ask' }, { ...local, boot: 0 })).toBeUndefined();
-  const asked: Hello = { ...validHello, clusterId: 1n, member: 2n, target: 1n, boot: 3 };
-  expect(checkAcceptor(hello, asked, local)).toBeUndefined();
-  expect(checkAcceptor({ ...hello, boot: 3 }, asked, local)?.reason).toBe('staleBoot');
+  const dialerHello: Hello = { ...validHello, clusterId: 1n, member: 2n, target: 1n, boot: 3 };
+  expect(checkAcceptor(hello, dialerHello, local)).toBeUndefined();
+  expect(checkAcceptor({ ...hello, boot: 3 }, dialerHello, local)?.reason).toBe('staleBoot');
   const raw = { ...hello, member: 9n };
   const withListNumber = (listNumber: number) => ({ ...local, info: localPeerInfo(1, '', listNumber) });
   expect(checkDialer({ ...raw, listNumber: 3 }, withListNumber(3))?.reason).toBe('unknownMember');
