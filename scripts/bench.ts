@@ -1,6 +1,7 @@
 /** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
 import { capacity } from './bench/capacity.ts';
 import { peak } from './bench/compare/peak.ts';
+import { roundTrips } from './bench/compare/round-trips.ts';
 import { stock } from './bench/compare/stock.ts';
 import { failover } from './bench/failover.ts';
 import { late } from './bench/late/late.ts';
@@ -14,7 +15,17 @@ import { MissingPrerequisite } from './compat/client.ts';
 import { EtcdUnavailableError } from './etcd/program.ts';
 
 const benchmarks = new Map<string, Benchmark>(
-  Object.entries({ stock, peak, late, power, failover, 'mass-expiry': massExpiry, capacity, waiters }),
+  Object.entries({
+    stock,
+    'round-trips': roundTrips,
+    peak,
+    late,
+    power,
+    failover,
+    'mass-expiry': massExpiry,
+    capacity,
+    waiters,
+  }),
 );
 
 function help(): string {

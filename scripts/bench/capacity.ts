@@ -4,8 +4,8 @@ import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { metric } from '../../cluster/launcher/member-process.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
 import { withLeasehold } from './clusters.ts';
-import { callOrThrow } from './load/calls.ts';
-import { Connection } from './load/connection.ts';
+import { callOrThrow, withConnection } from './load/calls.ts';
+import type { Connection } from './load/connection.ts';
 import { paths, requests } from './load/messages.ts';
 import { callAll } from './load/prepare.ts';
 import { type Benchmark, select } from './options.ts';
@@ -67,9 +67,4 @@ async function fill(connection: Connection, leases: number, keys: number): Promi
   };
   if (leases > 0) await callAll([connection], paths.grant, () => grant, leases);
   if (keys > 0) await callAll([connection], paths.txn, txn, Math.ceil(keys / putsPerTxn));
-}
-
-function withConnection<T>(endpoint: string, work: (connection: Connection) => Promise<T>): Promise<T> {
-  const connection = new Connection(endpoint);
-  return connection.ready.then(() => work(connection)).finally(() => connection.close());
 }

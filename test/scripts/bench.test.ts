@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { withLeasehold } from '../../scripts/bench/clusters.ts';
+import { renderChart } from '../../scripts/bench/compare/chart.ts';
 import { comparisonTable } from '../../scripts/bench/compare/figures.ts';
 import { runScenario } from '../../scripts/bench/late/scenario.ts';
 import { expireTogether } from '../../scripts/bench/mass-expiry.ts';
@@ -18,12 +19,25 @@ test('peak runs every workload without a failed request', { timeout: 120_000 }, 
   expect(stdout.match(/\| leasehold \| (?!0 )\d/g)).toHaveLength(7);
 });
 
+const round = (operations) => ({ operations, seconds: 1, msMedian: 1, msP99: 2, memberCpuSeconds: 1, memoryMib: 90 });
+
 test('a ratio is the median of the ratios of the rounds', () => {
-  const round = (operations) => ({ operations, seconds: 1, msMedian: 1, msP99: 2, memberCpuSeconds: 1 });
   const rounds = { leasehold: [200, 1_000, 4_000].map(round), etcd: [100, 2_000, 1_000].map(round) };
   expect(comparisonTable([{ name: 'put', rounds }], ['leasehold', 'etcd'])).toContain(
-    '| put | leasehold | 1,000 | 1 | 2 | 1,000 | 2 | 0.5 |',
+    '| put | leasehold | 1,000 | 1 | 2 | 1,000 | 90 | 2 | 0.5 |',
   );
+});
+
+test('the chart compares each row by its own figure, and its scale includes the losses', () => {
+  const rounds = { leasehold: [{ ...round(300), msMedian: 2 }], etcd: [round(100)] };
+  const results = ['latency', 'cpu'].map((compareBy) => ({ name: compareBy, compareBy, rounds }));
+  const idle = [
+    { target: 'leasehold', cpuPercent: 1, memoryMib: 100 },
+    { target: 'etcd', cpuPercent: 2, memoryMib: 30 },
+  ];
+  const svg = renderChart(results, idle, 'etcd');
+  expect(svg.match(/(?<=>)[\d.]+(?=<)/g)).toEqual(['0.50', '3.0', '3.0', '2.0', '0.30']);
+  expect(svg).toContain('× 0.25');
 });
 
 test('a benchmark accepts only its own flags, with valid values', () => {

@@ -54,11 +54,6 @@ export class EtcdCluster implements Target {
     this.#processes[member] = undefined;
   }
 
-  /** The process IDs of the running members. */
-  pids(): readonly { readonly pid: number }[] {
-    return this.#processes.flatMap((child) => (child?.pid === undefined ? [] : [{ pid: child.pid }]));
-  }
-
   freeze(member: number): void {
     this.#processes[member]?.kill('SIGSTOP');
   }
@@ -78,7 +73,8 @@ export class EtcdCluster implements Target {
   }
 
   #spawn(member: number): void {
-    this.#processes[member] = spawn(anyEtcd ?? 'etcd', this.#flags[member] as string[], { stdio: 'ignore' });
+    const program = process.env['BENCH_ETCD'] || anyEtcd || 'etcd';
+    this.#processes[member] = spawn(program, this.#flags[member] as string[], { stdio: 'ignore' });
   }
 
   async #waitUntilHealthy(member: number): Promise<void> {

@@ -1,5 +1,5 @@
-/** Draws the ratios as an SVG for light and dark pages: two bars per row, with etcd as 1. Pure. */
-import { type Comparison, cpuMicros, ratio as ratioOf, throughput } from './figures.ts';
+/** Draws the results as an SVG for light and dark pages. etcd is 1 on a logarithmic scale, and bars to the right favour leasehold. */
+import { type Comparison, cpuRatio, type IdleUsage, speedRatio } from './figures.ts';
 
 const width = 820;
 const labelWidth = 270;
@@ -9,36 +9,51 @@ const barHeight = 13;
 const top = 58;
 const bottom = 30;
 /** Colours that are readable on white and on black. */
-const colours = { text: '#808080', rule: '#8c8c8c', rate: '#3b82c4', cpu: '#2f9e6e' };
+const colours = { text: '#808080', rule: '#8c8c8c', speed: '#3b82c4', cpu: '#2f9e6e', memory: '#c4833b' };
 
-/** One bar for the ratio of rates, one for that of CPU per operation, on a logarithmic scale from 1/2. `etcd` is its name and version. */
-export function renderChart(rows: readonly Comparison[], etcd: string): string {
-  const series = rows.map((row) => ({
-    name: row.name,
-    ratios: { rate: ratioOf(row, throughput), cpu: 1 / ratioOf(row, cpuMicros) },
-  }));
-  const largest = Math.max(2, ...series.flatMap(({ ratios }) => [ratios.rate, ratios.cpu]));
-  const doublings = Math.ceil(Math.log2(largest)) + 1;
-  const height = top + series.length * rowHeight + bottom;
-  /** Horizontal position of a ratio. */
-  const x = (ratio: number): number => {
-    const share = (Math.log2(Math.max(0.5, ratio)) + 1) / doublings;
-    return round(labelWidth + Math.min(1, share) * barsWidth);
-  };
+interface Row {
+  readonly name: string;
+  readonly bars: readonly { readonly ratio: number; readonly colour: string }[];
+}
+
+function buildRows(results: readonly Comparison[], [ours, theirs]: readonly IdleUsage[]): readonly Row[] {
+  const rows = results.map((result) => {
+    const speed = { ratio: speedRatio(result) ?? 0, colour: colours.speed };
+    return { name: result.name, bars: [speed, { ratio: 1 / cpuRatio(result), colour: colours.cpu }] };
+  });
+  if (ours !== undefined && theirs !== undefined) {
+    const cpu = { ratio: theirs.cpuPercent / ours.cpuPercent, colour: colours.cpu };
+    const memory = { ratio: theirs.memoryMib / ours.memoryMib, colour: colours.memory };
+    rows.push({ name: 'idle member', bars: [cpu, memory] });
+  }
+  // A figure that is missing, or too small to measure, has no bar.
+  return rows.map(({ name, bars }) => ({ name, bars: bars.filter(({ ratio }) => Number.isFinite(Math.log2(ratio))) }));
+}
+
+/** `idle` is empty, or lists leasehold and then etcd. `etcd` is its name and version. */
+export function renderChart(results: readonly Comparison[], idle: readonly IdleUsage[], etcd: string): string {
+  const rows = buildRows(results, idle);
+  const powers = rows.flatMap(({ bars }) => bars.map(({ ratio }) => Math.log2(ratio)));
+  const [lowest, highest] = [Math.floor(Math.min(-1, ...powers)), Math.ceil(Math.max(1, ...powers))];
+  const height = top + rows.length * rowHeight + bottom;
+  const x = (ratio: number): number =>
+    round(labelWidth + (barsWidth * (Math.log2(ratio) - lowest)) / (highest - lowest));
   const parts: string[] = [];
-  for (let power = 0; power < doublings; power++) {
+  for (let power = lowest; power <= highest; power++) {
     const ratio = 2 ** power;
     const dash = ratio === 1 ? '' : ' stroke-dasharray="2 4" opacity="0.5"';
     parts.push(line(x(ratio), top - 8, height - bottom, dash));
     parts.push(text(x(ratio), height - bottom + 18, ratio === 1 ? etcd : `× ${ratio}`, 'middle'));
   }
-  parts.push(legend(labelWidth, colours.rate, 'throughput'));
-  parts.push(legend(labelWidth + 190, colours.cpu, 'operations per CPU second of the servers'));
-  for (const [index, { name, ratios }] of series.entries()) {
-    const y = top + index * rowHeight;
-    parts.push(text(labelWidth - 12, y + barHeight + 5, name, 'end'));
-    parts.push(bar(y, ratios.rate, colours.rate, x));
-    parts.push(bar(y + barHeight + 2, ratios.cpu, colours.cpu, x));
+  parts.push(text(labelWidth - 12, 27, 'leasehold, higher is better:', 'end'));
+  parts.push(legend(labelWidth, colours.speed, 'speed'));
+  parts.push(legend(labelWidth + 90, colours.cpu, 'CPU efficiency'));
+  if (idle.length > 0) parts.push(legend(labelWidth + 230, colours.memory, 'memory efficiency'));
+  for (const [index, { name, bars }] of rows.entries()) {
+    const middle = top + index * rowHeight + barHeight;
+    parts.push(text(labelWidth - 12, middle + 5, name, 'end'));
+    for (const [n, { ratio, colour }] of bars.entries())
+      parts.push(bar(middle + (n - bars.length / 2) * (barHeight + 2), ratio, colour, x));
   }
   const title = `<title>leasehold and ${etcd} side by side</title>`;
   const font = 'font-family="system-ui, sans-serif" font-size="13"';
@@ -50,7 +65,7 @@ export function renderChart(rows: readonly Comparison[], etcd: string): string {
 function bar(y: number, ratio: number, colour: string, x: (ratio: number) => number): string {
   const [from, to] = ratio < 1 ? [x(ratio), x(1)] : [x(1), x(ratio)];
   const rect = `<rect x="${from}" y="${y}" width="${round(Math.max(1, to - from))}" height="${barHeight}" fill="${colour}"/>`;
-  return rect + text(Math.max(to, x(1)) + 5, y + barHeight - 2, ratio.toFixed(ratio < 10 ? 1 : 0), 'start');
+  return rect + text(Math.max(to, x(1)) + 5, y + barHeight - 2, ratio.toFixed(ratio < 1 ? 2 : 1), 'start');
 }
 
 function legend(x: number, colour: string, label: string): string {

@@ -1,40 +1,76 @@
 /** Runs the same workloads on leasehold and on etcd, alternating between them. */
 import { writeFileSync } from 'node:fs';
-import { type Cluster, type Clusters, withFreshClusters } from '../clusters.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Cluster, withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
 import { type Options, select, UsageError } from '../options.ts';
+import { cpuSeconds, residentMib } from '../process-stats.ts';
 import { progress } from '../report.ts';
 import { renderChart } from './chart.ts';
-import { type Comparison, comparisonTable, type Sample } from './figures.ts';
+import { type Comparison, comparisonTable, type IdleUsage, idleTable, type Round, type Sample } from './figures.ts';
+
+export interface Workload extends Pick<Comparison, 'compareBy'> {
+  /** Overrides --rounds. */
+  readonly rounds?: number;
+  measure(cluster: Cluster): Promise<Sample>;
+}
+
+interface Suite {
+  readonly workloads: Readonly<Record<string, Workload>>;
+  /** Whether to measure the idle clusters before the workloads. */
+  readonly includesIdle?: boolean;
+  prepare?(cluster: Cluster): Promise<void>;
+}
+
+const idleSettleSeconds = 30;
+const idleSeconds = 15;
+const memoryPollMs = 250;
 
 /** Returns the results as Markdown. All workloads use the same clusters, in order. */
-export async function compare<Workload>(
-  workloads: Readonly<Record<string, Workload>>,
-  measure: (cluster: Cluster, workload: Workload) => Promise<Sample>,
-  { target, only, rounds, svg }: Options,
-): Promise<string> {
+export async function compare({ workloads, includesIdle, prepare }: Suite, options: Options): Promise<string> {
+  const { target, only, rounds, security, svg } = options;
   if (svg !== '' && target !== 'both') throw new UsageError('--svg needs --target=both');
-  const names = select(Object.keys(workloads), only);
+  const names = select([...(includesIdle ? ['idle'] : []), ...Object.keys(workloads)], only);
   const { targets, etcd } = prepareTargets(target);
-  const results: Comparison[] = [];
-  await withFreshClusters(targets, async (clusters) => {
-    for (const name of names)
-      results.push(await alternate(name, clusters, rounds, (cluster) => measure(cluster, workloads[name] as Workload)));
+  return await withFreshClusters(targets, { tls: security === 'tls' }, async (clusters) => {
+    for (const cluster of clusters) await prepare?.(cluster);
+    const idle = names.includes('idle') ? await Promise.all(clusters.map(measureIdle)) : [];
+    const results: Comparison[] = [];
+    for (const [name, workload] of Object.entries(workloads))
+      if (names.includes(name)) results.push(await alternate(name, workload, clusters, workload.rounds ?? rounds));
+    if (svg !== '') writeFileSync(svg, renderChart(results, idle, etcd));
+    const tables = idle.length > 0 ? [idleTable(idle)] : [];
+    if (results.length > 0) tables.push(comparisonTable(results, targets));
+    return tables.join('\n');
   });
-  if (svg !== '') writeFileSync(svg, renderChart(results, etcd));
-  return comparisonTable(results, targets);
+}
+
+async function measureIdle({ target, pids }: Cluster): Promise<IdleUsage> {
+  progress(`idle ${target}: ${idleSettleSeconds + idleSeconds} s`);
+  await sleep(idleSettleSeconds * 1_000);
+  const cpuBefore = cpuSeconds(pids);
+  await sleep(idleSeconds * 1_000);
+  const cpuPercent = (100 * (cpuSeconds(pids) - cpuBefore)) / idleSeconds / pids.length;
+  return { target, cpuPercent, memoryMib: Math.max(...pids.map(residentMib)) };
 }
 
 async function alternate(
   name: string,
-  clusters: Clusters,
+  workload: Workload,
+  clusters: readonly Cluster[],
   count: number,
-  measure: (cluster: Cluster) => Promise<Sample>,
 ): Promise<Comparison> {
-  const rounds = { leasehold: [] as Sample[], etcd: [] as Sample[] };
+  const rounds = { leasehold: [] as Round[], etcd: [] as Round[] };
   for (let round = 1; round <= count; round++) {
     progress(`${name}: round ${round} of ${count}`);
-    for (const [target, cluster] of clusters) rounds[target].push(await measure(cluster));
+    for (const cluster of clusters) rounds[cluster.target].push(await runRound(workload, cluster));
   }
-  return { name, rounds };
+  return { name, rounds, compareBy: workload.compareBy };
+}
+
+async function runRound(workload: Workload, cluster: Cluster): Promise<Round> {
+  const memory = cluster.pids.map(residentMib);
+  const timer = setInterval(() => memory.push(...cluster.pids.map(residentMib)), memoryPollMs);
+  const sample = await workload.measure(cluster).finally(() => clearInterval(timer));
+  return { ...sample, memoryMib: Math.max(...memory) };
 }

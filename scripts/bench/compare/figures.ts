@@ -1,4 +1,4 @@
-/** Summarizes several rounds of one workload on leasehold and etcd. */
+/** Summarizes the measurements of leasehold and etcd. */
 import { median } from '../../../src/base/quantile.ts';
 import type { Measurement } from '../load/meter.ts';
 import type { Target } from '../options.ts';
@@ -6,31 +6,69 @@ import { table } from '../report.ts';
 
 export type Sample = Pick<Measurement, 'operations' | 'seconds' | 'msMedian' | 'msP99' | 'memberCpuSeconds'>;
 
-export interface Comparison {
-  readonly name: string;
-  /** Empty for a target that was not measured. */
-  readonly rounds: Readonly<Record<Target, readonly Sample[]>>;
+export interface Round extends Sample {
+  /** The largest resident set of any member during the round. */
+  readonly memoryMib: number;
 }
 
-type Figure = (sample: Sample) => number;
+export interface Comparison {
+  readonly name: string;
+  /** Replaces throughput for a workload whose clients set the pace. */
+  readonly compareBy?: 'latency' | 'cpu' | undefined;
+  /** Empty for a target that was not measured. */
+  readonly rounds: Readonly<Record<Target, readonly Round[]>>;
+}
 
-export const throughput: Figure = ({ operations, seconds }) => operations / seconds;
-export const cpuMicros: Figure = ({ memberCpuSeconds, operations }) => (memberCpuSeconds * 1e6) / operations;
+export interface IdleUsage {
+  readonly target: Target;
+  /** The average per member, in percent of one core. */
+  readonly cpuPercent: number;
+  /** The largest resident set of any member. */
+  readonly memoryMib: number;
+}
+
+type Figure = (round: Round) => number;
+
+const throughput: Figure = ({ operations, seconds }) => operations / seconds;
+const cpuMicros: Figure = ({ memberCpuSeconds, operations }) => (memberCpuSeconds * 1e6) / operations;
+
+const columns: Readonly<Record<string, Figure>> = {
+  'Ops/s': throughput,
+  'p50 ms': ({ msMedian }) => msMedian,
+  'p99 ms': ({ msP99 }) => msP99,
+  'CPU µs/op': cpuMicros,
+  'Memory MiB': ({ memoryMib }) => memoryMib,
+};
 
 /** Leasehold's figure divided by etcd's: the median over the rounds, because the machine's speed drifts between them. */
-export function ratio({ rounds }: Comparison, figure: Figure): number {
-  return median(rounds.leasehold.map((ours, round) => figure(ours) / figure(rounds.etcd[round] as Sample)));
+function ratio({ rounds }: Comparison, figure: Figure): number {
+  return median(rounds.leasehold.map((ours, round) => figure(ours) / figure(rounds.etcd[round] as Round)));
+}
+
+/** Above 1 if leasehold is faster. Undefined if only CPU time is compared. */
+export function speedRatio(result: Comparison): number | undefined {
+  if (result.compareBy === 'cpu') return undefined;
+  return ratio(result, result.compareBy === 'latency' ? ({ msMedian }) => 1 / msMedian : throughput);
+}
+
+/** Below 1 if leasehold uses less CPU time per operation. */
+export function cpuRatio(result: Comparison): number {
+  return ratio(result, cpuMicros);
 }
 
 export function comparisonTable(results: readonly Comparison[], targets: readonly Target[]): string {
-  const figures: Figure[] = [throughput, ({ msMedian }) => msMedian, ({ msP99 }) => msP99, cpuMicros];
   const rows = results.flatMap((result) =>
     targets.map((target, index) => [
       index === 0 ? result.name : '',
       target,
-      ...figures.map((figure) => median(result.rounds[target].map(figure))),
-      ...[throughput, cpuMicros].map((figure) => (index === 0 && targets.length > 1 ? ratio(result, figure) : '')),
+      ...Object.values(columns).map((figure) => median(result.rounds[target].map(figure))),
+      ...(index === 0 && targets.length > 1 ? [speedRatio(result) ?? '', cpuRatio(result)] : ['', '']),
     ]),
   );
-  return table(['Workload', 'Server', 'Ops/s', 'p50 ms', 'p99 ms', 'CPU µs/op', 'Throughput ratio', 'CPU ratio'], rows);
+  return table(['Workload', 'Server', ...Object.keys(columns), 'Speed ratio', 'CPU ratio'], rows);
+}
+
+export function idleTable(idle: readonly IdleUsage[]): string {
+  const rows = idle.map(({ target, cpuPercent, memoryMib }) => [target, cpuPercent, memoryMib]);
+  return table(['Idle member', 'CPU %', 'Memory MiB'], rows);
 }

@@ -39,6 +39,9 @@ export const peak: Benchmark = {
       if (result.errors > 0) throw new Error(`${result.errors} requests failed: ${result.firstError}`);
       return result;
     };
-    return compare(workloads, measure, options).finally(() => generator.end());
+    const entries = Object.entries(workloads).map(
+      ([name, workload]) => [name, { measure: (cluster: Cluster) => measure(cluster, workload) }] as const,
+    );
+    return compare({ workloads: Object.fromEntries(entries) }, options).finally(() => generator.end());
   },
 };

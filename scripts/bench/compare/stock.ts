@@ -1,52 +1,103 @@
-/** Runs etcd's own `benchmark` tool, whose Go clients connect to all members. */
+/** Measures with etcd's own `benchmark` tool and Go client. Their connections are spread over all members. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { goPrograms } from '../../compat/go-module.ts';
 import type { Cluster } from '../clusters.ts';
+import { type GoLoadSpec, measureWithGo } from '../load/go-load.ts';
 import type { Benchmark } from '../options.ts';
 import { cpuSeconds } from '../process-stats.ts';
-import { compare } from './compare.ts';
+import { progress } from '../report.ts';
+import { compare, type Workload } from './compare.ts';
 import type { Sample } from './figures.ts';
 
 const tool = 'go.etcd.io/etcd/v3/tools/benchmark';
 const toolVersion = 'v3.7.3';
+const leasectl = fileURLToPath(new URL('../../../dist/bin/leasectl.js', import.meta.url));
 const timeoutMs = 300_000;
+/** The sessions' TTL of 10 s, plus the time that etcd needs to revoke them at 1,000 per second. */
+const sessionExpiryMs = 15_000;
 
-type Workload = readonly [args: string, operations: number];
+const [user, password] = ['app', 'bench'];
+const enableAuth = [
+  ['user', 'add', `root:${password}`],
+  ['user', 'grant-role', 'root', 'root'],
+  ['user', 'add', `${user}:${password}`],
+  ['role', 'add', user],
+  ['user', 'grant-role', user, user],
+  ['role', 'grant-permission', user, 'readwrite', '', '--prefix'],
+  ['auth', 'enable'],
+];
 
 const put = 'put --key-size=8 --key-space-size=100000 --val-size=256';
 const read = 'range foo --consistency=l';
 
 const workloads: Readonly<Record<string, Workload>> = {
-  'put, 1 client': [`${put} --conns=1 --clients=1 --sequential-keys`, 2_000],
-  'put, 1,000 clients': [`${put} --conns=100 --clients=1000`, 30_000],
-  'linearizable read, 1 client': [`${read} --conns=1 --clients=1`, 3_000],
-  'linearizable read, 1,000 clients': [`${read} --conns=100 --clients=1000`, 40_000],
-  'contended lock, 20 clients': ['stm --stm-locker=lock-client --keys=100 --conns=10 --clients=20', 600],
+  'put, 1 client': toolWorkload(`${put} --conns=1 --clients=1 --sequential-keys`, 2_000),
+  'put, 1,000 clients': toolWorkload(`${put} --conns=100 --clients=1000`, 30_000),
+  'linearizable read, 1 client': toolWorkload(`${read} --conns=1 --clients=1`, 3_000),
+  'linearizable read, 1,000 clients': toolWorkload(`${read} --conns=100 --clients=1000`, 40_000),
+  'contended lock, 20 clients': toolWorkload('stm --stm-locker=lock-client --keys=100 --conns=10 --clients=20', 600),
+  'lock hand-off': { measure: measureHandOff, compareBy: 'latency' },
+  '3,000 sessions': { measure: measureSessions, compareBy: 'cpu', rounds: 1 },
 };
 
 export const stock: Benchmark = {
-  summary: "throughput, latency and CPU under etcd's benchmark tool (needs Go)",
-  defaults: { target: 'both', rounds: 3, only: '', svg: '' },
-  run: (options) => compare(workloads, measure, options),
+  summary: "throughput, latency, CPU and memory with etcd's benchmark tool and Go client (needs Go)",
+  defaults: { target: 'both', security: 'none', rounds: 3, only: '', svg: '' },
+  run: (options) => compare({ workloads, prepare, includesIdle: true }, options),
 };
 
-async function measure({ endpoints, pids }: Cluster, [args, operations]: Workload): Promise<Sample> {
+/** Puts the key to read. With TLS, it also enables authentication. */
+async function prepare(cluster: Cluster): Promise<void> {
+  for (const command of [['put', 'foo', 'bar'], ...(cluster.certificate ? enableAuth : [])])
+    await promisify(execFile)(process.execPath, [leasectl, ...connectionFlags(cluster), ...command]);
+}
+
+/** The latency runs from one holder's unlock to the next holder's lock. The rate includes a hold time of 5 ms. */
+export function measureHandOff(cluster: Cluster): Promise<Sample> {
+  return runGoClient(cluster, { kind: 'handOff', clients: 6, warmSeconds: 0.5, seconds: 3 });
+}
+
+async function measureSessions(cluster: Cluster): Promise<Sample> {
+  const sample = await runGoClient(cluster, { kind: 'sessions', clients: 3_000, warmSeconds: 4, seconds: 10 });
+  // Expiring these leases must not disturb the measurement of the other server.
+  await sleep(sessionExpiryMs);
+  return sample;
+}
+
+async function runGoClient(
+  cluster: Cluster,
+  load: Pick<GoLoadSpec, 'kind' | 'clients' | 'warmSeconds' | 'seconds'>,
+): Promise<Sample> {
+  const { certificate, pids } = cluster;
+  const credentials = certificate && { ...certificate.paths, user, password };
+  const endpoints = clientUrls(cluster);
+  const result = await measureWithGo({ ...load, connections: load.clients, endpoints, pids, credentials });
+  if (result.errors > 0) reportErrors(cluster, `${result.errors}, the first with ${result.firstError}`);
+  return result;
+}
+
+function toolWorkload(args: string, operations: number): Workload {
+  return { measure: (cluster) => runTool(cluster, args, operations) };
+}
+
+async function runTool(cluster: Cluster, args: string, operations: number): Promise<Sample> {
   const folder = await goPrograms('benchmark', {
     requires: [`go.etcd.io/etcd/v3@${toolVersion}`],
     programs: { benchmark: tool },
   });
-  const body = JSON.stringify({ key: btoa('foo'), value: btoa('bar') });
-  const response = await fetch(`http://${endpoints[0]}/v3/kv/put`, { method: 'POST', body });
-  if (!response.ok) throw new Error(`cannot put the key to read: ${await response.text()}`);
-  const argv = ['--precise', `--endpoints=${endpoints.join(',')}`, ...args.split(' '), `--total=${operations}`];
-  const cpuBefore = cpuSeconds(pids);
+  const login = cluster.certificate ? [`--user=${user}:${password}`] : [];
+  const argv = ['--precise', ...connectionFlags(cluster), ...login, ...args.split(' '), `--total=${operations}`];
+  const cpuBefore = cpuSeconds(cluster.pids);
   const { stdout } = await promisify(execFile)(join(folder, 'benchmark'), argv, { timeout: timeoutMs });
+  const [, errors] = stdout.split(/Error distribution:?/);
+  if (errors !== undefined) reportErrors(cluster, errors.trim());
   const figure = (label: string): number => {
     const value = Number(new RegExp(`${label}\\s+(\\S+)`).exec(stdout)?.[1]);
-    if (Number.isNaN(value) || stdout.includes('Error distribution'))
-      throw new Error(`benchmark ${args} failed:\n${stdout}`);
+    if (Number.isNaN(value)) throw new Error(`benchmark ${args} failed:\n${stdout}`);
     return value;
   };
   return {
@@ -54,6 +105,24 @@ async function measure({ endpoints, pids }: Cluster, [args, operations]: Workloa
     seconds: operations / figure('Requests/sec:'),
     msMedian: figure('50% in') * 1_000,
     msP99: figure('99% in') * 1_000,
-    memberCpuSeconds: cpuSeconds(pids) - cpuBefore,
+    memberCpuSeconds: cpuSeconds(cluster.pids) - cpuBefore,
   };
+}
+
+/** A failed request on leasehold ends the run. Failures on etcd are only printed. */
+function reportErrors({ target }: Cluster, errors: string): void {
+  const message = `failed requests on ${target}: ${errors}`;
+  if (target === 'leasehold') throw new Error(message);
+  progress(message);
+}
+
+function clientUrls({ endpoints, certificate }: Cluster): readonly string[] {
+  return endpoints.map((endpoint) => `${certificate ? 'https' : 'http'}://${endpoint}`);
+}
+
+/** `leasectl` and `benchmark` both accept these. */
+function connectionFlags(cluster: Cluster): readonly string[] {
+  const paths = cluster.certificate?.paths;
+  const tls = paths ? [`--cacert=${paths.ca}`, `--cert=${paths.cert}`, `--key=${paths.key}`] : [];
+  return [`--endpoints=${clientUrls(cluster).join(',')}`, ...tls];
 }

@@ -1,5 +1,5 @@
 /** Individual RPCs over the load generator's connection, for benchmarks that examine each response. */
-import { Call, type Connection } from './connection.ts';
+import { Call, Connection } from './connection.ts';
 
 /** The result of a call; `message` is empty unless the code is 0. */
 export interface CallResult {
@@ -69,4 +69,9 @@ export class StreamCall extends Call {
   ended(code: number, text: string): void {
     this.#onEnd(`${code} ${text}`);
   }
+}
+
+export function withConnection<T>(endpoint: string, work: (connection: Connection) => Promise<T>): Promise<T> {
+  const connection = new Connection(endpoint);
+  return connection.ready.then(() => work(connection)).finally(() => connection.close());
 }

@@ -1,5 +1,5 @@
-// One measurement by etcd's own Go client: load <part as JSON>.
-// Reads a Part of ../part.ts and prints a Measured of ../meter.ts.
+// Runs one measurement with etcd's Go client.
+// The argument is a GoLoadSpec (../go-load.ts) and the output a Measurement (../meter.ts), both as JSON.
 package main
 
 import (
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-type part struct {
+type loadSpec struct {
 	Kind        string
 	Endpoints   []string
 	Connections int
@@ -19,13 +19,14 @@ type part struct {
 	WarmSeconds float64
 	Seconds     float64
 	Pids        []int
+	Credentials *struct{ CA, Cert, Key, User, Password string }
 }
 
 func main() {
-	var p part
-	must(json.Unmarshal([]byte(os.Args[1]), &p))
-	m := &meter{pids: p.Pids}
-	etcdLoad(p, m)
+	var spec loadSpec
+	must(json.Unmarshal([]byte(os.Args[1]), &spec))
+	m := &meter{pids: spec.Pids}
+	runLoad(spec, m)
 	must(json.NewEncoder(os.Stdout).Encode(m.result()))
 }
 

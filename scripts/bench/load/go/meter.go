@@ -1,4 +1,4 @@
-// Operations, their latencies and the members' CPU time, as ../meter.ts measures them.
+// Measures operations, their latencies and the members' CPU time, like ../meter.ts.
 package main
 
 import (
@@ -15,7 +15,7 @@ import (
 // A clock tick of /proc (USER_HZ).
 const tickSeconds = 0.01
 
-type measured struct {
+type measurement struct {
 	Operations       int     `json:"operations"`
 	Errors           int     `json:"errors"`
 	FirstError       string  `json:"firstError"`
@@ -28,20 +28,20 @@ type measured struct {
 }
 
 type meter struct {
-	pids    []int
-	lock    sync.Mutex
-	on      bool
-	began   time.Time
-	members float64
-	own     float64
-	times   []time.Duration
-	seen    measured
+	pids      []int
+	lock      sync.Mutex
+	running   bool
+	started   time.Time
+	memberCPU float64
+	ownCPU    float64
+	latencies []time.Duration
+	totals    measurement
 }
 
 func (m *meter) begin() {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	m.on, m.began, m.members, m.own = true, time.Now(), cpuSeconds(m.pids...), cpuSeconds(os.Getpid())
+	m.running, m.started, m.memberCPU, m.ownCPU = true, time.Now(), cpuSeconds(m.pids...), cpuSeconds(os.Getpid())
 }
 
 // Errors always count, even during the warm-up.
@@ -49,68 +49,68 @@ func (m *meter) done(sent time.Time, err error) {
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	if err != nil {
-		if m.seen.Errors++; m.seen.Errors == 1 {
-			m.seen.FirstError = err.Error()
+		if m.totals.Errors++; m.totals.Errors == 1 {
+			m.totals.FirstError = err.Error()
 		}
-	} else if m.on {
-		m.times = append(m.times, time.Since(sent))
+	} else if m.running {
+		m.latencies = append(m.latencies, time.Since(sent))
 	}
 }
 
 func (m *meter) end() {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	m.on = false
-	m.seen.Seconds = time.Since(m.began).Seconds()
-	m.seen.MemberCPUSeconds = cpuSeconds(m.pids...) - m.members
-	m.seen.LoadCores = (cpuSeconds(os.Getpid()) - m.own) / m.seen.Seconds
+	m.running = false
+	m.totals.Seconds = time.Since(m.started).Seconds()
+	m.totals.MemberCPUSeconds = cpuSeconds(m.pids...) - m.memberCPU
+	m.totals.LoadCores = (cpuSeconds(os.Getpid()) - m.ownCPU) / m.totals.Seconds
 }
 
-func (m *meter) result() measured {
+func (m *meter) result() measurement {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	slices.Sort(m.times)
-	if count := len(m.times); count > 0 {
-		ms := func(at int) float64 { return m.times[at].Seconds() * 1000 }
-		m.seen.Operations, m.seen.MsMedian, m.seen.MsP99, m.seen.MsMax = count, ms(count/2), ms(count*99/100), ms(count-1)
+	slices.Sort(m.latencies)
+	if count := len(m.latencies); count > 0 {
+		ms := func(index int) float64 { return m.latencies[index].Seconds() * 1000 }
+		m.totals.Operations, m.totals.MsMedian, m.totals.MsP99, m.totals.MsMax = count, ms(count/2), ms(count*99/100), ms(count-1)
 	}
-	return m.seen
+	return m.totals
 }
 
-// Warms up, then measures clients that each call again as soon as they have an answer. A call gets its client's number.
-func (m *meter) closedLoop(p part, call func(client int)) {
-	var over atomic.Bool
+// Warms up, then measures clients that each send their next request as soon as they have a response.
+func (m *meter) closedLoop(spec loadSpec, call func(client int)) {
+	var stopped atomic.Bool
 	var clients sync.WaitGroup
-	for client := range p.Clients {
+	for client := range spec.Clients {
 		clients.Go(func() {
-			for !over.Load() {
+			for !stopped.Load() {
 				call(client)
 			}
 		})
 	}
-	time.Sleep(seconds(p.WarmSeconds))
+	time.Sleep(seconds(spec.WarmSeconds))
 	m.begin()
-	time.Sleep(seconds(p.Seconds))
+	time.Sleep(seconds(spec.Seconds))
 	m.end()
-	over.Store(true)
+	stopped.Store(true)
 	clients.Wait()
 }
 
-// Makes the calls 0 to count-1, so many at once.
-func callAll(count, atOnce int, call func(n int)) {
+// Invokes call for 0 to count-1, with the given parallelism.
+func callAll(count, parallelism int, call func(n int)) {
 	var next atomic.Int64
-	var lanes sync.WaitGroup
-	for range atOnce {
-		lanes.Go(func() {
+	var workers sync.WaitGroup
+	for range parallelism {
+		workers.Go(func() {
 			for n := int(next.Add(1)) - 1; n < count; n = int(next.Add(1)) - 1 {
 				call(n)
 			}
 		})
 	}
-	lanes.Wait()
+	workers.Wait()
 }
 
-// 0 without /proc.
+// Returns the total CPU time of the processes, or 0 without /proc.
 func cpuSeconds(pids ...int) float64 {
 	ticks := 0
 	for _, pid := range pids {
