@@ -56,3 +56,12 @@ export interface NodeInitialState {
   readonly raft: RaftInitialState;
   readonly machine: StateMachine;
 }
+
+/** Well below `lessorClockStepMsMax`, so that idle time is never mistaken for a stall. */
+const tickMsMax = 100;
+
+/** Returns the longest suitable tick. Expiry does not wait for ticks, because the node sets a timer for the next deadline. */
+export function tickOptions(heartbeatMs: number): Pick<NodeOptions, 'tickMs' | 'ticksPerRaftTick'> {
+  const ticksPerRaftTick = Math.ceil(heartbeatMs / tickMsMax);
+  return { tickMs: heartbeatMs / ticksPerRaftTick, ticksPerRaftTick };
+}

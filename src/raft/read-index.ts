@@ -90,10 +90,19 @@ export function tickReadIndex(core: Core): void {
   if (++tickets.requestElapsed >= 2 * core.heartbeatTicks) sendRoundRequest(core);
 }
 
-/** Queues a follower's request on the leader. It replaces an older one whose round has not begun. */
-export function handleRoundRequest(core: Core, message: RoundRequest): void {
-  core.leadership?.pendingRequests.set(message.from, { boot: message.boot, context: message.context });
-  recordClientActivity(core, message.from);
+/**
+ * Handles a follower's request on the leader. The request itself proves that its sender was still in this term after its reads arrived. If
+ * the two members are a quorum, no round is needed. Otherwise the request is queued, and replaces an older one whose round has not begun.
+ */
+export function handleRoundRequest(core: Core, { from, boot, context }: RoundRequest): void {
+  const { leadership, id, term, commit } = core;
+  recordClientActivity(core, from);
+  const progress = leadership?.followers.get(from);
+  const isConfirmed = hasQuorum(core.configuration, (voter) => voter === id || voter === from);
+  if (progress !== undefined && isConfirmed && core.ownTermCommitted) {
+    progress.awaitedIndex = Math.max(progress.awaitedIndex, commit);
+    core.send({ type: 'roundReply', from: id, to: from, term, boot, context, index: commit });
+  } else leadership?.pendingRequests.set(from, { boot, context });
 }
 
 /** Handles the leader's response, ignoring it if it is stale. */

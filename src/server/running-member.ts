@@ -15,6 +15,7 @@ import type { Input } from '../node/input.ts';
 import { readMembership } from '../node/join.ts';
 import { Node } from '../node/node.ts';
 import type { NodeOptions } from '../node/options.ts';
+import { tickOptions } from '../node/options.ts';
 import type { MemberConfig } from '../ops/config/config.ts';
 import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -58,8 +59,6 @@ const leaderPollMs = 100;
 const totalsIntervalMs = 5_000;
 const drainMsMax = 1_000;
 const transferTimeoutMs = 2_000;
-/** Lessor ticks in a Raft tick (a heartbeat interval): expiry is checked five times as often as heartbeats are sent. */
-const ticksPerRaftTick = 5;
 
 export interface RunningMemberDeps {
   readonly config: MemberConfig;
@@ -343,8 +342,7 @@ function buildNodeOptions(
     member: identity.memberId,
     boot: identity.boot,
     isNew: identity.boot === 1 && membership.change === undefined,
-    tickMs: config.heartbeatMs / ticksPerRaftTick,
-    ticksPerRaftTick,
+    ...tickOptions(config.heartbeatMs),
     electionTicks: Math.round(config.electionMs / config.heartbeatMs),
     learnersMax: config.learnersMax,
     seed: randomBytes(8).readBigUInt64LE(),

@@ -130,14 +130,25 @@ describe('rounds', () => {
     expect(member.rounds).toEqual([{ upTo: 1, index: 7 }]);
   });
 
-  test('followers share a round, and each gets a response for its newest context', () => {
-    const member = leader();
+  test('R12: a follower that forms a quorum with the leader gets the read index without a round', () => {
+    const request = { type: 'roundRequest', from: 2n, to: 1n, term: 2, boot: 4, context: 10 } as const;
+    expect(leader().receive(request)).toEqual([{ ...request, type: 'roundReply', from: 1n, to: 2n, index: 2 }]);
+    expect(leader().receive({ ...request, term: 1 })).toEqual([]);
+    const justElected = new RaftHarness(initialState(3));
+    justElected.lead([2n, 3n]);
+    expect(justElected.receive(request)).toEqual([]);
+  });
+
+  test('among five voters, followers share a round, and each gets a response for its newest context', () => {
+    const member = new RaftHarness(initialState(5));
+    member.lead([2n, 3n, 4n, 5n]);
+    for (const id of [2n, 3n, 4n, 5n]) member.ack(id, 2);
     const request = (from: bigint, boot: number, context: number) =>
       member.raft.step({ type: 'roundRequest', from, to: 1n, term: 2, boot, context });
     request(2n, 4, 10);
     request(2n, 4, 11);
     request(3n, 5, 20);
-    member.turn();
+    expect([...member.turn(), ...member.ackHeartbeat(4n, 1)].filter(({ type }) => type === 'roundReply')).toEqual([]);
     expect(member.ackHeartbeat(2n, 1).filter(({ type }) => type === 'roundReply')).toEqual([
       { type: 'roundReply', from: 1n, to: 2n, term: 2, boot: 4, context: 11, index: 2 },
       { type: 'roundReply', from: 1n, to: 3n, term: 2, boot: 5, context: 20, index: 2 },

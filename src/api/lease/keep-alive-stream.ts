@@ -32,6 +32,7 @@ import {
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
 import type { LeaseObserver } from './common.ts';
 import { type Flushable, RenewalBatcher } from './renewal-batcher.ts';
+import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';
 
 /** A request to renew one lease, and its result. */
 export class Renewal extends ClientLeaseQuery {
@@ -44,6 +45,8 @@ export class Renewal extends ClientLeaseQuery {
   isComplete = false;
   /** The TTL in the unit of the response; 0 if the lease does not exist. */
   ttl = 0;
+  grantedMs = 0;
+  receivedMs = 0;
 
   constructor(hi: number, lo: number, header: HeaderField, source: QuerySource, permit: RenewalPermit) {
     super('keepAlive', int64From(hi, lo), source);
@@ -84,6 +87,7 @@ export function keepAliveMethod(
     admission,
     pendingMax,
     batcher: new RenewalBatcher(member),
+    delay: new RenewalDelay(member.clock),
     request,
   };
   return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
@@ -98,6 +102,7 @@ interface SharedState {
   readonly admission: Admission;
   readonly pendingMax: number;
   readonly batcher: RenewalBatcher;
+  readonly delay: RenewalDelay;
   /** Scratch state of the request being read. It is shared because, with a thousand streams, per-stream fields would miss the CPU cache. */
   readonly request: { header: HeaderField | undefined; isAuthEnabled: boolean; receivedMs: number };
 }
@@ -122,6 +127,9 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   /** How many of the pending renewals have a result. */
   #completedCount = 0;
   #unavailableReason: UnavailableReason | undefined;
+  #previous: PreviousRenewal | undefined;
+  /** The renewal that waits in `RenewalDelay`. */
+  #delayed: Renewal | undefined;
   #flushScheduled = false;
   #halfClosed = false;
   #closed = false;
@@ -194,11 +202,26 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     const { member, request } = this.#shared;
     member.leaseCallers.recordRenewal(hi, lo, this.#caller, request.receivedMs);
     const renewal = new Renewal(hi, lo, request.header as HeaderField, this, (this.#permit as RenewalPermit).use());
+    renewal.receivedMs = request.receivedMs;
     // There is usually only one, and pushing onto an empty array would allocate 17 slots.
     if (this.#pending.length === 0) this.#pending = [renewal];
     else this.#pending.push(renewal);
     if (request.isAuthEnabled) this.#authorize(renewal);
-    else this.#shared.batcher.submit(renewal, this.#ctx);
+    else this.#submit(renewal);
+  }
+
+  #submit(renewal: Renewal): void {
+    // The renewals of a stream reach the node in order.
+    this.#submitDelayed();
+    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, renewal.receivedMs)) {
+      this.#delayed = renewal;
+      this.#shared.delay.add(() => this.#submitDelayed());
+    } else this.#shared.batcher.submit(renewal, this.#ctx);
+  }
+
+  #submitDelayed(): void {
+    if (this.#delayed !== undefined) this.#shared.batcher.submit(this.#delayed, this.#ctx);
+    this.#delayed = undefined;
   }
 
   /** A user may renew a lease only if it may write all attached keys. The check takes several steps only for thousands of keys. */
@@ -207,7 +230,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     const onChecked = (denial: Denial | undefined): void => {
       if (this.#closed || denial !== undefined) renewal.permit.finish(false);
       if (this.#closed) return;
-      if (denial === undefined) this.#shared.batcher.submit(renewal, this.#ctx);
+      if (denial === undefined) this.#submit(renewal);
       else this.#outgoing.fail(rpcError(toAuthError(denial)));
     };
     const first = check.next();
@@ -223,7 +246,11 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;
     else {
       renewal.isComplete = true;
-      if (reply.type === 'alive') renewal.ttl = this.#shared.format.convertTtl(reply.grantedMs);
+      if (reply.type === 'alive') {
+        renewal.grantedMs = reply.grantedMs;
+        renewal.ttl = this.#shared.format.convertTtl(reply.grantedMs);
+        this.#previous = renewal;
+      }
       this.#completedCount++;
     }
     if (this.#flushScheduled) return;

@@ -2,10 +2,8 @@
  * The member's metrics registry. It uses etcd's names where they exist, so that etcd's dashboards and alerts work. Components report events
  * to counters and histograms; gauges read the member's state at each scrape.
  */
-import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
-import { countOpenFiles } from '../../platform/proc.ts';
+import { Counter, Gauge, Registry } from 'prom-client';
 import type { SlowRequestLog } from '../log/slow-requests.ts';
-import { openFilesMax } from '../open-files.ts';
 import { etcdClusterVersion, etcdVersion } from '../version.ts';
 import { AccessMetrics } from './access.ts';
 import { lagBuckets, powersOfTwo, ratioBuckets } from './buckets.ts';
@@ -15,6 +13,7 @@ import { DiskMetrics } from './disk.ts';
 import { EtcdCounters } from './etcd-counters.ts';
 import { HealthMetrics } from './health.ts';
 import { PeerMetrics } from './peers.ts';
+import { observeProcess } from './process.ts';
 import { renderMetrics } from './render.ts';
 import { type RpcMeter, RpcMetrics } from './rpc.ts';
 
@@ -123,7 +122,7 @@ export class Metrics {
     this.#constant('etcd_cluster_version', 'The etcd cluster version that this member reports.', {
       cluster_version: clusterVersion,
     });
-    if (options.processMetrics === true) this.#observeProcess();
+    if (options.processMetrics === true) observeProcess(this.registry);
   }
 
   /** The counters of a method, with all series starting at zero. */
@@ -267,29 +266,6 @@ export class Metrics {
   /** Renders the body of /metrics, with its content type. */
   async page(): Promise<{ readonly type: string; readonly text: string }> {
     return { type: this.registry.contentType, text: await renderMetrics(this.registry) };
-  }
-
-  #observeProcess(): void {
-    collectDefaultMetrics({ register: this.registry });
-    const gauge = (name: string, help: string, read: () => number | undefined): void => {
-      new Gauge({
-        name,
-        help,
-        registers: [this.registry],
-        collect() {
-          const value = read();
-          if (value !== undefined) this.set(value);
-        },
-      });
-    };
-    // prom-client's own gauge lists every descriptor to count them.
-    if (this.registry.getSingleMetric('process_open_fds') !== undefined) {
-      this.registry.removeSingleMetric('process_open_fds');
-      gauge('process_open_fds', 'Number of open file descriptors.', countOpenFiles);
-    }
-    // etcd exports these in addition to the standard process metrics.
-    gauge('os_fd_used', 'Open file descriptors.', countOpenFiles);
-    gauge('os_fd_limit', 'Limit on open file descriptors.', openFilesMax);
   }
 
   #counter(name: string, help: string): CounterSeries {

@@ -159,6 +159,13 @@ export const raftMutants: readonly Mutant[] = [
     searches: ['raft', 'sim:usual'],
   },
   {
+    id: 'M11b',
+    what: 'a leader confirms the read of a follower without a round, although the two are not a quorum',
+    edits: [edit(readIndex, 'progress !== undefined && isConfirmed &&', 'progress !== undefined &&')],
+    caughtBy: ['R12'],
+    searches: ['raft'],
+  },
+  {
     id: 'M12',
     what: 'a leader serves linearizable reads without a quorum round',
     edits: [

@@ -37,6 +37,8 @@ const queriesMax = 20_000;
 
 export class RoundChecks {
   readonly #raftChecks: RaftChecks;
+  /** The highest index committed on any member when a follower sent a request, by its term and identity. */
+  readonly #committedAtRequest = new Map<string, Index>();
   readonly #rounds = new Map<MemberId, Rounds>();
 
   constructor(raftChecks: RaftChecks) {
@@ -89,6 +91,11 @@ export class RoundChecks {
     if (message.type === 'append' || message.type === 'heartbeat') {
       const rounds = this.#at(id, message.term);
       if (message.round > rounds.newest) rounds.newest = message.round;
+    } else if (message.type === 'roundRequest') {
+      this.#committedAtRequest.set(
+        `${message.term} ${id}/${message.boot}/${message.context}`,
+        this.#raftChecks.committed,
+      );
     } else if (message.type === 'roundReply' && raft !== undefined) this.#checkRoundReply(message, id, raft);
   }
 
@@ -122,11 +129,18 @@ export class RoundChecks {
     // Duplicates get one reply, so check against the first, which has the weakest requirement.
     const arrival = rounds.queries.get(`round ${to}/${boot}/${context}`)?.[0];
     if (arrival === undefined) fail(`leader ${id} replies to a request that ${to} never sent`);
-    if (index < arrival.committed)
-      fail(`leader ${id} returns read index ${index}, but ${arrival.committed} was committed before the request`);
+    // A follower that forms a quorum with the leader confirms the term by its request, as of the time it was sent.
+    const pairIsQuorum = this.#refresh(id, raft)
+      .configurations.slice(Math.max(0, arrival.configurations - 1))
+      .some((configuration) => hasQuorum(configuration, (voter) => voter === id || voter === to));
+    const atRequest = pairIsQuorum ? this.#committedAtRequest.get(`${term} ${to}/${boot}/${context}`) : undefined;
+    const committed = atRequest ?? arrival.committed;
+    if (index < committed)
+      fail(`leader ${id} returns read index ${index}, but ${committed} was committed before the request`);
     if (raft.termAt(index) !== undefined && raft.termAt(index) !== term)
       fail(`leader ${id} returns read index ${index}, which is not from its term ${term}`);
-    if (!this.covers(arrival, id, raft)) fail(`leader ${id} replies to ${to} without a later quorum round`);
+    if (atRequest === undefined && !this.covers(arrival, id, raft))
+      fail(`leader ${id} replies to ${to} without a later quorum round`);
   }
 
   #recordQuery(id: MemberId, key: string, raft: Raft): void {
