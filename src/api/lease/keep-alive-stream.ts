@@ -213,7 +213,8 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   #submit(renewal: Renewal): void {
     // The renewals of a stream reach the node in order.
     this.#submitDelayed();
-    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, renewal.receivedMs)) {
+    // Use the current time, because the renewal may have become urgent while it waited for admission.
+    if (this.#pending.length === 1 && isPeriodic(this.#previous, renewal.id, this.#shared.member.clock.nowMs())) {
       this.#delayed = renewal;
       this.#shared.delay.add(() => this.#submitDelayed());
     } else this.#shared.batcher.submit(renewal, this.#ctx);
