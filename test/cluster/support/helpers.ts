@@ -11,7 +11,6 @@ import { fileURLToPath } from 'node:url';
 import * as grpc from '@grpc/grpc-js';
 import type { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { fetchState, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
-import { retry as insist } from '../../../cluster/launcher/poll.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes, WireClient } from '../../api/wire-client.ts';
@@ -243,5 +242,3 @@ export async function settledDigests(cluster: ProcessCluster, limitMs = 60_000):
     await pause(50);
   }
 }
-
-export { insist };
