@@ -5,6 +5,7 @@
  */
 
 import type { Account } from '../../base/shared-limit.ts';
+import { BdpPings } from './bdp-pings.ts';
 import { ControlFrames } from './control-frames.ts';
 import { FloodGuard } from './flood-guard.ts';
 import { FrameReader, type FrameSink, readUint31, readUint32 } from './frame-reader.ts';
@@ -35,6 +36,7 @@ export class Connection implements FrameSink, StreamsHost {
   readonly #reader = new FrameReader(this);
   readonly #blocks = new HeaderBlocks();
   readonly #control = new ControlFrames();
+  readonly #bdpPings = new BdpPings(this.#control);
   readonly #floodGuard = new FloodGuard();
   readonly #streams: Streams;
   #settingsReceived = false;
@@ -99,7 +101,7 @@ export class Connection implements FrameSink, StreamsHost {
     const before = out.length;
     const more = this.#streams.queue.write(out);
     if (out.length > before) this.#floodGuard.recordProgress();
-    return more;
+    return this.#bdpPings.recordSent(out.length) || more;
   }
 
   /** Sends a PING. `alive` is false until it is acknowledged. */
@@ -252,6 +254,7 @@ export class Connection implements FrameSink, StreamsHost {
     if (to - from !== 8) throw frameSizeError();
     this.#floodGuard.countIdleFrame();
     if ((frameFlags & flags.ack) === 0) {
+      if (this.#bdpPings.tryDefer(bytes, from)) return;
       this.#control.pingAck(bytes, from);
       this.#host.scheduleSend();
     } else if (!this.#control.isShutdownAck(bytes, from)) this.alive = true;

@@ -1,0 +1,45 @@
+/**
+ * grpc-go estimates the bandwidth-delay product (BDP) with a PING that it sends on receiving data, unless one is outstanding. For small
+ * responses this doubles the packets and wake-ups. So the acknowledgement is deferred until enough data has been sent for the estimate
+ * to matter (decision 0055). grpc-go has no timeout for this PING, and checks liveness with another one.
+ */
+import type { ControlFrames } from './control-frames.ts';
+
+const bdpPayload = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
+/** A quarter of the initial flow-control window. grpc-go enlarges a window only after a sample of two thirds of it. */
+const sampleBytesMin = 16 * 1024;
+
+export class BdpPings {
+  readonly #control: ControlFrames;
+  #isDeferred = false;
+  /** Bytes sent since the last acknowledgement. */
+  #sentBytes = 0;
+
+  constructor(control: ControlFrames) {
+    this.#control = control;
+  }
+
+  /** Returns true if the PING is deferred. Otherwise the caller acknowledges it, after a deferred one that this call has released. */
+  tryDefer(bytes: Uint8Array, from: number): boolean {
+    if (this.#isDeferred) this.#release();
+    else if (bdpPayload.every((byte, index) => byte === bytes[from + index])) {
+      if (this.#sentBytes < sampleBytesMin) this.#isDeferred = true;
+      else this.#sentBytes = 0;
+    }
+    return this.#isDeferred;
+  }
+
+  /** Counts output. Returns true if that has queued the acknowledgement. */
+  recordSent(bytes: number): boolean {
+    this.#sentBytes += bytes;
+    if (!this.#isDeferred || this.#sentBytes < sampleBytesMin) return false;
+    this.#release();
+    return true;
+  }
+
+  #release(): void {
+    this.#isDeferred = false;
+    this.#sentBytes = 0;
+    this.#control.pingAck(bdpPayload, 0);
+  }
+}
