@@ -17,13 +17,13 @@ export interface PreviousRenewal {
 }
 
 /**
- * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between a tenth and two fifths of the TTL have passed
+ * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL have passed
  * since the previous one. It then still reaches the leader before the checkpoint at half the TTL.
  */
 export function isPeriodic(previous: PreviousRenewal | undefined, id: LeaseId, nowMs: number): boolean {
   if (previous?.id !== id || previous.grantedMs < ttlMsMin) return false;
   const elapsed = (nowMs - previous.receivedMs) / previous.grantedMs;
-  return elapsed >= 0.1 && elapsed <= 0.4;
+  return elapsed >= 0.1 && elapsed <= 0.45;
 }
 
 export class RenewalDelay {
