@@ -71,9 +71,11 @@ export class Applier {
 
   /**
    * Hashes the keys that were loaded without hashing, until the turn's time is used up. Takes one step if the host does not measure time.
+   * Returns whether keys remain.
    */
-  hashDeferredKeys(host: Pick<Ports, 'turnIsLong'>): void {
-    while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return;
+  hashDeferredKeys(host: Pick<Ports, 'turnIsLong'>): boolean {
+    while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return true;
+    return false;
   }
 
   /** Counts a step towards JIT warm-up. Only steps that yield count, because short entries run little of the same code. */

@@ -54,6 +54,9 @@ import { ClientRequests } from './requests/client-requests.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
 import { getNodeStatus, type NodeStatus } from './status.ts';
 
+/** The interval between slices of deferred key hashing (decision 0046). */
+const hashIntervalMs = 20;
+
 export class Node {
   readonly options: NodeOptions;
   readonly raft: Raft;
@@ -77,6 +80,7 @@ export class Node {
   readonly queue = new InputQueue();
   #isTurnRequested = false;
   #ticks = 0;
+  #nextHashMs = Number.POSITIVE_INFINITY;
 
   constructor(options: NodeOptions, restored: NodeInitialState, ports: Ports) {
     this.options = options;
@@ -162,6 +166,7 @@ export class Node {
     this.#isTurnRequested = false;
     this.#router.resume(nowMs);
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
+    if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
@@ -246,10 +251,12 @@ export class Node {
     )
       this.#wake();
     else this.#leaderTasks.scheduleWake(this.#ports);
+    if (Number.isFinite(this.#nextHashMs)) this.#ports.wakeIn(this.#nextHashMs - nowMs);
   }
 
-  /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
+  /** Whether applying entries may have unblocked proposals, leader tasks or further entries, or has changed a freeze. */
   #hasUnblockedWork(): boolean {
+    if (this.#clock.hasFreezeChanged(this.#machine.scalars.get('frozenMs'))) return true;
     const waiting = this.#clients.proposals.unsent().length + this.#forwards.queued().length;
     return waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
   }
@@ -331,8 +338,12 @@ export class Node {
     }
   }
 
+  #hashDeferredKeys(nowMs: number): void {
+    this.#nextHashMs = this.#applier.hashDeferredKeys(this.#ports) ? nowMs + hashIntervalMs : Number.POSITIVE_INFINITY;
+  }
+
   #tick(nowMs: number): void {
-    this.#applier.hashDeferredKeys(this.#ports);
+    this.#hashDeferredKeys(nowMs);
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();

@@ -124,10 +124,11 @@ export class TimingWheel {
   }
 
   /**
-   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined if there is none,
-   * or after scanning `scanMax` postponed slots. Call it right after `advance` has returned true for the current time.
+   * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined if there is none.
+   * After scanning `scanMax` postponed slots, it returns a time that is at most `lateMsMax` too late. Call it right after `advance` has
+   * returned true for the current time.
    */
-  nextDue(untilMs: number, scanMax: number): number | undefined {
+  nextDue(untilMs: number, scanMax: number, lateMsMax = 0): number | undefined {
     let scanned = 0;
     for (let ms = this.#cursor; ms <= untilMs; ms++) {
       if (ms % BUCKETS === 0 && this.#cascadesAt(ms)) return ms;
@@ -138,7 +139,7 @@ export class TimingWheel {
       const head = ms % BUCKETS;
       for (let node = this.#next.get(head); node !== head; node = this.#next.get(node)) {
         if (this.#dueMs.get(node - SENTINELS) <= ms) return ms;
-        if (++scanned === scanMax) return undefined;
+        if (++scanned === scanMax) return Math.min(untilMs, ms + lateMsMax);
       }
     }
     return undefined;

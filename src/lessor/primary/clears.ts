@@ -18,6 +18,8 @@ export class ClearBatcher {
   /** Commands in the log that are not yet applied, oldest first; the first `#committed` are known to be committed. */
   readonly #proposed: { readonly command: Clear; readonly index: Index }[] = [];
   #committed = 0;
+  /** Whether the last `decide` could not propose everything, so that an immediate retry would be useless. */
+  #isThrottled = false;
 
   constructor(table: LeaseTable, decisions: PendingDecisions) {
     this.#table = table;
@@ -27,6 +29,11 @@ export class ClearBatcher {
   /** Commands decided and not yet applied. */
   get commandsInFlight(): number {
     return this.#inFlight;
+  }
+
+  /** Whether `decide` should be called again without delay. */
+  get hasRequests(): boolean {
+    return this.#requested.size > 0 && !this.#isThrottled;
   }
 
   /** Requests a clear for a lease whose checkpoint blocks a renewal. */
@@ -63,6 +70,7 @@ export class ClearBatcher {
   }
 
   onProposalDropped(): void {
+    this.#isThrottled = true;
     this.#inFlight--;
   }
 
@@ -83,6 +91,7 @@ export class ClearBatcher {
       }
       if (leases.length >= limits.leasesPerCommandMax) leases = [];
     }
+    this.#isThrottled = this.#requested.size > 0;
     return commands;
   }
 }

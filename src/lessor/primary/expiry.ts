@@ -12,6 +12,9 @@ import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
+/** How late a lease may expire if too many renewed leases precede it in the wheel to search them all. */
+const lateMsMax = 20;
+
 /** The deadlines of one term. */
 export class Expiry {
   readonly #table: LeaseTable;
@@ -36,7 +39,7 @@ export class Expiry {
 
   /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. */
   nextDueMs(untilMs: number): number | undefined {
-    return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax);
+    return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax, lateMsMax);
   }
 
   /** Deadline of a tracked lease; 0 without one. */

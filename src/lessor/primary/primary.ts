@@ -308,12 +308,14 @@ export class Primary<Key> {
     return this.#leaderState?.hasPendingWork ?? false;
   }
 
-  /**
-   * Returns the next deadline up to `untilMs`, or undefined if a short search finds none. The node sets a timer for it; otherwise the lease
-   * expires at the next tick.
-   */
+  /** Whether a renewal waits for a clear that the next `decide` can propose. */
+  get hasClearRequests(): boolean {
+    return this.#leaderState?.clears.hasRequests ?? false;
+  }
+
+  /** Returns the time, up to `untilMs`, at which `decide` should be called next. The node sets a timer for it. */
   nextDueMs(untilMs: number): number | undefined {
-    return this.#leaderState?.expiry.nextDueMs(untilMs);
+    return this.#leaderState?.nextDueMs(this.#dueMs, untilMs);
   }
 
   // ── expiry and checkpoints ──

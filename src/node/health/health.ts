@@ -44,6 +44,8 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  /** How much of a late interval's delay is taken off the next one. */
+  readonly #carryMsMax: number;
   readonly #diskSlowness: SlownessDetector;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
@@ -57,6 +59,9 @@ export class Health {
     this.#ports = ports;
     this.#clock = clock;
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
+    // Unless an interval is a whole number of ticks, it ends up to a tick late.
+    const isWholeTicks = (options.electionTicks * options.ticksPerRaftTick) % reportsPerTimeout === 0;
+    this.#carryMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeaderDetector(raft, ports, this.#timeoutMs);
@@ -81,7 +86,7 @@ export class Health {
     if (hostMs < this.#intervalEndMs) return;
     // Ticks are not counted, because a busy host delivers fewer. A pause of any length ends only one interval.
     const intervalMs = this.#timeoutMs / reportsPerTimeout;
-    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - intervalMs / 4) + intervalMs;
+    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - this.#carryMsMax) + intervalMs;
     this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
     const { isIdle } = this.disk;

@@ -59,6 +59,8 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 
 /** The minimum interval between repeats of all checkpoints, however often followers rejoin. */
 const repeatIntervalMs = 1_000;
+/** The interval between turns while the expiry clock catches up. It gains nothing between the last turn and the next stall (L4). */
+const catchUpIntervalMs = 20;
 /** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
 
@@ -156,13 +158,15 @@ export class LeaderTasks {
     return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
   }
 
-  /** Schedules a turn before the next tick if a lease or a compaction sweep becomes due. */
+  /** Schedules a turn before the next tick if the primary, the expiry clock or a compaction sweep needs one. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    const { dueMs: nowMs } = this.#clock;
+    const { dueMs: nowMs, leaseMs } = this.#clock;
+    if (this.primary.hasClearRequests) ports.wakeIn(0);
     const dueMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
     if (dueMs !== undefined) ports.wakeIn(Math.max(0, dueMs - nowMs));
     const sweepMs = this.#sweepScheduler.dueInMs(this.#clock.nowMs);
     if (sweepMs !== undefined) ports.wakeIn(sweepMs);
+    if (nowMs < leaseMs && !this.#isFrozen()) ports.wakeIn(catchUpIntervalMs);
   }
 
   /**

@@ -95,7 +95,7 @@ test('a budget of moves splits the work without losing or reordering anything', 
   expect(out).toEqual(Array.from({ length: 1000 }, (_, slot) => slot));
 });
 
-test('nextDue finds the next deadline only within its scan limit', () => {
+test('nextDue is exact within its scan limit, and late by a bounded time beyond it', () => {
   const wheel = new TimingWheel(0);
   for (let slot = 0; slot < 10; slot++) wheel.set(slot, 10 + slot);
   wheel.advance(5, 1e9);
@@ -103,7 +103,8 @@ test('nextDue finds the next deadline only within its scan limit', () => {
   expect(wheel.nextDue(25, 64)).toBe(10);
   for (let slot = 0; slot < 5; slot++) wheel.postpone(slot, 5_000);
   expect(wheel.nextDue(25, 64)).toBe(15);
-  expect(wheel.nextDue(25, 5)).toBeUndefined();
+  expect(wheel.nextDue(100, 5, 20)).toBe(34);
+  expect(wheel.nextDue(25, 5, 20)).toBe(25);
   for (let slot = 5; slot < 10; slot++) wheel.remove(slot);
   // The cascade at 256 counts only if its bucket is occupied.
   expect(wheel.nextDue(300, 64)).toBeUndefined();
