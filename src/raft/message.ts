@@ -70,13 +70,13 @@ export interface HeartbeatReply extends Envelope {
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow';
 }
-/** Requests a quorum round that begins after this message arrives (MsgReadIndex). `context` is unique within the sender's `boot`. */
+/** Requests a read index for reads that arrived before it was sent (MsgReadIndex). `context` is unique within the sender's `boot`. */
 export interface RoundRequest extends Envelope {
   readonly type: 'roundRequest';
   readonly boot: number;
   readonly context: number;
 }
-/** A quorum confirmed a round that began after the request with this `boot` and `context` arrived; `index` was committed at its start. */
+/** A quorum was still in the leader's term when the request with this `boot` and `context` was sent. `index` is the read index. */
 export interface RoundReply extends Envelope {
   readonly type: 'roundReply';
   readonly boot: number;

@@ -189,7 +189,7 @@ export class Raft {
   }
 
   /**
-   * Requests a quorum round that begins after this call. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no
+   * Requests a quorum's confirmation of the leader. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no
    * leader is known. Tickets increase within a boot.
    */
   readIndex(): number | undefined {

@@ -139,6 +139,17 @@ describe('rounds', () => {
     expect(justElected.receive(request)).toEqual([]);
   });
 
+  test('R12: the request of a learner needs a round', () => {
+    const configuration = { voters: [1n, 2n, 3n], learners: [4n] };
+    const member = new RaftHarness(initialState(3, [], { configuration, base: { index: 1, term: 1 }, entries: [] }));
+    member.lead([2n, 3n]);
+    member.ack(2n, 2);
+    member.receive({ type: 'roundRequest', from: 4n, to: 1n, term: 2, boot: 1, context: 1 });
+    expect(member.lastTo(4n, 'roundReply')).toBeUndefined();
+    member.ackHeartbeat(2n, 1);
+    expect(member.lastTo(4n, 'roundReply')?.index).toBe(2);
+  });
+
   test('among five voters, followers share a round, and each gets a response for its newest context', () => {
     const member = new RaftHarness(initialState(5));
     member.lead([2n, 3n, 4n, 5n]);
