@@ -181,7 +181,7 @@ export const snapshotFrameBytesMax = 256 * 1024;
 export const clearCommandsInFlightMax = 64;
 /** Slots that one turn moves or examines in a timing wheel; the next turn follows at once and continues. */
 export const leaseMovesPerTurnMax = 20_000;
-/** Slots examined in one search for the next deadline; a longer search is left to the tick. */
+/** Slots examined in one search for the next deadline. */
 export const deadlineScanSlotsMax = 64;
 
 /** Pending keep-alives per stream before the server stops reading from it. */

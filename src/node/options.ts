@@ -57,8 +57,8 @@ export interface NodeInitialState {
   readonly machine: StateMachine;
 }
 
-/** Well below `lessorClockStepMsMax`, so that idle time is never mistaken for a stall. */
-const tickMsMax = 100;
+/** Bounds how stale the node's clock is between turns. Shorter ticks cost CPU time on an idle member. */
+const tickMsMax = 50;
 
 /** Returns the longest suitable tick. Expiry does not wait for ticks, because the node sets a timer for the next deadline. */
 export function tickOptions(heartbeatMs: number): Pick<NodeOptions, 'tickMs' | 'ticksPerRaftTick'> {

@@ -5,6 +5,7 @@ import { rpcError } from '../api/wire/errors.ts';
 import { Prng } from '../base/prng.ts';
 import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
+import { tickOptions } from '../node/options.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
 import { computeMemberId, initialMembership } from '../raft/confchange/bootstrap.ts';
@@ -67,8 +68,7 @@ const clusterToken = 'test-cluster';
 /** The defaults of real members. */
 const heartbeatMs = 100;
 const electionMs = 1_000;
-const ticksPerRaftTick = 5;
-const tickMs = heartbeatMs / ticksPerRaftTick;
+const { tickMs, ticksPerRaftTick } = tickOptions(heartbeatMs);
 /** Kept small, so that a member that was down for a while needs a snapshot. */
 const logTrailingEntriesMax = 500;
 const quotaBytes = 512 * 1024 * 1024;
