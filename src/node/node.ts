@@ -254,9 +254,8 @@ export class Node {
     if (Number.isFinite(this.#nextHashMs)) this.#ports.wakeIn(this.#nextHashMs - nowMs);
   }
 
-  /** Whether applying entries may have unblocked proposals, leader tasks or further entries, or has changed a freeze. */
+  /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
   #hasUnblockedWork(): boolean {
-    if (this.#clock.hasFreezeChanged(this.#machine.scalars.get('frozenMs'))) return true;
     const waiting = this.#clients.proposals.unsent().length + this.#forwards.queued().length;
     return waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
   }

@@ -62,11 +62,6 @@ export class CheckpointScheduler {
     return this.#wheel.dueCount;
   }
 
-  /** The earliest time of the next batch. */
-  get nextBatchMs(): number {
-    return this.#decidedMs + checkpointEveryMs;
-  }
-
   /** When the lease's next checkpoint is due, or 0 if none is scheduled. */
   dueMsOf(slot: number): number {
     return this.#wheel.dueAt(slot);

@@ -72,11 +72,6 @@ export class LessorClock {
     return this.#hostMs - this.#nowMs;
   }
 
-  /** Whether `frozenMs` differs from the value at the last `advance`. */
-  hasFreezeChanged(frozenMs: number): boolean {
-    return frozenMs !== this.#freezeRemainingMs;
-  }
-
   /** The remaining duration of the freeze, or 0 if there is none or it is due to end. */
   get frozenLeftMs(): number {
     return Math.max(0, this.#freezeRemainingMs - (this.#hostMs - this.#freezeUpdatedAtMs));

@@ -62,15 +62,6 @@ export class LeaderState {
     return this.promoting || this.expiry.isBehind || this.checkpoints.isBehind;
   }
 
-  /** Returns the first time up to `untilMs` at which a deadline passes, or overdue expiries or checkpoints may proceed. */
-  nextDueMs(nowMs: number, untilMs: number): number | undefined {
-    const { expiry, checkpoints } = this;
-    let dueMs = expiry.nextDueMs(untilMs) ?? Number.POSITIVE_INFINITY;
-    if (this.#graceEndMs > nowMs && expiry.backlog > 0) dueMs = Math.min(dueMs, this.#graceEndMs);
-    if (checkpoints.nextBatchMs > nowMs && checkpoints.backlog > 0) dueMs = Math.min(dueMs, checkpoints.nextBatchMs);
-    return dueMs <= untilMs ? dueMs : undefined;
-  }
-
   /** Sets the deadlines of the next slice of leases, reading each TTL at `nowMs` (L3). Returns true when all leases have one. */
   continuePromotion(nowMs: number): boolean {
     const end = Math.min(this.#slicesEnd, this.#sliceStart + promotionSliceLeasesMax);

@@ -313,9 +313,9 @@ export class Primary<Key> {
     return this.#leaderState?.clears.hasRequests ?? false;
   }
 
-  /** Returns the time, up to `untilMs`, at which `decide` should be called next. The node sets a timer for it. */
+  /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. The node sets a timer for it. */
   nextDueMs(untilMs: number): number | undefined {
-    return this.#leaderState?.nextDueMs(this.#dueMs, untilMs);
+    return this.#leaderState?.expiry.nextDueMs(untilMs);
   }
 
   // ── expiry and checkpoints ──
