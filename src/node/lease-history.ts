@@ -40,6 +40,8 @@ export type Incident =
 export class LeaseHistory {
   /** The host time of the last turn. */
   nowMs = 0;
+  /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
+  monoMs: number | undefined;
   /** Entries up to here may have been applied long ago, in an earlier boot. */
   #replayedTo: Index | undefined;
   readonly #ids = new RecentIds(revocationsMax);

@@ -164,6 +164,7 @@ export class Node {
     const renewalsWait = busy || this.queue.hasBlocked;
     const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
+    this.leaseHistory.monoMs = monoMs;
     this.#router.resume(nowMs);
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
     if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);

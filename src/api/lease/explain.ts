@@ -140,7 +140,9 @@ function describeRenewals(
   const nowMs = member.clock.nowMs();
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
   const revokedMs =
-    revocation === undefined ? Number.POSITIVE_INFINITY : nowMs - (member.leaseHistory.nowMs - revocation.atMs);
+    revocation === undefined
+      ? Number.POSITIVE_INFINITY
+      : (member.leaseHistory.monoMs ?? nowMs) - (member.leaseHistory.nowMs - revocation.atMs);
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
   const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
   const renewal =

@@ -133,7 +133,7 @@ export class LostLeases {
     if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
     return {
       revocation,
-      revokedMs: this.#clock.nowMs() - (this.#leaseHistory.nowMs - revocation.atMs),
+      revokedMs: (this.#leaseHistory.monoMs ?? this.#clock.nowMs()) - (this.#leaseHistory.nowMs - revocation.atMs),
       renewal,
       probe,
     };
