@@ -163,7 +163,7 @@ export class RunningMember {
       fetchReport: (id) => peerPort.peers.fetchStatus(id),
     });
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
-    this.#every(200, createLostLeaseLog(this.#member, log.child('lease')));
+    this.#loop.every(200, createLostLeaseLog(this.#member, log.child('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
     this.#logins = new Logins(this.#member, { ...config, tokenKeys: deps.credentials.tokenKeys });
     this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
@@ -221,7 +221,7 @@ export class RunningMember {
       this.#every(this.space.intervalMs, () => void this.space.measure());
       const leaderLog = new LeaderLog(this.#node.raft, this.#nodeMetrics, log, this.#membershipTracker, peerPort.peers);
       const healthLog = new HealthLog(log.child('health'), this.#member);
-      this.#every(leaderPollMs, () => {
+      this.#loop.every(leaderPollMs, () => {
         leaderLog.poll();
         healthLog.update(performance.now());
       });

@@ -20,6 +20,8 @@ export class TurnLoop {
   readonly #fatal: (error: Error) => void;
   readonly #pauseMs: (node: Node, startMs: number) => number;
   #node: Node | undefined;
+  #ticks = 0;
+  readonly #periodicTasks: { readonly periodTicks: number; readonly task: () => void }[] = [];
   #scheduled = false;
   /** For the upcoming turn: the number of polls, the time of the first, and the queue length at the last. */
   #polls = 0;
@@ -51,8 +53,19 @@ export class TurnLoop {
 
   start(node: Node): void {
     this.#node = node;
-    this.#ticker = setInterval(() => node.enqueue({ type: 'tick' }), this.#tickMs);
+    this.#ticker = setInterval(() => this.#tick(node), this.#tickMs);
     if (this.#scheduled) setImmediate(this.#turn);
+  }
+
+  /** Runs `task` between turns, about every `periodMs`. It shares the tick's timer, which saves an idle member a wake-up. */
+  every(periodMs: number, task: () => void): void {
+    this.#periodicTasks.push({ periodTicks: Math.max(1, Math.round(periodMs / this.#tickMs)), task });
+  }
+
+  #tick(node: Node): void {
+    node.enqueue({ type: 'tick' });
+    this.#ticks++;
+    for (const { periodTicks, task } of this.#periodicTasks) if (this.#ticks % periodTicks === 0) task();
   }
 
   /** Schedules a turn. */
