@@ -22,7 +22,7 @@ export function compileWithCache(file: string): Script {
   const cachedData = readCache(path, source);
   if (cachedData !== undefined) {
     const script = compile({ cachedData });
-    // The next start recreates the cache. Compiling again here would return the same, partly compiled script.
+    // The next start recreates the cache. It cannot be recreated now: V8 would reuse the lazily compiled script that it holds in memory.
     if (script.cachedDataRejected === true) remove(path);
     return script;
   }

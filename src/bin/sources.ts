@@ -36,9 +36,13 @@ export function installSourceMap(file: string): void {
   };
 }
 
-/** Whether a stream is reading the stack. Node's streams do so for every error, such as a failed write, but never print it. */
+/**
+ * Whether a stream is reading the stack. Node's streams do so for every error, such as a failed write, but never print it, so it is not
+ * worth loading the source map.
+ */
 function isReadByStream(): boolean {
-  // A nested trace uses V8's default format. Above the reader are this file's frames and one of Node's.
+  // A trace taken inside `prepareStackTrace` has V8's default format. It lists this file's frames, one in node:internal/errors, and then
+  // the code that read `stack`.
   const frames = (new Error().stack ?? '').split('\n');
   const reader = frames[frames.findIndex((frame) => frame.includes('node:internal/errors')) + 1];
   return reader?.includes('node:internal/streams/') === true;

@@ -1,6 +1,6 @@
 /**
- * Implements the node's I/O ports with real files, LevelDB and sockets. Results return to the node as an `Input`. The first disk error
- * exits the process before anything more is acknowledged (S4).
+ * The production implementation of `Ports`, the node's I/O interface, with real files, LevelDB and sockets. Results return to the node as
+ * an `Input`. The first disk error exits the process before anything more is acknowledged (S4).
  */
 import { snapshotRetryMs } from '../base/limits.ts';
 import type { Input } from '../node/input.ts';
@@ -113,7 +113,7 @@ async function streamSnapshot({ self, repair, peers, log }: HostPortsOptions, to
   }
 }
 
-/** Receives snapshots from a leader: stages and verifies them, then offers them to the node. */
+/** Receives snapshots from a leader: writes them to a staging directory and verifies them, then offers them to the node. */
 export function createSnapshotReceiver(
   getStorage: () => MemberStorage | undefined,
   log: Logger,

@@ -13,7 +13,10 @@ import { growthBytes } from '../state/quota.ts';
 
 /** The backend is far behind when this many bytes are waiting to be written to it. */
 export const backlogBytesMax = 16 * 1024 * 1024;
-/** Bytes released at a time. A write appears in the backlog only once it is applied, and a turn copies each batch several times. */
+/**
+ * Bytes released at a time. A write counts toward the backlog only once it is applied, so releasing all at once would overshoot the limit.
+ * It would also block the node loop, which copies each batch several times.
+ */
 export const batchBytes = 256 * 1024;
 const pollIntervalMs = 1;
 

@@ -207,7 +207,10 @@ export class LocalMember implements Member {
     return this.#node.status().frozenLeftMs;
   }
 
-  /** Waits until the caller's deadline, as long as the sweep makes progress. */
+  /**
+   * Waits until the versions compacted at `revision` are physically removed (swept). This may outlast the server's request timeout, up to
+   * the caller's deadline, as long as the removal makes progress.
+   */
   async waitForSweep(revision: number, context: RequestContext): Promise<void> {
     const deadlineMs = this.clock.nowMs() + (context.timeoutMs ?? Number.POSITIVE_INFINITY);
     for (;;) {
@@ -258,7 +261,7 @@ export class LocalMember implements Member {
     };
   }
 
-  /** A corrupt member cannot apply its own alarm, so it is added here. */
+  /** A corrupt member has stopped applying entries, including the one that raises its own alarm, so that alarm is added here. */
   #alarms(): readonly RaisedAlarm[] {
     const { machine, options } = this.#node;
     const raised = machine.alarms.list();
@@ -301,7 +304,7 @@ export class LocalMember implements Member {
     return this.#maintenance.snapshot(this.#timeoutMs(context));
   }
 
-  /** `waitedMs` counts against the caller's deadline only. */
+  /** `waitedMs`, the time spent in `LargeWriteThrottle`, counts against the caller's deadline but not the server's timeout. */
   #timeoutMs(context: RequestContext, waitedMs = 0): number {
     return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#requestTimeoutMs);
   }

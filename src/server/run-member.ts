@@ -1,5 +1,6 @@
 /**
  * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once the state is loaded.
+ * This folder connects the deterministic `Node` to real disks, sockets and timers. Ids such as S4 refer to docs/internals/invariants.md.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { MemberConfig } from '../ops/config/config.ts';
@@ -85,7 +86,8 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
   const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
   const self =
     stored === undefined ? await bootstrap(config, credentials, log, stop) : restartingMember(config, stored);
-  // Node compiles its socket modules on first use, so yield between the following steps.
+  // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event loop is never
+  // blocked for long.
   await nextIteration();
   // 2. Check ports before creating files, so that a port conflict leaves nothing behind.
   const peerPort = await openPeerPort(config, self, credentials.peerAcceptor, log.child('peer'));
@@ -93,7 +95,8 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
     await checkClientPorts(config);
     await nextIteration();
     stop.throwIfAborted();
-    // 3. With an empty directory, query the peers first. A member that they know must not return without its data, or create any.
+    // 3. With an empty directory, query the peers first. If they have seen this member before, it has lost its votes and acknowledged
+    // entries, and must not start under the same ID.
     if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
     // 4. Lock the directory.
     const lock = await lockDataDir(paths);
@@ -106,7 +109,7 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
       }
       await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
-      // 5. Load the identity, boot counter, backend and WAL.
+      // 5. Count this start (boot) in the IDENTITY file, and load the backend and the WAL.
       const member = await loadMember({ ...options, peerPort, credentials }, self, stop);
       started.abort();
       return await member.run(stop);
@@ -118,7 +121,10 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
   }
 }
 
-/** This is a separate function so that no variable of a suspended async function retains the loaded state. */
+/**
+ * This is a separate function so that no variable of a suspended async function retains the loaded state, which must be freed when a
+ * snapshot replaces it.
+ */
 async function loadMember(
   options: Omit<RunningMemberDeps, 'booted'>,
   self: NewMember | RestartingMember,
@@ -156,7 +162,7 @@ async function loadMember(
   return member;
 }
 
-/** Discovery announces this member, so ports are checked first. */
+/** Determines a new member's identity. Discovery registers it permanently, so a port conflict must be found before that. */
 async function bootstrap(
   config: MemberConfig,
   credentials: ServerCredentials,

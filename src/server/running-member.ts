@@ -155,6 +155,7 @@ export class RunningMember {
       maintenance: new BackendMaintenance(
         this.#node,
         { ...booted, integrity: this.#integrity },
+        // The backend's component name in the log is "image".
         log.child('image'),
         (work) => metrics.disk.defragmenting(work),
       ),
@@ -211,7 +212,8 @@ export class RunningMember {
     this.#loop.start(this.#node);
     try {
       const { config, log, peerPort, booted, credentials } = this.#deps;
-      // Yield between these steps: cold code is slow, and the first measurement collects the garbage left by the load.
+      // The node is already running, so yield to it between these slow steps. Their code is not optimized yet, and `space.measure` may
+      // trigger a full garbage collection.
       await prepareListeners(this.#portOptions);
       this.#listeners.push(...createListeners(config, this.#portOptions, credentials.clientAcceptor));
       await nextIteration();
@@ -372,6 +374,7 @@ function createApplyObserver(
   };
 }
 
+/** A freeze suspends lease expiry. A `freeze` command starts or lifts it, and a `frozen` command records its remaining time. */
 function logFreeze(command: AppliedCommand['command'], log: Logger): void {
   if (command.type === 'frozen' && command.leftMs === 0) log.info('lease expiry resumed: the freeze timed out');
   if (command.type !== 'freeze') return;

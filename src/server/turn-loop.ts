@@ -1,8 +1,9 @@
 /**
- * Drives the node from the event loop. libuv's poll phase collects input, and the check phase processes all of it in one turn. Clients that
- * get responses in the same turn send their next requests microseconds apart, so a turn is delayed by up to a millisecond while each poll
- * brings more input (decision 0026). `CatchUpThrottle` may add pauses. There is one timer for ticks and one for the next deadline, never
- * one per lease. An exception in the node is fatal.
+ * Drives the node from the event loop. A turn is one call of `Node.turn`, which handles the queued input as a batch. libuv's poll phase
+ * collects input, and the check phase processes all of it in one turn. Clients that get responses in the same turn send their next requests
+ * microseconds apart, so a turn is delayed by up to a millisecond while each poll brings more input, and those requests share one WAL write
+ * (decision 0026). `CatchUpThrottle` may add pauses. There is one timer for ticks and one for the next deadline, never one per lease. An
+ * exception in the node is fatal.
  */
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
@@ -10,8 +11,8 @@ import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
 /**
- * Extra polls only delay a single client. After this many turns in which they brought no input, a turn with one input skips them, except
- * once every this many turns.
+ * With only one client, extra polls add latency and bring no input. After N such turns in a row, a turn with one input skips them. Every
+ * Nth turn still polls, to notice further clients.
  */
 export const emptyPollsMax = 16;
 

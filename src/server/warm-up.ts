@@ -10,7 +10,7 @@ const stepIntervalMs = 10;
 /** A step is postponed at most this many times while the event loop is busy. */
 export const postponementsMax = 20;
 const busyUtilization = 1 / 2;
-/** After this long, a slow startup has dispatched its work to the loader threads. */
+/** A startup that takes this long is waiting for the threads that load the backend, so the main thread has time to spare. */
 const longStartMs = 500;
 
 /** Shared between callers, so that only one step runs per event loop iteration. */

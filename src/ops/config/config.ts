@@ -59,10 +59,10 @@ export interface MemberConfig extends Addresses {
   readonly streamsMax: number;
   readonly requestTimeoutMs: number;
   readonly watchProgressMs: number;
-  /** Thresholds above which a turn of the node or a unary call is logged as slow. */
+  /** Thresholds above which one iteration of the node loop (a turn) or a unary RPC is logged as slow. */
   readonly slowTurnMs: number;
   readonly slowRequestMs: number;
-  /** 0 if the data directory is not scrubbed periodically. */
+  /** Interval of background checks for damaged data files; 0 disables them. */
   readonly scrubIntervalMs: number;
   /** Whether /v3/ is served. */
   readonly jsonGateway: boolean;
@@ -193,7 +193,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     electionMs,
     quotaBytes: numbers.quota(),
     autoCompaction: readAutoCompaction((flag) => values.text(flag)),
-    // The same duration as in etcd.
+    // As in etcd, a peer counts as healthy after five seconds of being connected.
     steadyMs: readBoolean(values, 'strict-reconfig-check') ? 5_000 : 0,
     learnersMax: numbers.inRange('max-learners', 1, 1_000),
     txnOpsMax: numbers.atMost('max-txn-ops', 100_000),

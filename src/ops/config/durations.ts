@@ -20,13 +20,13 @@ export function readWatchProgressInterval(flagText: FlagText): number {
   return Math.max(watchProgressMsMin, readDuration(flagText, flag, dayMs) ?? watchProgressMsDefault);
 }
 
-/** 0 turns periodic scrubbing off. */
+/** 0 turns off the periodic check for damaged data files. */
 export function readScrubInterval(flagText: FlagText): number {
   const flag = 'scrub-interval';
   return parseDurationMs(flagText(flag)) === 0 ? 0 : (readDuration(flagText, flag, 21 * dayMs) ?? dayMs);
 }
 
-/** Thresholds above which a turn of the node loop or an RPC is logged as slow. */
+/** Thresholds above which one iteration of the node loop (a turn) or an RPC is logged as slow. */
 export function readSlowThresholds(flagText: FlagText): {
   readonly slowTurnMs: number;
   readonly slowRequestMs: number;

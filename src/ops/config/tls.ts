@@ -94,7 +94,8 @@ function readTls(
   const outgoing = side === peerSide ? keyPairFiles(values, 'peer-client-') : undefined;
   const access = readAccess(values, side);
   const usesSrv = side === peerSide && values.text('discovery-srv') !== '' && listenUrls.some(({ secure }) => secure);
-  // etcd then requires the domain in every certificate, which members do not check.
+  // DNS can name any host as a member. Without a CA file, etcd guards against this by requiring the discovery domain in each peer
+  // certificate. We lack that check, so we require a CA file.
   if (usesSrv && access.caFile === undefined)
     throw new ConfigError(
       'discovery-srv',

@@ -19,8 +19,8 @@ export type GapFormatter = (lines: number, reason: string) => string;
 
 /** Output to this process's stderr or stdout. */
 export function standardOutput(name: 'stderr' | 'stdout', formatGap: GapFormatter): LogOutput {
-  // Accessing the stream makes a full pipe return an error instead of blocking. The listener keeps errors of other writers from ending the
-  // process.
+  // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The listener keeps errors of
+  // other writers from ending the process.
   process[name].on('error', () => {});
   return new LogOutput(name === 'stdout' ? 1 : 2, formatGap);
 }
@@ -51,7 +51,7 @@ export class LogOutput {
     if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#drop('the reader is stalled');
     this.#buffered.push(line);
     this.#bufferedBytes += line.length;
-    // A pending batch has a timer of its own.
+    // A pending batch is in flight or has a retry timer. Either one sends this line afterwards.
     if (this.#batch.length === 0) this.#send();
   }
 
@@ -60,7 +60,7 @@ export class LogOutput {
     const endMs = performance.now() + flushMsMax;
     if (this.#writingSinceMs !== undefined) {
       if (performance.now() - this.#writingSinceMs > hangingMs) return;
-      // The write finishes on its own thread; its callback cannot run meanwhile.
+      // An asynchronous write is in flight, and its callback cannot run while we block. Give its thread time, and assume that it succeeded.
       sleep(10);
       // The write may have failed, in which case a partial line still needs its newline.
       const endedMidLine = this.#endsMidLine;

@@ -3,7 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { diskBuckets, powersOfTwo } from './buckets.ts';
 import { createHistogram, type HistogramSeries } from './collectors.ts';
 
-/** The state of scrubbing and self-repair. */
+/** The state of scrubbing (background checks of the data files) and of their repair from memory. */
 export interface IntegrityStats {
   readonly isDamaged: boolean;
   readonly repairs: number;
@@ -44,7 +44,7 @@ export class DiskMetrics {
   constructor(registry: Registry) {
     const latency = (name: string, help: string, buckets = diskBuckets): HistogramSeries =>
       createHistogram(registry, name, help, buckets);
-    // A WAL write includes its sync.
+    // We time a WAL write and its fsync together, so both of etcd's histograms get the same value.
     this.#walLatency = [
       latency('etcd_disk_wal_fsync_duration_seconds', 'Latency of a WAL write, including its sync.'),
       latency('etcd_disk_wal_write_duration_seconds', 'Latency of a WAL write, including its sync.'),

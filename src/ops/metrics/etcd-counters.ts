@@ -40,7 +40,10 @@ export class EtcdCounters {
     this.#unhealthy = counter('etcd_server_health_failures', 'Failed health checks.');
   }
 
-  /** Counts the operations of an applied command. A large transaction is counted asynchronously. */
+  /**
+   * Counts the operations of an applied command. A large transaction is counted asynchronously. A `sweep` command removes a batch of
+   * compacted key versions.
+   */
   applied(type: Command['type'], result: Result): void {
     if (type === 'sweep' && result.type === 'done') this.#swept.add(result.touched);
     if (result.type === 'done' || result.type === 'grant') return;

@@ -42,18 +42,18 @@ export interface NodeStats {
   readonly eventsSent: number;
   readonly leases: number;
   readonly leaseKeys: number;
-  /** Leases due but not yet removed; 0 unless this member is the primary. */
+  /** Leases due but not yet removed; 0 unless this member is the primary lessor. */
   readonly expiryBacklog: number;
   /** Total time that this process was suspended. */
   readonly stalledMs: number;
-  /** How long the leases have been frozen; 0 if they are not. */
+  /** How long lease expiry has been suspended by `leasectl lease freeze`; 0 if it is not. */
   readonly frozenForMs: number;
-  /** Counts of turns longer than --warning-apply-duration, and of heartbeats sent late as the leader. */
+  /** Counts of node loop iterations (turns) longer than --warning-apply-duration, and of heartbeats sent late as the leader. */
   readonly slowTurns: number;
   readonly lateHeartbeats: number;
   /** True while this member needs a snapshot to catch up. */
   readonly needsSnapshot: boolean;
-  /** Old-space use after the last full collection, and its limit. */
+  /** V8's current heap use, and its limit. */
   readonly heapUsedBytes: number;
   readonly heapLimitBytes: number;
   /** At the recent growth rate; infinite while nothing grows. */
@@ -143,7 +143,7 @@ export class Metrics {
     this.#renewed.add(count);
   }
 
-  /** Records a renewal that reached the primary with `remainingMs` of the lease's `grantedMs` left. */
+  /** Records a renewal that reached the primary lessor with `remainingMs` of the lease's `grantedMs` left. */
   keepAliveMargin(remainingMs: number, grantedMs: number): void {
     this.#margin.observe(remainingMs / 1000);
     this.#marginRatio.observe(remainingMs / grantedMs);

@@ -1,4 +1,7 @@
-/** Renders the Prometheus text format as prom-client does, but in steps, because the whole page takes about 15 ms. */
+/**
+ * Renders the Prometheus text format as prom-client does, but in several event loop iterations (steps), because the whole page would block
+ * for about 15 ms.
+ */
 import { Registry } from 'prom-client';
 import { stepsMsMax } from '../../base/steps.ts';
 import { CounterVec, HistogramVec, register } from './collectors.ts';
@@ -7,7 +10,10 @@ import { CounterVec, HistogramVec, register } from './collectors.ts';
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;
-/** Node's metrics are slow to collect at first. The event loop lag is read without yielding, because another scrape would reset it. */
+/**
+ * Node's metrics are slow to collect at first, so rendering may yield after them too. The event loop lag gauges are excluded: they share
+ * one measurement, which a concurrent scrape would reset.
+ */
 const slowNames = /^nodejs_(?!eventloop_lag)/;
 /** `# HELP` and `# TYPE`. */
 const headerLines = /^[^\n]*\n[^\n]*/;

@@ -52,7 +52,7 @@ export class RpcMetrics {
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
   readonly #slowRequestLog: SlowRequestLog | undefined;
-  /** Cached, because startup creates the meters in steps before the listeners need them. */
+  /** Creating all meters at once would block the event loop, so `prepareListeners` fills this cache gradually at startup. */
   readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: Registry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {

@@ -1,6 +1,7 @@
 /**
- * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. Only a learner
- * may start with an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again (R13).
+ * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. An added
+ * member is a learner at first, and the leader promotes it automatically unless it was added as a learner. Only a learner may start with an
+ * empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again (R13).
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { oldestDataFormat } from '../../base/data-format.ts';
@@ -75,6 +76,7 @@ export async function waitUntilAdded(
   node: Pick<Node, 'machine'>,
   isStopping: () => boolean,
 ): Promise<void> {
+  // A cluster's first membership has no `change`, so this member did not join later.
   if (membership.change === undefined || needsSnapshot) return;
   const self = identity.memberId;
   let promotionWaitMs = 0;

@@ -35,7 +35,7 @@ export interface NewMember extends MemberKey {
 export interface RestartingMember extends MemberKey {
   readonly fresh: false;
   readonly dataFormat: number;
-  /** Undefined if it is stored only in the backend and the WAL. */
+  /** Undefined if neither the MEMBERS file nor the flags provide it. It is then known only once the backend and the WAL are loaded. */
   readonly membership: Membership | undefined;
 }
 

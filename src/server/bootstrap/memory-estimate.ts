@@ -41,6 +41,7 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
   };
   if (await backend.level.readTables((all) => visitRecords(all, (piece) => unpackRecords([piece]).every(add))))
     return bytes;
+  // The table files could not be read directly, so start over with a scan.
   bytes = 0;
   for await (const chunk of backend.scan()) chunk.forEach(add);
   return bytes;
@@ -68,6 +69,7 @@ export function loaderThreadCount(
   availableBytes = availableMemory(),
 ): number {
   let count = Math.min(cores - 1, threadsMax, Math.floor(backendBytes / backendBytesPerThread));
+  // From this size the main thread only coordinates, which frees its core for another worker.
   if (count > 0 && backendBytes >= workersOnlyBytesMin) count++;
   while (count > 0 && !fitsInMemory(backendBytes + count * threadBytes, availableBytes)) count--;
   return count;

@@ -1,6 +1,8 @@
 /**
  * Moves the revision to the Unix time in microseconds before a member opens its client ports: at the first start of a restored cluster, and
- * with --bump-revision-on-start. All restored members propose the bump, and only the first proposal takes effect. Invariants: S8.
+ * with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock
+ * advances faster than any cluster writes, so it exceeds them all. All restored members propose the bump, and only the first proposal takes
+ * effect. Invariants: S8.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';
@@ -10,7 +12,7 @@ import type { LocalMember } from '../local-member.ts';
 
 const attemptTimeoutMs = 2_000;
 const retryMs = 100;
-/** Another member's bump may be this far ahead of our clock without indicating a wrong clock. */
+/** A revision ahead of our clock suggests that the clock is wrong. This much is tolerated, as another member's clock may have set it. */
 const clockSkewUsMax = 5_000_000;
 
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;

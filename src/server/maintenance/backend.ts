@@ -33,7 +33,10 @@ export class BackendMaintenance {
   #caughtUp = false;
   #defragmentation: Promise<void> | undefined;
 
-  /** Call before the first turn of `node`. `timed` records the duration of a defragmentation. */
+  /**
+   * Call before `node` starts running, so that its indexes are still those from the disk. `timed` records the duration of a
+   * defragmentation.
+   */
   constructor(node: Node, deps: MaintenanceDeps, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
     this.#node = node;
     this.#deps = deps;
@@ -101,7 +104,7 @@ export class BackendMaintenance {
   /** Returns whether all unused space was freed. */
   async #compactOrRepair(): Promise<boolean> {
     const { storage, integrity } = this.#deps;
-    // Files that a scrub is reading are deleted only when it ends.
+    // A scrub (a background check for damage) keeps obsolete files from being deleted until it ends, so speed it up.
     void integrity.scrubber.finishPass();
     const { current } = storage;
     try {

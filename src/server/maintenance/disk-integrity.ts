@@ -1,4 +1,7 @@
-/** Connects scrubbing and self-repair to a running member: its state, its peers, its metrics and its shutdown. */
+/**
+ * Connects scrubbing (checking the data files for damage) and self-repair (rewriting them from memory) to a running member: its state, its
+ * peers, its metrics and its shutdown.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fetchPeerReport } from '../../api/cluster/look.ts';
@@ -78,7 +81,7 @@ export class DiskIntegrity {
     let reported: Promise<void> | undefined;
     await this.repair.waitUntilSafe(async () => {
       if (member.isRemoved || member.suspendReason !== undefined) return true;
-      // Makes each peer verify its files before it counts as healthy.
+      // A peer may have undetected damage too. This makes each peer scrub its files, and report an error until it has finished.
       reported ??= this.#options.peers.reportDiskDamage();
       await reported;
       return this.#hasHealthyPeer(member);

@@ -113,7 +113,7 @@ export class SelfRepair {
       this.#loggedAtMs = performance.now();
       this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
     }
-    // Only attempts that have written data are expensive.
+    // Only attempts that have written data are expensive, so only they back off.
     this.#retryMs = this.#disk.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);
     this.#timer = setTimeout(() => void this.attempt(), this.#retryMs).unref();
   }

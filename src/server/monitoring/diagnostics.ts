@@ -1,4 +1,7 @@
-/** Logs a problem that the node has detected, its automatic reaction, and what the operator should do. */
+/**
+ * Logs a problem that the node has detected, its automatic reaction, and what the operator should do. A digest is a hash of a member's
+ * whole state, which members compare at the same log index.
+ */
 import { unreachable } from '../../base/assert.ts';
 import type { Diagnostic } from '../../node/ports.ts';
 import type { Logger } from '../../ops/log/logger.ts';

@@ -34,7 +34,10 @@ export class GrowthForecast {
   /** Threshold of the last warning. */
   #warnedThresholdMs = Number.POSITIVE_INFINITY;
 
-  /** `retentionMs` is the minimum age at which history is compacted, or 0 if unknown. */
+  /**
+   * `retentionMs` is the minimum age at which history is compacted, or 0 if unknown. The size grows until the first compaction even under a
+   * steady load, so forecasts wait for several such periods.
+   */
   constructor(retentionMs = 0) {
     this.#historyMsMin = Math.max(historyMsMin, 5 * retentionMs);
   }

@@ -1,4 +1,7 @@
-/** Detects low memory, and triggers garbage collection after the state has released buffers. */
+/**
+ * Detects low memory, and triggers garbage collection after the state has released buffers. Key versions live in large off-heap buffers
+ * (`Blocks`), whose memory is freed only when V8 collects them.
+ */
 import { requestGc } from '../../base/gc.ts';
 import { memoryReserve } from '../../ops/memory.ts';
 import { availableMemory, memoryLimit } from '../../platform/memory.ts';

@@ -1,6 +1,6 @@
 /**
- * Counts slow turns of the node loop, and heartbeats that are late because the leader was paused or starved of CPU. Logs each kind with
- * etcd's message, at most once every ten seconds.
+ * Counts slow iterations (turns) of the node loop, and heartbeats that are late because the leader was paused or starved of CPU. Logs each
+ * kind with etcd's message, at most once every ten seconds.
  */
 import type { Logger } from '../../ops/log/logger.ts';
 

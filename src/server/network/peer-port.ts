@@ -1,6 +1,7 @@
 /**
  * The member's peer port. It opens first, so that members with empty data directories can query each other. Raft traffic starts only once
- * the boot counter is on disk.
+ * this boot (run of the process) is recorded on disk, as a counter and a random boot token. Peers remember both, and so detect a member
+ * that restarts from an old copy of its data (see `KnownBoots`).
  */
 import { sharedDataFormat } from '../../base/data-format.ts';
 import type { Input } from '../../node/input.ts';
@@ -24,11 +25,13 @@ import { groupByAddress, type Listener, listenAt } from './listen.ts';
 export interface PeerPortHost {
   readonly storage: MemberStorage;
   readonly knownBoots: KnownBoots;
-  /** See `PeersOptions.fresh`. */
+  /** Whether this member has just bootstrapped, and has committed nothing beyond the initial configuration. */
   readonly fresh: () => boolean;
-  /** As in `PeersOptions`. */
+  /** The encoded member list, for a member that asks to join. */
   readonly membersForJoiner: () => Promise<Uint8Array | undefined>;
+  /** The version of the member list, which rises with each change. */
   readonly listNumber: () => number;
+  /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
   enqueue(input: Input): void;
   /** Called when this member was removed from its cluster. */
@@ -62,7 +65,8 @@ export async function openPeerPort(
     peers: peerAddresses(config, self),
     tls: acceptor,
     getAddresses: (members, listNumber) => {
-      // A joining member applies old member lists first, which may lack the leader.
+      // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at startup until it has
+      // caught up.
       const isOlder = listNumber < membershipVersion(bootMembership);
       const ids = new Set(members.map(({ id }) => id));
       const more = isOlder ? (bootMembership?.members ?? []).filter(({ id }) => !ids.has(id)) : [];
