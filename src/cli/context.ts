@@ -11,7 +11,7 @@ import { parseInt64 } from './output/go-format.ts';
 import type { Output, Sink } from './output/output.ts';
 import type { Style } from './output/style.ts';
 
-/** Everything that a command may use. */
+/** Everything that a command may use. `createContext` in leasectl.ts implements it. */
 export interface Context {
   readonly args: readonly string[];
   /** The part of `args` after `--`. */
@@ -59,7 +59,7 @@ export interface CommandGroup {
   readonly commands: readonly Command[];
 }
 
-/** When a call may be retried; see `CallPlan`. */
+/** When a request may be retried: `read` and `repeatable` always, `once` only if it cannot have been applied. See `CallPlan`. */
 export type RetryPlan = CallPlan['kind'] | CallPlan;
 
 type OutputKind = 'responses' | 'rows' | 'anything';
@@ -75,7 +75,7 @@ export interface Command {
   /** Example command lines without `leasectl`, each with a description after a `#`. */
   readonly examples?: readonly string[];
   readonly flags: readonly Flag[];
-  /** The kind of output, which limits the supported formats. The default is `responses`. */
+  /** The kind of output. `responses`, the default, rules out `-w table`, and `rows` rules out `-w protobuf`. */
   readonly prints?: OutputKind | ((values: FlagValues) => OutputKind);
   /** The name cannot be abbreviated, so that abbreviations of etcdctl's commands stay unambiguous. */
   readonly noAbbreviation?: true;

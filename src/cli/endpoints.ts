@@ -78,7 +78,7 @@ export function clientOptions(
   };
 }
 
-/** Returns the token, or else the user and password. Prompts for a missing password. */
+/** Returns the auth token (a JWT) if one is given, or else the user and password. Prompts for a missing password. */
 export async function resolveCredentials(
   { user, password, token }: { readonly user: string; readonly password: string; readonly token: string },
   promptSecret: (prompt: string) => Promise<string>,

@@ -25,7 +25,7 @@ import { Output, type Sink } from './output/output.ts';
 import { createStyle, type Style } from './output/style.ts';
 import { loadTlsOptions, printReason, withCertificateErrors } from './tls.ts';
 
-/** The process environment in which leasectl runs. */
+/** The process environment in which leasectl runs. programs/leasectl.ts supplies the real one, and tests supply their own. */
 export interface Host {
   readonly env: Environment;
   readonly sink: Sink;
@@ -134,7 +134,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     return found.length === 0 ? parseEndpoints(values) : found;
   };
   const openClient = async (endpoints: readonly string[], security?: SecurityOptions): Promise<Client> => {
-    // Reject an unsupported output format before any request is sent.
+    // This getter throws for an unsupported output format, which must happen before any request is sent.
     void context.output;
     const options = clientOptions(
       values,

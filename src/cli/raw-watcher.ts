@@ -26,8 +26,8 @@ export class RawWatcher implements Subscriber {
   #wake = (): void => {};
 
   /**
-   * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they let an idle watcher
-   * resume after a compaction.
+   * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they advance the revision
+   * from which an idle watcher resumes. Without them, that revision could be compacted by the time it reconnects.
    */
   constructor(streams: WatchStreamPool, createRequest: CreateRequest) {
     this.#streams = streams;

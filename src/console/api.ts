@@ -1,4 +1,7 @@
-/** The console's client for the JSON API. The auth token is kept in memory only. */
+/**
+ * The console's client for the JSON API. The auth token is kept in memory only. Paths under `/v3` are etcd's. Those under `/v1` are
+ * leasehold's own (proto/leasehold/v1): `look` returns the status of every member, and `soonest` the leases that expire next.
+ */
 import { currentOrigin } from './failover.ts';
 
 /** A failed request. `status` is the HTTP status, or 0 if there was no response. */
@@ -33,6 +36,7 @@ export interface Report extends Totals {
   readonly applied_index?: string;
   readonly size_bytes?: string;
   readonly errors?: readonly string[];
+  /** The time for which lease expiry remains suspended by `leasectl lease freeze`. */
   readonly frozen_left_ms?: string;
   readonly problems?: readonly { readonly member: string; readonly kind: string }[];
   readonly longest_pause_ms?: string;

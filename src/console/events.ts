@@ -2,7 +2,7 @@
 import type { ClusterStatus, LogLine } from './api.ts';
 import { memberName } from './format.ts';
 
-/** Why a lease ended. `deleted` means that its last key was deleted. */
+/** Why a lease ended. `deleted` applies to a lease that a transaction created, which ends when its last key is deleted. */
 export type Cause = 'expired' | 'revoked' | 'deleted';
 
 export interface ClusterEvent {

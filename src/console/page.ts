@@ -41,7 +41,10 @@ let ownMemberId: string | undefined;
 let lastPollTime: string | undefined;
 let paused = false;
 const history = new RateHistory();
-/** Expired leases that have no event yet, because the members' counters may lag behind the lease table. */
+/**
+ * Expired leases that have no event yet. An event is created when the members' expiry counters rise, which may be a poll or two after the
+ * lease has left the table.
+ */
 let pendingExpiries: readonly RemovedLease[] = [];
 const pendingMsMax = 3_000;
 
@@ -125,7 +128,7 @@ function showFailover({ header, members }: ClusterStatus): void {
     setText(errorBanner, `${ownName()} is not responding. Showing data from ${memberName(queried)}.`);
 }
 
-/** Updates the freeze banner and its countdown. */
+/** Updates the banner that is shown during a freeze, in which an operator has suspended lease expiry. */
 function showFreeze({ members }: ClusterStatus): void {
   const remainingMs = Math.max(0, ...members.map(({ report }) => Number(report?.frozen_left_ms ?? 0)));
   const banner = byId('frozen');

@@ -44,7 +44,7 @@ const causes: Readonly<Record<string, Cause>> = {
   DELETED: 'deleted',
   EMPTIED: 'deleted',
 };
-/** A member explains an expired lease only after probing its client. The polling loop must not wait for that. */
+/** A member pings the client of an expired lease before it explains the lease, which can take seconds. Polling must not wait for that. */
 const causeTimeoutMs = 500;
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
@@ -158,7 +158,7 @@ async function replay(create_request: object, tracker: HolderTracker): Promise<b
     if (response.compact_revision !== undefined) return toBigInt(response.compact_revision);
     if (response.canceled === true) throw new Error(response.cancel_reason);
     if (response.created === true) continue;
-    // A member responds to a progress request only after it has sent all pending events.
+    // This is the progress response. A member sends it only after all pending events, so the history is complete.
     if (response.events === undefined) return 0n;
     for (const [at, { type, kv }] of response.events.entries())
       tracker.apply({

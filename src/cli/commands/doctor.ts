@@ -84,7 +84,10 @@ async function examineMember(
   }
 }
 
-/** Queries the member directly, because its peers may be unable to reach it. */
+/**
+ * Fetches a member's health report with leasehold's `Cluster/Look` RPC. Any member can relay the others' reports, but this queries the
+ * member itself, because its peers may be unable to reach it.
+ */
 async function fetchReport(context: Context, { endpoint }: MemberEndpoint): Promise<Messages['MemberLook']['report']> {
   if (endpoint === '') return undefined;
   try {

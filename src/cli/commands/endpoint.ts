@@ -189,7 +189,7 @@ const health: Command = {
 async function checkHealth(context: Context, endpoint: string): Promise<Health> {
   const { core } = await context.clientFor([endpoint]);
   let startMs = performance.now();
-  // Excludes the time to load the client and to connect, unless the endpoint cannot be reached.
+  // Restart the clock when the request is sent, so that `took` excludes connecting. An unreachable endpoint reports the whole wait.
   const onAttempt = (inDoubt: boolean): void => {
     if (!inDoubt) startMs = performance.now();
   };
@@ -223,6 +223,7 @@ async function callEachEndpoint<N extends CallName>(
   request: RequestOf<N>,
   plan: CallPlan,
 ): Promise<{ readonly responses: readonly EndpointResponse<N>[]; readonly failed: boolean }> {
+  // This getter throws for an unsupported output format.
   void context.output;
   const results = await Promise.all(
     (await context.endpoints()).map(async (endpoint) => {

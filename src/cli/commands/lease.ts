@@ -112,7 +112,7 @@ function printLeaseGone({ output, sink }: Context, id: bigint): void {
   if (output.isSimple) sink.out(`lease ${hex16(id)} expired or revoked.\n`);
 }
 
-/** The library renews in batches and keeps no headers. Formats with a header get one from a time-to-live call. */
+/** The client library does not return the headers of keep-alive responses. Formats that print one get it from a TimeToLive request. */
 async function printRenewal(context: Context, { id, ttlMs }: Renewed): Promise<void> {
   const { header } = context.output.isSimple ? {} : await context.call('leaseTimeToLive', { ID: id }, 'read');
   const message = { header, ID: id, TTL: BigInt(Math.floor(ttlMs / 1_000)) };

@@ -16,7 +16,7 @@ import { rangeView } from '../output/kv.ts';
 
 /** Time allowed for connecting, however short `--wait` is. */
 const connectMsMin = 2_000;
-/** Timeout for revoking a lease that is about to expire anyway. */
+/** Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease expires anyway. */
 const releaseMsMin = 500;
 
 const lock: Command = {

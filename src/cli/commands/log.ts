@@ -1,4 +1,4 @@
-/** `leasectl log`: prints a stopped member's log. Contacts no cluster and changes nothing in the directory. */
+/** `leasectl log` prints the write-ahead log of a stopped member. It contacts no cluster and does not modify the data directory. */
 import type { Command, Context } from '../context.ts';
 import { badArgs, Exit, exitCodes } from '../exit.ts';
 import { valueFlag } from '../flags.ts';

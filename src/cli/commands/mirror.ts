@@ -94,7 +94,7 @@ class Mirror {
     throw new Exit(exitCodes.interrupted, '');
   }
 
-  /** One txn per revision, so that readers of the mirror see no partial revision either. */
+  /** Writes each source revision in one txn, so that it is atomic in the destination too, unless it exceeds `--max-txn-ops`. */
   async #apply(events: readonly WatchEvent[]): Promise<void> {
     let revision = 0n;
     let pending: Operation[] = [];

@@ -39,7 +39,7 @@ const backup: Command = {
     const directory = requireOneArgument(context, 'snapshot backup expects one argument');
     const keep = Number(context.values.number('keep'));
     if (keep < 1) throw badArgs('--keep must be at least 1');
-    // A linearizable read, so that an isolated member's stale snapshots do not replace good ones.
+    // An isolated member still serves snapshots, and its stale ones would replace good backups. This linearizable read fails there.
     await context.call('range', { key: Buffer.from('health') }, 'read');
     const deleted = await addBackup(directory, keep, (file) => saveTo(context, file));
     for (const file of deleted) context.sink.out(`Deleted ${file}\n`);
@@ -47,6 +47,7 @@ const backup: Command = {
 };
 
 async function saveTo(context: Context, file: string): Promise<void> {
+  // This getter throws for an unsupported output format.
   void context.output;
   const endpoints = await context.endpoints();
   if (endpoints.length !== 1)

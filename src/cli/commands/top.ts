@@ -1,4 +1,7 @@
-/** `leasectl top` shows the members and the leases that expire next. It refreshes on a terminal, and prints once otherwise. */
+/**
+ * `leasectl top` shows the members and the leases that expire next. It refreshes on a terminal, and prints once otherwise. It uses two RPCs
+ * that etcd lacks: `Look` returns a status report from every member, and `Soonest` lists the leases that expire next.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../client/errors.ts';
 import type { Command, Context } from '../context.ts';

@@ -1,4 +1,7 @@
-/** `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. */
+/**
+ * `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. Each member returns its own records of
+ * the lease through leasehold's `Explain` RPC, and ../why/explain.ts combines them.
+ */
 import { LeaseError } from '../../client/errors.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
@@ -108,7 +111,7 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
   const currentRevision = getHeader(await context.call('range', { ...range, countOnly: true }, 'read')).revision;
   const streams = new WatchStreamPool((await context.client()).core);
   const tracker = new HolderTracker(name, pastMax);
-  // A member responds to a progress request only after it has sent all pending events.
+  // A member responds to a progress request only after it has sent all pending events, so that response marks the end of the history.
   const progressTimer = setInterval(() => streams.requestProgress(), progressIntervalMs);
   try {
     for (let startRevision = 1n; ; ) {

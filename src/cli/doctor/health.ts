@@ -14,7 +14,7 @@ const remedies = {
 };
 const clientsShown = 3;
 
-/** A topic without problems has no finding, because etcd and earlier releases do not report them. */
+/** Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not prove health. */
 export function healthFindings(members: readonly Member[]): readonly Finding[] {
   const problems = describeProblems(members);
   const found = Object.entries(remedies).flatMap(([check, fix]) => {

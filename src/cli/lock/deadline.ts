@@ -26,7 +26,10 @@ export function killMarginMs(ttlMs: number): number {
   return Math.min(5_000, Math.max(250, ttlMs / 20));
 }
 
-/** The grace period when renewals fail. It is limited so that most of the TTL remains for finding another member. */
+/**
+ * The time between SIGTERM and SIGKILL when renewals fail. It is taken from the end of the TTL, so it is capped to leave most of the TTL
+ * for renewing through another member.
+ */
 export function expiryGraceMs(ttlMs: number, graceMs: number): number {
   return Math.min(graceMs, ttlMs / 5);
 }

@@ -1,4 +1,7 @@
-/** Runs a command under a lock, and keeps its supervisor informed about the lease, the lock and signals. */
+/**
+ * Runs a command under a lock. A separate process, the supervisor (supervisor-process.ts), stops the command and its descendants before the
+ * lease can expire, even if leasectl is killed. This file sends it the lease's deadline and any reason to stop early.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onAbort } from '../../client/abort.ts';
 import { hasControllingTerminal, needsSession, treeEnvironment } from '../../platform/process-tree.ts';
@@ -20,6 +23,7 @@ export async function runJob(context: Context, holder: Holder, program: readonly
   const supervisor = await Supervisor.start();
   let launcher = directLauncher;
   try {
+    // This is a POSIX session, not the lease session of the lock.
     if (needsSession()) launcher = await sessionLauncher();
     await new Job(context, holder, supervisor).run(program, launcher);
   } finally {
@@ -54,7 +58,8 @@ class Job {
     const tree = { ...this.#state.tree, leader: launcher.leader };
     const env = treeEnvironment(tree.name, this.#environment());
     await this.#waitUntilSafeToStart();
-    // If leasectl is killed before it can send the PID, the supervisor finds the command by the tree's name.
+    // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl is killed before it
+    // can send the PID.
     this.#update({ tree });
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ program, env });
@@ -77,7 +82,9 @@ class Job {
     };
   }
 
-  /** A lock that is acquired just after an outage may need a renewal first, or its command would be stopped at once. */
+  /**
+   * Waits for a renewal if little TTL remains, as after an outage. Otherwise the supervisor would stop the command as soon as it starts.
+   */
   async #waitUntilSafeToStart(): Promise<void> {
     while (this.#holder.held.held()) {
       if (this.#context.interrupted.aborted) throw new Exit(exitCodes.error, 'context canceled');

@@ -21,7 +21,7 @@ const leaseReasons: Readonly<Record<LostReason, string>> = {
 export async function lossReason({ client, session }: Holder): Promise<string> {
   const { lost } = session.lease;
   if (lost !== undefined) return leaseReasons[lost];
-  // Revoking a lease deletes its key, and the deletion is noticed first.
+  // A revocation also deletes the key, and the client sees that before its next renewal fails. Query the lease to tell the two apart.
   const lease = await client.timeToLive(session.id, { timeout: '1s' }).catch(() => undefined);
   return lease?.ttl === -1n ? leaseReasons.revoked : 'its key was deleted';
 }

@@ -1,4 +1,4 @@
-/** Starts the program that acts as the supervisor or the session leader of a command. */
+/** Starts supervisor-process.ts, which either supervises the command of `leasectl lock` or leads its POSIX session (launcher.ts). */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { packageUrl } from '../../platform/package-files.ts';

@@ -68,7 +68,8 @@ export class Supervision {
   }
 
   #step(): void {
-    // A scan can block for seconds. Renewals are not received meanwhile, so the deadline is valid only before it.
+    // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is therefore checked
+    // before the scan; afterwards it could be stale and stop a healthy job.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
     const isDue = this.#msUntilNextPhase() <= 0;
     const members = this.#tree.scan();
@@ -78,7 +79,8 @@ export class Supervision {
     else if (isDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
     const attached = members.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
-    // If the session leader is killed, the command counts as exited although it may still run.
+    // leasectl learns of the command's exit from the leader of its POSIX session (launcher.ts). If that leader is killed, `exited` is set
+    // although the command may still run, so keep waiting for its PID.
     const background = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : attached;
     this.#waitFor(this.#phase === 'running' ? background : pids);
   }
@@ -96,7 +98,7 @@ export class Supervision {
     const waitedMs = monotonicMs() - this.#changedMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // An immediate runs after pending messages have been received; a timer may run before.
+    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before they are.
     this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 

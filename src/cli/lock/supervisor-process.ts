@@ -29,7 +29,7 @@ function listen(): void {
     latest = state;
     clearTimeout(timer);
     if (state.tree.root !== undefined || state.exited || supervision !== undefined) supervise(state);
-    // leasectl may be suspended before it can pass on the command's PID.
+    // The command's PID is not known yet. If leasectl is suspended before it sends it, start supervising when SIGTERM is due.
     else if (state.tree.leader !== undefined)
       timer = setTimeout(() => supervise(state), Math.min(2 ** 31 - 1, msUntil(state.deadline) - state.expiryGraceMs));
   });

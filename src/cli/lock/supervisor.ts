@@ -1,4 +1,7 @@
-/** Starts the supervisor process and communicates with it. If that process dies, supervision continues inside leasectl. */
+/**
+ * Starts the supervisor, a process that stops the command of `leasectl lock` when the lock is lost, and communicates with it. If that
+ * process dies, supervision continues inside leasectl.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { startProcess } from './subprocess.ts';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';

@@ -1,4 +1,7 @@
-/** Formats log entries as text and JSON. This file interprets the fields that `Tuple` reads. */
+/**
+ * Formats Raft log entries as text and JSON for `leasectl log`. An entry holds a batch of commands, each a msgpack array that `Tuple`
+ * reads. state/commands/kinds.ts numbers the command kinds, and state/commands/command.ts explains them.
+ */
 
 import type { Entry } from '../../storage/format/entry.ts';
 import { decodeMembership } from '../../storage/format/membership.ts';
@@ -53,7 +56,10 @@ function formatMembership(payload: Uint8Array): readonly [string, JsonObject] {
   return [members.map(({ text }) => text).join('; '), { members: members.map(({ json }) => json) }];
 }
 
-/** A command starts with its origin: member, boot and sequence number. The last two are 0 in the leader's own commands. */
+/**
+ * A command starts with its origin: the member that proposed it, that member's boot (a count of its process starts), and a sequence number.
+ * The last two are 0 in commands that the leader generates itself, such as expirations.
+ */
 function formatCommand(tuple: Tuple, formatKey: KeyFormatter): Part {
   const origin = { member: tuple.id(), boot: tuple.number(), seq: tuple.number() };
   const { text, json } = tuple.finish(formatOperation(tuple, formatKey));
@@ -94,6 +100,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       ]);
     }
     case 6:
+      // A stamp is a version number of a lease. The command has no effect on a lease whose stamp has changed.
       return leases('expire', tuple, (list) => [lease('id', list.id()), json('stamp', list.number())]);
     case 7:
       return leases('checkpoint', tuple, (list) => [
@@ -121,6 +128,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       );
     }
     case 13:
+      // A sweep removes a bounded number of compacted key versions.
       return commandPart('sweep', fieldPart('revision', tuple.number()), fieldPart('change', tuple.number()));
     case 14: {
       const action = tuple.choice(['add', 'add-learner', 'remove', 'update', 'promote']);
@@ -143,6 +151,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 18:
       return commandPart('raise', fieldPart('data-format', tuple.number()));
     case 19:
+      // A freeze suspends lease expiry. The next kind records how much of it remains.
       return commandPart(
         'freeze',
         durationPart('for', tuple.number()),
@@ -152,13 +161,14 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 20:
       return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
+      // A bump raises the revision and compacts all history during a recovery.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
   }
 }
 
-/** Hashes and the token key are not shown. */
+/** Password hashes and the key that signs auth tokens are not shown. */
 function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
   const action = tuple.choice([
     'enable',

@@ -93,7 +93,7 @@ function operationView({ responseRange, responsePut, responseDeleteRange, respon
   return responseTxn ? txnView(responseTxn) : { simple: () => [] };
 }
 
-/** `withCause` adds the cause of each deletion. */
+/** `withCause` adds why each key was deleted, such as lease expiry. Only leasehold reports that. */
 export function watchView(message: WatchResponse, withCause = false): ResponseView<'WatchResponse'> {
   const { header, events, compactRevision, canceled, created } = message;
   const shown = { header, events, compactRevision, canceled, created };

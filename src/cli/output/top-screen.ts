@@ -6,7 +6,7 @@ import type { Style } from './style.ts';
 import { alignColumns } from './table.ts';
 import { formatCount } from './text.ts';
 
-/** The result of polling the cluster once. */
+/** The result of polling the cluster once, with leasehold's `Look` (member status) and `Soonest` (expiring leases) RPCs. */
 export interface ClusterSample {
   readonly atMs: number;
   readonly members: Messages['LookResponse']['members'];

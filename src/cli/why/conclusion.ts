@@ -1,10 +1,16 @@
-/** Infers from a lease's timeline why it ended, and states the conclusion in words. */
+/**
+ * Infers from a lease's timeline why it ended, and states the conclusion in words. timeline.ts describes the input. Fields named `agoMs`
+ * count back from now, so a larger value is earlier.
+ */
 import { type Interval, type LeaseEnd, type LeaseTimeline, type Renewal, rewindLeaseClock } from './timeline.ts';
 
 /** Formats the time `agoMs` milliseconds ago. */
 export type TimeFormatter = (agoMs: number) => string;
 
-/** A renewal is due after a third of the TTL. If there is no leader for this fraction of the TTL, no client can reliably keep its lease. */
+/**
+ * Clients renew after a third of the TTL, so only two thirds may remain when an outage starts. An outage of about that length can therefore
+ * cost a healthy client its lease.
+ */
 const leaderlessTtlFraction = 0.6;
 /** Without a leader change, a lease expires within this many TTLs of its last renewal. */
 const expiryTtlsMax = 1.2;
@@ -68,7 +74,7 @@ function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: Lease
   return `a client revoked it; ${detail}`;
 }
 
-/** Describes the client's state, as probed by the member that received the last renewal. */
+/** Describes the client's state. When a lease expires, the member that received its last renewal pings the client to determine it. */
 function describeClient(
   { client, member, isGrant }: Renewal,
   reappearedAgoMs: number,
@@ -120,7 +126,10 @@ function describeMissingRenewal({ missing: [first], end }: LeaseTimeline): strin
   return `${name} ${reason}, and no other member received a renewal. ${advice}`;
 }
 
-/** Whether later renewals must have gone through a member whose records are missing. */
+/**
+ * Whether the lease outlived this renewal by more than its TTL allows, not counting freezes, which suspend expiry. With no leader change to
+ * extend it, a later renewal must have gone through a member whose records are missing.
+ */
 function isSuperseded({ agoMs }: Renewal, end: LeaseEnd, { leaderChanges, missing, freezes }: LeaseTimeline): boolean {
   return (
     missing.length > 0 &&

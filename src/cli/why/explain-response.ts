@@ -1,4 +1,7 @@
-/** One member's records of a lease. `ExplainResponse` in `proto/leasehold/v1/lease.proto` documents the fields. */
+/**
+ * One member's records of a lease. `ExplainResponse` in `proto/leasehold/v1/lease.proto` documents the fields. The wire names are kept:
+ * `life` is the lease if it still exists, `remembersMs` is the member's uptime, and `backAgoMs` is when the client reappeared.
+ */
 
 type IntegerFields<Name extends string> = Readonly<Record<Name, bigint>>;
 

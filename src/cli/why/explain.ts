@@ -14,6 +14,7 @@ const waitersMax = 10;
 /** A lease ID has up to 16 hexadecimal digits. The client library prints it with `0x`. */
 const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
+/** Implemented over gRPC in cli/commands/why.ts, and over the JSON API in console/why.ts. */
 export interface Sources<W extends MemberReport> {
   /** Returns one report per member. */
   fetchReports(lease: bigint): Promise<readonly W[]>;
@@ -54,7 +55,7 @@ export async function explain<W extends MemberReport>(name: string, sources: Sou
     })),
   );
   if (holders.length === 0) {
-    // A member whose records are missing may know the lease.
+    // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
     const partialRows = lease !== undefined && lease.timeline.missing.length > 0 ? lease.rows : [];
     const notFound = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name since the last compaction`;
     return { type: 'nothing', rows: [...partialRows, [name, notFound]] };

@@ -29,7 +29,7 @@ export function describeProblems<Id>(members: readonly ReportingMember<Id>[]): D
     (observer.report?.problems ?? []).flatMap(({ member, kind }) => {
       const subject = members.find(({ id }) => id === member);
       if (subject === undefined) return [];
-      // Skip the other end of a one-way link, because the subject's own report is more precise.
+      // If A's messages do not reach B, B reports A as unreachable and A reports a one-way link. Keep only the more precise second report.
       if (kind === 'unreachable' && observes(subject, observer.id, 'one_way_link')) return [];
       return [describe(kind, subject, observer)];
     }),

@@ -106,7 +106,7 @@ export class HolderTracker {
     if (this.#past.length > 2 * this.#pastMax) this.#past = this.#past.slice(-this.#pastMax);
   }
 
-  /** Admits the key itself, and waiters in order for as long as they can share the lock with its holders. */
+  /** Updates the holders. The key `name` itself has no queue and always counts as held. Waiters follow in order while the mode allows. */
   #admit(revision: bigint): void {
     const own = this.#live.get(this.#name);
     if (own !== undefined) own.from ??= revision;

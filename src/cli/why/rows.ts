@@ -90,6 +90,7 @@ export function holderRows(
   ];
 }
 
+/** A freeze is a period in which an operator suspended lease expiry with `leasectl lease freeze`. */
 function formatFreeze({ fromAgoMs, toAgoMs }: Interval, formatTime: TimeFormatter): string {
   if (toAgoMs === 0) return `since ${formatTime(fromAgoMs)}: lease expiry is suspended`;
   return `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}: lease expiry was suspended for ${formatDuration(fromAgoMs - toAgoMs)}`;

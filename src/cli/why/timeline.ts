@@ -72,7 +72,7 @@ export interface LeaseTimeline {
   readonly leaderless: Interval | undefined;
   /** Like `leaderless`, but as seen by the member that received the last renewal. */
   readonly isolation: Interval | undefined;
-  /** Freezes that postponed expiry, oldest first. An active freeze ends at 0. */
+  /** Periods in which an operator suspended lease expiry (`leasectl lease freeze`), oldest first. An active freeze ends at 0. */
   readonly freezes: readonly Interval[];
   /** Members whose records are missing, because they did not respond or restarted after a renewal could have reached them. */
   readonly missing: readonly { readonly name: string; readonly reason: string }[];
@@ -80,7 +80,7 @@ export interface LeaseTimeline {
   readonly recordedMs: number;
 }
 
-/** With leader changes, a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
+/** A new leader may restart a lease's countdown, so a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
 const survivalTtlsMax = 2.5;
 const failoverMs = 1_000;
 /** A member that stalled for this long may have missed a period without a leader. */
@@ -102,7 +102,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, freezes);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
-  // Events during a long freeze, well before the last renewal, cannot have caused the expiry.
+  // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did not cause the expiry.
   const fromAgoMs = Math.min(
     earliestAgoMs,
     (renewal?.agoMs ?? earliestAgoMs) + survivalTtlsMax * grantedMs + failoverMs,
@@ -128,7 +128,8 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     failure === undefined ? [] : [{ name, reason: failure }],
   );
   const leaderChanges = best?.leaderChanges ?? [];
-  // A former leader that restarted has lost the records of its term, even if the lease survived for a while.
+  // The uptime that a member needs to have all relevant records. They cover the lease's last TTL and, for a former leader, the end of its
+  // term.
   const neededMs = (name: string): number =>
     Math.max(
       lastTtlAgoMs,
@@ -181,7 +182,7 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
   };
 }
 
-/** Uses the records of the longest-running member, because a member replays old freezes when it starts. */
+/** Uses the records of the longest-running member. A restarted member replays old freezes from its log, and so gives them wrong times. */
 function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
   const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
   const changes =

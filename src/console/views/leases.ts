@@ -19,7 +19,7 @@ export interface RemovedLease {
   readonly removedAtMs: number;
 }
 
-/** Allows for the time between two polls. */
+/** A removed lease counts as expired if its countdown was this close to zero. The margin covers the time between two polls. */
 const dueWithinMs = 1_500;
 
 interface Row {
