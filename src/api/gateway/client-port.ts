@@ -139,7 +139,10 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
   };
 }
 
-/** Scales the send budget so that two maximum-size requests can arrive on one connection concurrently. */
+/**
+ * Partially received requests count against `SendBudget`. This scales its limits so that two maximum-size requests can arrive on one
+ * connection concurrently.
+ */
 function scaleBufferLimits(
   messageBytesMax: number,
 ): Pick<ListenerOptions, 'unreadBytesPerConnectionMax' | 'unreadBytesMax'> {

@@ -1,4 +1,7 @@
-/** The interface between HTTP handlers and the server, implemented for both HTTP/1.1 and HTTP/2. */
+/**
+ * The interface between HTTP handlers and the server, implemented by `Http1Server` with Node's HTTP classes, and by `Http2Exchange` with
+ * `Http2Request`. The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 

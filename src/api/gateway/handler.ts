@@ -1,6 +1,6 @@
 /**
  * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state (the applied index
- * and state digest, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
+ * and a hash of the state, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
  */
 import type { OutgoingHttpHeaders } from 'node:http';
 import { promisify } from 'node:util';
@@ -149,7 +149,7 @@ async function renderPage(
 type Encoding = 'gzip' | 'identity';
 const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
 
-/** Rendering takes milliseconds and one read may hold hundreds of requests, so those share the result. */
+/** Rendering takes milliseconds and one socket read may hold hundreds of requests, so those share the result. */
 function metricsPage(metrics: Metrics, encoding: Encoding): Promise<Page> {
   const pages = metricsOfThisTick.get(metrics) ?? {};
   metricsOfThisTick.set(metrics, pages);

@@ -20,7 +20,8 @@ const linearizableRead: Check = async (member) => {
   if (member.isCutOff) return rpcError('noLeader').message;
   try {
     await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
-    // etcd serves nothing before it has published, so scripts expect a healthy member's name and URLs in the member list.
+    // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy member's name and URLs
+    // in the member list.
     return member.isPublished ? undefined : 'local member is not published yet';
   } catch (error) {
     return toRpcError(error, () => {}).message;
@@ -71,7 +72,8 @@ export async function health(
   const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !options.exclude.has(name));
   if (alarm !== undefined) return { health: 'false', reason: `ALARM ${alarm}` };
   if (options.serializable) return { health: 'true', reason: '' };
-  // Liveness probes use `serializable`, and a restart could lose the only intact copy.
+  // Disk damage must not fail the `serializable` check above. Liveness probes use that one and would restart the member, whose memory may
+  // hold the only intact copy of its data.
   if (status.diskDamage !== undefined && !options.exclude.has('DISK_DAMAGED'))
     return { health: 'false', reason: 'DISK_DAMAGED' };
   if (status.leader === NO_MEMBER) return { health: 'false', reason: 'RAFT NO LEADER' };

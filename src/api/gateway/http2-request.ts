@@ -71,7 +71,9 @@ export class Http2Request extends EventEmitter implements HttpRequest {
   }
 }
 
-/** Streams that share a header block are charged for it once, so they must share its copy too. */
+/**
+ * Requests with identical header blocks share one `RequestHeaders`. They share this copy too, so that it does not multiply their memory.
+ */
 const headersCache = new WeakMap<RequestHeaders, IncomingHttpHeaders>();
 
 /** The first value of a repeated field applies, as for gRPC metadata. `:authority` overrides `host` (RFC 9113 §8.3.1). */

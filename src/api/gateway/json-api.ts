@@ -45,7 +45,7 @@ export class JsonApi {
     this.#options = options;
     this.#routes = buildRoutes(options.table);
     const oneBodyBytesMax = options.messageBytesMax * jsonBytesPerMessageByteMax;
-    // A maximum-size body must fit without using the share that is reserved for light clients.
+    // `SharedLimit` reserves its last fifth for clients that use little. A maximum-size body must fit into the rest.
     this.#budget = new SharedLimit(
       options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax),
       options.onBodyRejected,

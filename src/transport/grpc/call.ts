@@ -1,6 +1,8 @@
 /**
  * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues response messages and the
  * status.
+ *
+ * The send budget (`SendBudget`) limits the memory that is buffered for clients.
  */
 
 import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../../api/wire/errors.ts';
@@ -35,7 +37,7 @@ export interface CallOptions {
   readonly certificatesNameUsers?: boolean;
 }
 
-/** The connection-level operations that an RPC needs. */
+/** The connection-level operations that an RPC needs. `GrpcConnection` implements them. */
 export interface CallConnection {
   /** `host:port`. */
   readonly name: string;
@@ -43,17 +45,18 @@ export interface CallConnection {
   readonly deadlines: Deadlines;
   /** When the chunk being read arrived, by `performance.now()`. */
   readonly nowMs: number;
-  /** The connection's liveness record, which stays valid after it closes. */
+  /** When the client was last active, for diagnosing lost leases. It stays valid after the connection closes. */
   readonly liveness: ConnectionLiveness;
   /** Charges response or partial request bytes to the send budget. Returns false if they do not fit. */
   tryReserve(bytes: number, pieces?: number): boolean;
   /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
   addPartialBytes(bytes: number): void;
   /**
-   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after a redirect, because that RPC is the retry.
+   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after a redirect, because a client that returns so
+   * soon probably has no other endpoint.
    */
   mayRedirect(): boolean;
-  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  /** Adjusts the number of request bytes that wait for the member to admit them (`Admission`). `bytes` may be negative. */
   addBacklog(bytes: number): void;
   encodeStatusMessage(message: string): string;
   /** The send budget is nearly exhausted, so the next response need not be produced. */
@@ -253,7 +256,8 @@ export class Call
     this.#halfClosed = true;
     if (this.#paused || this.#pausedInput !== undefined) return;
     if (this.#sink === undefined) this.#endInput();
-    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. This waits for both.
+    // Node's HTTP/2, and so grpc-js, half-closes a stream just before it resets it. Waiting for the reset keeps a cancellation from looking
+    // like a normal end.
     else afterNextPoll(() => this.#endInput());
   }
 
@@ -301,7 +305,7 @@ export class Call
     return offset;
   }
 
-  /** Flow control no longer covers the bytes of an incomplete message, so they count against the send budget. */
+  /** The bytes of an incomplete message are already credited to the client's window, so only the send budget limits them. */
   #chargePartial(bytes: number): void {
     const delta = bytes - this.#partialBytes;
     if (this.#finished || delta === 0) return;

@@ -1,6 +1,8 @@
 /**
  * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as possible.
  * `GrpcServer` decides when to write.
+ *
+ * The send budget (`SendBudget`) limits the memory that is buffered for clients.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -26,7 +28,7 @@ const abortsPerIterationMax = 128;
 /** Smaller output is copied, because passing it by reference would pin the whole write buffer. */
 const zeroCopyBytesMin = writerBytes / 4;
 
-/** Shared by all connections. */
+/** The state that all connections share. `GrpcServer` implements it. */
 export interface GrpcHost {
   readonly options: CallOptions & { readonly streamsPerConnectionMax: number };
   readonly deadlines: Deadlines;
@@ -40,7 +42,10 @@ export interface GrpcHost {
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void;
 }
 
-/** An RPC within this time after a redirect is assumed to be the retry of a client that has no other endpoint. */
+/**
+ * An RPC within this time after a redirect (a stream refused so that the client tries another member) is assumed to be the retry of a
+ * client that has no other endpoint.
+ */
 const retryMsMax = 400;
 
 export class GrpcConnection implements ConnectionHost, CallConnection {
@@ -179,7 +184,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
   onClose(): void {
-    // Creates the record if necessary. One created later, by a late response, would appear open and retain this connection.
+    // The getter creates the `LivenessTracker` if necessary. One created later, by a late response, would appear open and retain this
+    // connection.
     this.liveness.markClosed();
     if (this.#http2.abortStreams(abortsPerIterationMax)) setImmediate(() => this.onClose());
   }

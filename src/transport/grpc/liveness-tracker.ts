@@ -1,4 +1,7 @@
-/** Tracks when a client's connection was last active. The record outlives the connection, so it holds very little. */
+/**
+ * Tracks when a client's connection was last active, which helps to explain why a lease was lost. The record outlives the connection, so it
+ * holds very little.
+ */
 import type { Socket } from 'node:net';
 import type { ConnectionLiveness } from '../../api/wire/transport.ts';
 

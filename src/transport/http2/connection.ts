@@ -25,7 +25,7 @@ import type { RequestHeaders } from './request-headers.ts';
 import type { Stream } from './stream.ts';
 import { Streams, type StreamsHost } from './streams.ts';
 
-/** Owns the socket and serves the requests. */
+/** Owns the socket and serves the requests. `GrpcConnection` implements it. */
 export type ConnectionHost = StreamsHost;
 
 /** Size of the writer that `write` needs. */
@@ -66,7 +66,10 @@ export class Connection implements FrameSink, StreamsHost {
     return this.#streams.unconsumedBytes;
   }
 
-  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
+  /**
+   * Adjusts the number of request bytes that wait for the member to admit them. Too many stop the connection window from being refilled.
+   * `bytes` may be negative.
+   */
   addBacklog(bytes: number): void {
     if (!this.ended) this.#streams.addBacklog(bytes);
   }

@@ -15,7 +15,7 @@ const settingBytes = 6;
 const goAwayBytes = 8;
 /** Longer than any frame here but our first SETTINGS. */
 const frameBytesMax = 32;
-/** DATA frames are accepted only up to this queue size, because `bufferedBytes` does not count them. */
+/** DATA frames are accepted only up to this queue size, because the limits on unsent responses do not count this queue. */
 export const inlineDataBytesMax = 4_096;
 
 export class ControlFrames {

@@ -9,7 +9,7 @@ import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
 
-/** Receives the events of a stream. */
+/** Receives the events of a stream. `Call` implements it for gRPC, and `Http2Exchange` for other requests. */
 export interface StreamHandler {
   /** The handler may retain the bytes. It calls `consume` when it has processed them. */
   onData(bytes: Uint8Array, from: number, to: number): void;
@@ -21,7 +21,7 @@ export interface StreamHandler {
   onDrain(): void;
 }
 
-/** The connection-level operations that a stream needs. */
+/** The connection-level operations that a stream needs. `Streams` implements them. */
 export interface StreamOwner {
   /** Send window that all streams share. */
   sendWindow: number;
@@ -68,7 +68,7 @@ export const writeSpaceBytes = framePayloadBytesMax + 3 * frameHeaderBytes + 6 *
 
 export class Stream {
   readonly id: number;
-  /** How many units of the server-wide stream limit it uses. */
+  /** How many units of the server-wide stream limit it uses. Large request headers count as several. */
   readonly weight: number;
   readonly #owner: StreamOwner;
   handler: StreamHandler | undefined;

@@ -2,6 +2,9 @@
  * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated connections, and reads one
  * message connection per member. A new connection replaces the old one, whose remaining bytes are discarded. A message with the wrong
  * sender or recipient closes its connection. Invariants: S6.
+ *
+ * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
+ * bootstrap probe, `look` a status request, `refusal` a rejection, and `marks` the peer secrets.
  */
 import { createServer, type ListenOptions, type Server } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -227,14 +230,17 @@ export class Acceptor {
   #checkCertificate(channel: Channel, { member, url }: Hello): Rejection | undefined {
     const secure = this.#tlsSockets.get(channel);
     if (secure === undefined) return undefined;
-    // The dialer may be in a member list that is newer than ours.
+    // The dialer may be in a member list that is newer than ours. Only its advertised URL is known then.
     const hosts = this.#events.getHosts(member) ?? (isPeerUrl(url) ? [peerUrlHost(url) ?? ''] : []);
     if (this.#dialer.tls?.identifiesMember(secure, hosts) === true) return undefined;
     const cause = `the certificate of member ${hex(member)} names none of its hosts (${hosts.join(', ')})`;
     return newRejection('certificate', `${cause}; give it one that does, or --peer-skip-client-san-verification`);
   }
 
-  /** No member is known until the local data is loaded, so responding earlier could admit a member that has lost its data (S6). */
+  /**
+   * A probe asks whether we have seen the dialer before. Until the local data is loaded we would always say no, and so could admit a member
+   * that has lost its data (S6).
+   */
   #checkProbe(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#dialer.local;
     if (hello.purpose !== 'ask' || boot > 0 || this.#isFresh()) return undefined;

@@ -1,6 +1,8 @@
 /**
  * Before a member starts with an empty data directory, it probes its peers to learn whether it has run before. A member that has lost its
  * hard state must never return under its old id, or it could vote twice in one term. Invariants: S6, R13.
+ *
+ * A boot is one start of a member, counted from 1. Peers remember the highest that they have seen. On the wire a probe is called `ask`.
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 import { type Dialer, dial } from './dial.ts';
@@ -32,8 +34,8 @@ export type StartDecision =
 
 /**
  * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if every peer has
- * responded, or if it forms a quorum with fresh peers. Nothing can have been committed without a member of that quorum, so the cluster is
- * new.
+ * responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this one holds acknowledged data, so the
+ * cluster is taken to be new.
  */
 export function decideStart(
   self: MemberId,

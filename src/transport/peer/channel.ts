@@ -34,10 +34,13 @@ export class Channel {
 
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
-  /** The slab is small, so that unauthenticated connections use little memory. */
+  /** Its buffer is small, so that unauthenticated connections use little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
-  /** Undefined during the handshake, because an unauthenticated peer may not send fragments. */
+  /**
+   * Undefined during the handshake, because an unauthenticated peer may not send fragments (the pieces of a large frame, `part` on the
+   * wire).
+   */
   #reassembler: Reassembler | undefined;
   readonly #fragmentWindow = new FragmentWindow();
   #closeReason: string | undefined;

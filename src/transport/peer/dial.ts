@@ -1,6 +1,8 @@
 /**
  * Dials a member and performs the dialing side of the handshake; `Acceptor` is the other side. If the handshake fails at one URL, the next
  * is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
+ *
+ * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../storage/format/entry.ts';
@@ -26,11 +28,14 @@ import {
 } from './handshake/secrets.ts';
 import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, hex } from './handshake/validate.ts';
 
-/** The durable record of other members' boots (S6). A boot is one start of a member, identified by a counter and a random token. */
+/**
+ * The durable record of other members' boots (S6). A boot is one start of a member, identified by a counter and a random token.
+ * `storage/datadir/known-boots.ts` stores it.
+ */
 export interface KnownBoots {
   /** The highest boot seen; 0 if none. */
   highestBoot(member: MemberId): number;
-  /** Also compares tokens. Without this method only the number counts. */
+  /** Compares a boot with the highest seen, by number and boot token. Without this method only the number counts. */
   check?(member: MemberId, boot: number, token: bigint): BootVerdict;
   /** Called for every connection of a member. Resolves when this boot and all earlier ones are on disk. Calls may overlap. */
   record(member: MemberId, boot: number, token: bigint): Promise<void>;
@@ -46,7 +51,8 @@ export interface Dialer extends DialOptions {
 
 /**
  * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from the dialed member
- * during the handshake, and only such a rejection can be fatal. A rejection after the handshake recurs on the next dial.
+ * during the handshake, and only such a rejection can stop this member. A later one need not count, because a lasting cause recurs in the
+ * next handshake.
  */
 export interface DialRejection {
   readonly url: string;
@@ -93,7 +99,7 @@ export async function dial(
   return last;
 }
 
-/** Retries with protocol 1 for release 0.1. Such a member can read our messages while our directory has its format. */
+/** Retries with protocol 1 for release 0.1. Such a member can read our messages only while our data directory is still in data format 1. */
 async function handshakeRelease01(
   dialer: Dialer,
   peer: PeerEndpoints,

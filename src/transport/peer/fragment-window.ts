@@ -1,7 +1,7 @@
 /**
- * Flow control for fragments. On a slow link the kernel buffers megabytes, and a heartbeat would wait behind them for seconds. A ping
- * therefore follows each batch of fragments, and its pong acknowledges them. Unacknowledged bytes are limited to what the link has recently
- * delivered.
+ * Flow control for fragments, the pieces in which a large peer message is sent. On a slow link the kernel buffers megabytes, and a
+ * heartbeat would wait behind them for seconds. A ping therefore follows each batch of fragments, and its pong acknowledges them.
+ * Unacknowledged bytes are limited to what the link has recently delivered.
  */
 
 /** The window is the number of bytes acknowledged in the last `sampleMs`, but at least `windowBytesMin`. */

@@ -4,6 +4,8 @@
  *
  * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it fails, because stale
  * messages are of no use to a returning peer.
+ *
+ * A data format is a version of the stored data and of the messages (`base/data-format.ts`).
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
@@ -44,7 +46,7 @@ export interface LinkEvents {
 
 export class Link {
   readonly peer: PeerEndpoints;
-  /** Taken from the member's last hello; true before the first connection. */
+  /** Whether the member supports `health` messages, according to its last handshake; true before the first connection. */
   reportsHealth = true;
   readonly #dialer: Dialer;
   readonly #events: LinkEvents;
@@ -107,11 +109,11 @@ export class Link {
   }
 
   /**
-   * Queues a message. A microtask sends it together with the other messages of the turn. Messages that the member does not support are
-   * skipped and not counted.
+   * Queues a message. A microtask sends it together with the others from the same iteration of the node loop. Messages that the member does
+   * not support are skipped and not counted.
    */
   send(message: PeerMessage): void {
-    // All members read data format 1.
+    // Without a connection the member's release is unknown, so assume data format 1, which every release reads.
     const supportedFormat = this.supportedFormat ?? 1;
     if (this.#stop.signal.aborted || requiredDataFormat(message.type) > supportedFormat) return;
     if (message.type === 'health' && !this.reportsHealth) return;

@@ -1,7 +1,8 @@
 /**
  * The bounded send queue for one member. It has two FIFO lanes: elections and heartbeats overtake appends and forwarded requests, so that a
- * large message on a slow link does not look like a dead leader. While a fragmented message is pending, everything except appends and
- * commands overtakes it, because clients may be waiting. A full queue rejects new messages, so the queued ones have no gaps.
+ * large message on a slow link does not look like a dead leader. A large message is sent in fragments (`Fragmenter`). Everything except
+ * appends and commands overtakes it, so that reads and renewals do not wait for it. A full queue rejects new messages, so the queued ones
+ * have no gaps.
  */
 import { assert } from '../../base/assert.ts';
 import { peerFrameBytesMax, peerPartBytes } from '../../base/limits.ts';
@@ -78,9 +79,7 @@ class Lane {
   }
 }
 
-/**
- * Returns one buffer spanning both if they are adjacent in memory, so that the small messages of a turn become one write without a copy.
- */
+/** Returns one buffer spanning both if they are adjacent in memory, so that consecutive small messages become one write without a copy. */
 function coalesce(last: Batch, frame: FrameBytes): Buffer | undefined {
   const [before] = last.pieces;
   const [after] = frame.pieces;

@@ -2,6 +2,9 @@
  * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the `Acceptor` for
  * incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is empty, then `start`, and finally
  * `close`.
+ *
+ * A boot is one start of a member, identified by a counter and a random boot token. Members remember each other's boots to detect a stale
+ * or emptied data directory. IDs such as S6 refer to docs/internals/invariants.md.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -46,18 +49,21 @@ export interface PeersOptions {
   readonly peers: readonly PeerAddress[];
   /** Version of the newest member list known to be committed; 1 by default. */
   readonly listNumber?: () => number;
-  /** Resolves, after a quorum round, to the payload of the newest configuration entry for a joining member; undefined if there is none. */
+  /**
+   * Resolves, after a quorum has confirmed that this member is up to date, to the payload of the newest configuration entry for a joining
+   * member; undefined if there is none.
+   */
   readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
   /** Encodes this member's status for `fetchStatus`; at most a few KiB. */
   readonly report?: () => Promise<Uint8Array>;
   /** Maps a new member list to the addresses to dial. */
   readonly getAddresses?: (members: readonly MemberDescriptor[], listNumber: number) => readonly PeerAddress[];
   readonly knownBoots: KnownBoots;
-  /** As in `Dialer`; none by default. */
+  /** The secrets with which members authenticate each other; none by default. */
   readonly secrets?: () => PeerSecrets | undefined;
   /** This member's current peer URL. Others try it if they cannot reach the URL in their lists. */
   readonly url?: string;
-  /** Highest format in this member's directory; 1 by default. Members that cannot read it are rejected. */
+  /** Highest data format (`base/data-format.ts`) in this member's directory; 1 by default. Members that cannot read it are rejected. */
   readonly dataFormat?: () => number;
   /**
    * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot whose commit index is
@@ -67,7 +73,7 @@ export interface PeersOptions {
   readonly snapshots: SnapshotReceiver;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;
-  /** How long a member must be connected to count as steady; 0 by default. */
+  /** How long a member must be connected before `isSteady` reports its link as stable; 0 by default. */
   readonly steadyMs?: number;
   /** For `https://` in peer URLs. */
   readonly tls?: TlsAcceptor | undefined;

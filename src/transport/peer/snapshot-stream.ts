@@ -2,6 +2,9 @@
  * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's confirmation that the snapshot
  * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded.
  * Invariants: R11 (all or nothing).
+ *
+ * A snapshot consists of the backend's records. A pack (`RecordPack`) holds many key versions in one buffer. Error texts on the wire call a
+ * snapshot an "image".
  */
 
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../../base/limits.ts';
@@ -30,7 +33,7 @@ import {
   writeSnapshotRecords,
 } from './wire/snapshot-codec.ts';
 
-/** Stores incoming snapshots, one at a time. Each successful `begin` is followed by one `end` or `abort`. */
+/** Stores incoming snapshots, one at a time (see `createSnapshotReceiver`). Each successful `begin` is followed by one `end` or `abort`. */
 export interface SnapshotReceiver {
   /** Prepares for a stream in the sender's `dataFormat`. An exception rejects the stream, and its message goes to the sender. */
   begin(header: SnapshotHeader, dataFormat: number): void | Promise<void>;

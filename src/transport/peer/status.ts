@@ -1,6 +1,6 @@
 /**
- * Fetches another member's status for the `Look` RPC. It uses a separate connection, because the message link may have megabytes queued.
- * The payload is opaque at this layer.
+ * Fetches another member's status for the `Look` RPC, leasehold's overview of the cluster. It uses a separate connection, because the
+ * message link may have megabytes queued. The payload is opaque at this layer.
  */
 import { setMaxListeners } from 'node:events';
 import type { Channel } from './channel.ts';

@@ -1,10 +1,12 @@
 /**
- * Records that a turn of the node loop was slow. Sockets and timers each have their own time budget, and these would add up, so bulk work
- * is kept to a minimum until the node has run again.
+ * Records that a turn (one iteration of the node loop, which runs Raft and applies entries) was slow. Sockets and timers each have their
+ * own time budget, and these would add up, so bulk work is kept to a minimum until the node has run again.
  */
 import { stepsMsMax } from '../../base/steps.ts';
 
-/** Longer than the budget for steps, so that a long-running command alone does not throttle bulk work. */
+/**
+ * A large command is applied in steps, for `stepsMsMax` per turn. This is longer, so that such a command alone does not throttle bulk work.
+ */
 export const longTurnMsMin = 2 * stepsMsMax;
 
 /** A count, because the next long turn may be recorded before this one is cleared. */

@@ -172,7 +172,8 @@ export class TlsAcceptor {
       callback(secure);
       return;
     }
-    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for it.
+    // Node cannot send a TLS alert at this point, and text would be a protocol error to a client that has not asked for it. Leasehold's own
+    // clients ask by offering `diagnosisProtocol` in ALPN.
     const readsText = secure.alpnProtocol === diagnosisProtocol;
     this.#reject(secure, `certificate rejected: ${reason}`, readsText ? `${rejectionPrefix}${reason}\n` : undefined);
   }

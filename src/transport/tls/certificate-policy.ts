@@ -25,7 +25,7 @@ export class CertificatePolicy {
     if (!requiresClientCert) return undefined;
     // Node reports a resumed session as authorized even without a certificate.
     if (socket.isSessionReused()) return 'TLS sessions cannot be resumed';
-    // Reading the certificate costs as much as verifying it.
+    // Reading the certificate costs as much as verifying it, so it is skipped if no rule needs it.
     if (socket.authorized && crlFile === undefined && !this.#hasAllowList) return undefined;
     // Read first, because `getPeerX509Certificate` removes the chain from the socket.
     const chain = crlFile === undefined ? [] : getChain(socket);
@@ -55,7 +55,8 @@ export class CertificatePolicy {
     const matches = (host: string): boolean =>
       matchesHost(certificate, host) || (isIP(host) === 0 && certificate.checkHost(host) !== undefined);
     if (hosts.some(matches)) return true;
-    // etcd's rule would admit client certificates of the same CA, so it applies only if an allow list excludes those.
+    // etcd also accepts a certificate that names no host, or the address that the connection comes from. That would admit client
+    // certificates of the same CA, so it applies only if an allow list excludes those.
     if (!this.#hasAllowList) return false;
     return certificateHosts(certificate).length === 0 || matchesHost(certificate, socket.remoteAddress ?? '');
   }

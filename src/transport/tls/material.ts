@@ -72,7 +72,7 @@ async function parseMaterial(sources: Sources, settings: TlsSettings, strict: bo
   assert(server !== undefined, 'TLS settings name a certificate and a key');
   const client = loadOwnCertificate(sources, `${prefix}client-`, shared);
   const expiryTimesMs = new Map([[`${prefix}cert-file`, Math.min(...server.chain.map(expiryMs))]]);
-  // During a rotation the file also holds the old CA, which may expire.
+  // During a rotation the file also holds the old CA, whose expiry is harmless, so the latest one counts.
   if (cas !== undefined) expiryTimesMs.set(`${prefix}trusted-ca-file`, Math.max(...cas.list.map(expiryMs)));
   if (client !== undefined) expiryTimesMs.set(`${prefix}client-cert-file`, Math.min(...client.chain.map(expiryMs)));
   const warnings = settings.selfSigned === undefined ? await check(server, 'server', settings, strict) : [];

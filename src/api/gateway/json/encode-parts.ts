@@ -1,4 +1,9 @@
-/** Encodes a large response as JSON incrementally. The text equals that of `protobufToJson`, but comes in parts of bounded size. */
+/**
+ * Encodes a large response as JSON incrementally. The text equals that of `protobufToJson`, but comes in parts of bounded size.
+ *
+ * The input is a list of `Piece`s: encoded protobuf fields, key-value lists, or nested messages. A run is a slice of consecutive protobuf
+ * fields with the same number.
+ */
 import protobuf from 'protobufjs';
 import { asBuffer } from '../../../base/bytes.ts';
 import { responsePartBytes } from '../../../base/limits.ts';

@@ -1,6 +1,6 @@
 /**
  * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket to a `ProtocolServer`
- * with all its bytes still unread. It enforces the connection limit, connection deadlines and the send budget.
+ * with all its bytes still unread. It enforces the connection limit, connection deadlines and the limit on buffered output (`SendBudget`).
  */
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import {

@@ -1,4 +1,8 @@
-/** The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (decision 0017). */
+/**
+ * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (decision 0017).
+ *
+ * `Http1Server` and `GrpcServer` implement `ProtocolServer`. The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ */
 import type { Socket } from 'node:net';
 
 /** A connection whose protocol is known. */

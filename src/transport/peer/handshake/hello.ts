@@ -38,7 +38,7 @@ const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'lo
 
 /** A member's version, capabilities and address. */
 export interface PeerInfo {
-  /** Data formats that the program reads. */
+  /** The range of data formats (`base/data-format.ts`) that the program reads. */
   readonly oldestFormat: number;
   readonly newestFormat: number;
   /** Highest format in its data directory. */
@@ -72,18 +72,20 @@ export interface Hello extends PeerInfo {
   readonly target: MemberId;
   /** How often the sender has started; 0 if it has no data yet. */
   readonly boot: number;
-  /** A random value that distinguishes two boots with the same number; 0n if not sent. */
+  /**
+   * The boot token, chosen at random on each start. It distinguishes copies of a data directory that reach the same `boot`; 0n if not sent.
+   */
   readonly token: bigint;
-  /** The tokens of some previous boots, newest first. */
+  /** The tokens of some previous boots, newest first. They reveal a copied directory that has since overtaken the original's `boot`. */
   readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
-  /** A random value, sent by a dialer that has a secret. */
+  /** A random value, sent by a dialer that has a peer secret (`secrets.ts`). */
   readonly challenge?: bigint | undefined;
   /** The acceptor's response to the challenge, if it has a secret. */
   readonly proof?: string | undefined;
   /** It serves status requests. */
   readonly servesStatus?: boolean | undefined;
-  /** It reads the frame `snapshotPack`. */
+  /** It reads the frame `snapshotPack`, which carries many key versions in one buffer. */
   readonly acceptsPacks?: boolean | undefined;
   /** It accepts a connection with the purpose `damage`, which reports that the dialer found damage on its disk. */
   readonly acceptsDamageReports?: boolean | undefined;

@@ -6,7 +6,8 @@ import type { ByteWriter } from '../wire/byte-writer.ts';
 
 /**
  * A reason's wire code is its position, from 1, so only append. Release 0.1 knows those up to `badMessage`. `emptyReturn` means that a
- * known member came back without data, and `mark` that authentication by secret failed.
+ * known member came back without data, `staleBoot` that it runs on an older copy of its data, and `mark` (the wire name of a peer secret)
+ * that authentication failed.
  */
 const reasons = [
   'notAPeer',

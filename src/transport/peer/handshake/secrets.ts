@@ -4,6 +4,8 @@
  * S9.
  *
  * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
+ *
+ * Stored and wire names call a secret a "mark". A boot is one start of a member, identified by a counter and a random boot token.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { MemberId } from '../../../storage/format/entry.ts';
@@ -16,7 +18,7 @@ import { type HandshakeContext, hex } from './validate.ts';
 /** Secrets by member, as 32 hexadecimal digits each. */
 export type SecretMap = ReadonlyMap<MemberId, string>;
 
-/** The secrets that this member stores. */
+/** The secrets that this member stores. `PeerSecretsFile` implements it. */
 export interface PeerSecrets {
   /** The first entry is this member's own. */
   readonly known: SecretMap;
@@ -31,7 +33,8 @@ const secretBytes = 16;
 /** Computes the acceptor's HMAC over the dialer's hello and, for a rejection, its reason. */
 export function computeProof(secret: string, dialerHello: Hello, reason: RejectionReason | '' = ''): string {
   const { clusterId, member, target, boot, token, purpose, challenge } = dialerHello;
-  // Only this rejection depends on the earlier tokens. Tampering with them in transit must not yield an authenticated rejection.
+  // `checkBoot` returns `staleBoot`, which stops the dialer, if its earlier boot tokens contradict the acceptor's record. The proof covers
+  // them, or an attacker could alter them in transit and obtain a genuine fatal rejection.
   const earlier = reason === 'staleBoot' ? (dialerHello.earlierTokens ?? []) : [];
   const input = [clusterId, member, target, boot, token, purpose, challenge, reason, ...earlier].join(' ');
   return createHmac('sha256', secret)
@@ -40,7 +43,10 @@ export function computeProof(secret: string, dialerHello: Hello, reason: Rejecti
     .slice(0, 2 * secretBytes);
 }
 
-/** Whether the acceptor sent no proof although its secret is known, which means that it was downgraded. */
+/**
+ * Whether the acceptor sent no proof although its secret is known, as after a downgrade to a release without secrets. It may also be an
+ * impostor, so callers record neither its boot nor its URL.
+ */
 export function hasLostSecret(dialerHello: Hello, { proof }: Hello, secrets: PeerSecrets | undefined): boolean {
   return proof === undefined && secrets?.known.has(dialerHello.target) === true;
 }
@@ -59,7 +65,9 @@ export function checkProof(
 
 /**
  * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its address is trusted. After
- * that, a member whose secret is unknown is trusted only for `emptyReturn`.
+ * that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has lost its data). The secrets were lost with that
+ * data, so the claim cannot be verified, and ignoring it could let this member vote twice. It stops a member only on its first boot
+ * (`isFatal`).
  */
 export function isAuthenticRejection(
   dialerHello: Hello,
@@ -75,7 +83,8 @@ export function isAuthenticRejection(
 
 /**
  * Authenticates a dialer. `presented` is undefined if it has no secrets. `remoteHello` is the hello that the member sent on our outgoing
- * connection, if that is open.
+ * connection, if that is open. A member whose secret is known may present none after a downgrade. It is then accepted only if the process
+ * that we dialed has no secret either and reports the same boot.
  */
 export function checkSecrets(
   { member, boot, token }: Hello,

@@ -1,6 +1,9 @@
 /**
  * Validates the other side's hello before anything else is read, and decides which rejections are fatal. Invariants: S6 (detects data
  * directories that are stale, emptied or from another cluster).
+ *
+ * A boot is one start of a member, identified by a counter and a random boot token. The counter is stored in the data directory, so an old
+ * copy repeats a number that peers have already seen.
  */
 import { releaseOfDataFormat } from '../../../base/data-format.ts';
 import type { MemberId } from '../../../storage/format/entry.ts';
@@ -25,7 +28,7 @@ export interface HandshakeContext {
   readonly token: bigint;
   /** The tokens of previous boots. */
   readonly earlierTokens?: Hello['earlierTokens'];
-  /** Highest format in our data directory; it can rise at runtime. */
+  /** Highest data format (`base/data-format.ts`) in our data directory; it can rise at runtime. */
   readonly dataFormat: number;
   /** The values to send in a hello. */
   readonly info: PeerInfo;
@@ -44,8 +47,8 @@ export type BootVerdict = 'new' | 'same' | 'older';
 
 /**
  * Whether a rejection must stop this member, because it was removed or could contradict its earlier votes and acknowledgements. Other
- * rejections never stop a member with data, because the rejecting side may be the misconfigured one. `emptyReturn` can be true only of a
- * first boot.
+ * rejections never stop a member with data, because the rejecting side may be the misconfigured one. An emptied directory restarts the boot
+ * counter, so `emptyReturn` (the member has lost its data) cannot be true of a later boot.
  */
 export function isFatal(reason: RejectionReason, boot: number): boolean {
   return reason === 'staleBoot' || reason === 'removed' || (reason === 'emptyReturn' && boot <= 1);

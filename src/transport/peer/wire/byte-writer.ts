@@ -1,6 +1,6 @@
 /**
  * Encodes the primitive values of the peer protocol: little-endian numbers, LEB128 varints and byte strings. Small values are copied into a
- * slab, and large byte arrays are passed on by reference.
+ * slab (a buffer shared by consecutive messages), and large byte arrays are passed on by reference.
  */
 
 import { assert } from '../../../base/assert.ts';

@@ -3,6 +3,8 @@
  * between fragments, but the fragments of two frames are never interleaved.
  *
  * A fragment's body is `remaining bytes u32le · data`. The concatenated data is `type u8 · body` of the original frame.
+ *
+ * On the wire a fragment is called a `part`.
  */
 import { peerPartBytes, peerReassembledBytesMax } from '../../../base/limits.ts';
 import {
@@ -21,12 +23,12 @@ const fragmentHeaderBytes = frameHeaderBytes + 4;
 export class Fragmenter {
   /** Total wire size of the fragments. */
   readonly bytes: number;
-  /** The slab is small, because large data is passed by reference. */
+  /** Its buffer is small, because large data is passed by reference. */
   readonly #writer = new FrameWriter(1024);
   #pieces: readonly Buffer[];
   #remaining: number;
 
-  /** `frame` needs no checksum. */
+  /** `frame` needs no checksum, because each fragment gets its own. */
   constructor({ pieces, bytes }: FrameBytes) {
     const [header, ...rest] = pieces as [Buffer, ...Buffer[]];
     this.#pieces = [header.subarray(typeOffset), ...rest];

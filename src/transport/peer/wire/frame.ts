@@ -85,7 +85,10 @@ const fragmentBuffer = new ScratchBuffer(2 * peerPartBytes);
 export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
-  /** The body occupies most of its underlying buffer. If false, it should be copied before it is retained. */
+  /**
+   * The body occupies most of its underlying buffer. If false, retaining it would keep a whole socket read in memory, so it should be
+   * copied.
+   */
   readonly owned: boolean;
 }
 

@@ -1,6 +1,9 @@
 /**
  * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its meaning. Malformed
  * input yields an error value and never throws. Entry payloads are copied at most once between socket and log.
+ *
+ * The message types document their fields; start at `node/peer-message.ts`. A data format is a version of the stored data and of the
+ * messages (`base/data-format.ts`).
  */
 import { unreachable } from '../../../base/assert.ts';
 import { allocLongLived } from '../../../base/bytes.ts';
@@ -190,8 +193,8 @@ export function estimateMessageBytes(message: PeerMessage): number {
 }
 
 /**
- * Decodes one message. If the body is `owned`, payloads are views into it. Otherwise they are copied, so that a 100-byte log entry does not
- * retain a 64 KiB socket read.
+ * Decodes one message. If the body is `owned` (it fills most of its underlying buffer), payloads are views into it. Otherwise they are
+ * copied, so that a 100-byte log entry does not retain a 64 KiB socket read.
  */
 export function decodePeerMessage(body: Buffer, owned: boolean): DecodedMessage {
   const type = types[body[0] ?? 0];
@@ -362,7 +365,10 @@ function writeFormat2(writer: ByteWriter, message: Format2Message): void {
   writer.bytes(Buffer.from(message.digest, 'hex'));
 }
 
-/** Reads a message added in data format 2: state comparison (D6) or leadership transfer. */
+/**
+ * Reads a message added in data format 2: a comparison of state hashes, called digests (D6), or the remaining TTLs for a leadership
+ * transfer (`handOver`).
+ */
 function readFormat2(
   reader: ByteReader,
   type: Format2Message['type'],

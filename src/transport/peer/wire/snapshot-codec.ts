@@ -1,6 +1,8 @@
 /**
  * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders return undefined for
- * malformed input. The snapshot's own checksums and digest verify the records (R11).
+ * malformed input. The snapshot's own checksums and state hash verify the records (R11).
+ *
+ * A pack (`RecordPack`) holds many key versions in one buffer.
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
