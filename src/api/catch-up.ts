@@ -11,7 +11,10 @@ import type { CallContext, Incoming, Sink } from './wire/transport.ts';
 /** Maximum delay, in election timeouts since startup. Members that start together have a leader after three. */
 const timeoutsMax = { leaderless: 3, withLeader: 10 };
 
-/** Whether such reads must wait. A published member has caught up, because publishing passes a read barrier first. */
+/**
+ * Whether such reads must wait. A member that has published its name and client URLs to the member list has caught up, because it passes a
+ * read barrier first.
+ */
 export function isCatchingUp(member: Member): boolean {
   if (member.isPublished) return false;
   const timeouts = member.status().leader === NO_MEMBER ? timeoutsMax.leaderless : timeoutsMax.withLeader;
@@ -22,7 +25,8 @@ export function isCatchingUp(member: Member): boolean {
 export async function waitForCatchUp(member: Member, ctx: CallContext): Promise<void> {
   const wasAuthEnabled = member.state.authorizer.enabled;
   while (isCatchingUp(member)) if (await tryBarrier(member, ctx)) break;
-  // The request was admitted without checking its token. The client must retry, so that it is authenticated.
+  // Authentication was disabled in the stale state, so the request was admitted without checking its token. The client must retry, so that
+  // it is authenticated.
   if (member.state.authorizer.enabled && !wasAuthEnabled) throw rpcError('usersChanged');
 }
 

@@ -1,6 +1,6 @@
 /**
- * The grpc.health.v1 service. A member is SERVING if it can reach a leader and is not suspended. As in etcd, only the empty service name is
- * known.
+ * The grpc.health.v1 service. A member is SERVING if it can reach a leader and its state may be served (`Member.suspendReason`). As in
+ * etcd, only the empty service name is known.
  */
 
 import { NO_MEMBER } from '../storage/format/entry.ts';

@@ -1,4 +1,7 @@
-/** Time and randomness for the services, behind an interface that tests replace. The node does not use it: each turn is passed the time. */
+/**
+ * Time and randomness for the services, behind an interface that tests replace. The node does not use it: each iteration of its loop is
+ * passed the time.
+ */
 
 export interface HostTimer {
   cancel(): void;

@@ -1,6 +1,9 @@
 /**
- * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. The server implements it on top of the
- * node. The member knows no wire format; it decides whether an operation needs the log, a quorum round or only local state.
+ * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. `LocalMember` (server/local-member.ts)
+ * implements it on top of the node, which runs Raft and the state machine. The member knows no wire format; it decides whether an operation
+ * needs the log, a quorum round (a majority confirms the leader, as in ReadIndex) or only local state.
+ *
+ * A turn is one iteration of the node's loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */
 
 import type { Sequence } from '../base/collections/paged-list.ts';
@@ -54,7 +57,7 @@ export interface MemberEntry {
 export interface MemberState {
   readonly revision: number;
   readonly compactRevision: number;
-  /** Whether no entry is partially applied. */
+  /** Whether no entry is partially applied. A large entry is applied over several turns. */
   readonly isBetweenEntries: boolean;
   readonly users: AuthStore;
   readonly authorizer: Authorizer;
@@ -81,7 +84,10 @@ export interface MemberState {
   hashKv(revision: number): Steps<KvHash | Rejection>;
 }
 
-/** Lease lookups that are cheap enough to run synchronously. */
+/**
+ * Lease lookups that are cheap enough to run synchronously. A slot is a lease's index in the lessor's table; `slotOf` is negative for an
+ * unknown lease.
+ */
 interface LeaseView {
   readonly count: number;
   slotOf(id: LeaseId): number;
@@ -156,8 +162,8 @@ export interface Member {
   barrierFor(waiter: Waiter<void>, ctx: RequestContext): void;
   timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId, ctx: RequestContext): void;
   /**
-   * Resolves when the data removed by a compaction at `revision` is gone from this member's memory and backend. May throw
-   * `UnavailableError`, in which case the compaction has still taken effect.
+   * Resolves when the sweep, which deletes compacted versions in the background, has finished the compaction at `revision` in this member's
+   * memory and backend. May throw `UnavailableError`, in which case the compaction has still taken effect.
    */
   waitForSweep(revision: number, ctx: RequestContext): Promise<void>;
   /** Starts a batch of lease queries, whose replies arrive asynchronously. Start a new batch once the node has taken this one. */
@@ -177,7 +183,10 @@ export interface Member {
   readonly isRemoved: boolean;
   /** The current term if this member is the leader, otherwise undefined. */
   readonly leadingTerm: number | undefined;
-  /** The error for clients while this member's state must not be served (D6), otherwise undefined. */
+  /**
+   * The error for clients while this member's state must not be served, because it has diverged from its peers' (D6) or has yet to be
+   * received from one. Otherwise undefined.
+   */
   readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
   /** Calls `listener` each time `suspendReason` becomes set. It runs inside a turn of the node, so it must defer any real work. */
   onSuspended(listener: () => void): void;
@@ -201,7 +210,7 @@ export interface Member {
   members(): readonly MemberEntry[];
   status(): MemberStatus;
   header(): MemberHeader;
-  /** Returns a digest of the whole state. Call it after `whenFullyApplied`. Members at the same index have the same digest (D1). */
+  /** Returns a digest (hash) of the whole state. Call it after `whenFullyApplied`. Members at the same index have the same digest (D1). */
   digest(): StateDigest;
   /** Transfers leadership. Resolves with true once `target` is the leader. */
   moveLeader(target: MemberId, ctx: RequestContext): Promise<boolean>;
@@ -209,7 +218,7 @@ export interface Member {
   defragment(ctx: RequestContext): Promise<void>;
   /** Opens a consistent snapshot of this member's applied state. */
   snapshot(ctx: RequestContext): Promise<MemberSnapshot>;
-  /** The remaining time of a lease freeze as known to this member, or 0 if there is none. */
+  /** The remaining time of a freeze (an operator's suspension of lease expiry) as known to this member, or 0 if there is none. */
   readonly frozenLeftMs: number;
   /** Fetches a peer's encoded `MemberReport`. Resolves with undefined on timeout. */
   fetchReport(member: MemberId): Promise<Uint8Array | undefined>;

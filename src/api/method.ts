@@ -96,7 +96,8 @@ export function writeFor<Type extends Result['type'], Response>(
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
   const onApplied = (outcome: Outcome): MaybePromise<Response> => {
     const written = unwrapOutcome(outcome, type);
-    // The command is applied, so it gets a response even if the client has many unread ones. Large responses go through the scheduler.
+    // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. Large
+    // responses go through the scheduler.
     return mayBeLarge(written.result) ? readScheduler.submit(ctx.peer, () => next(written, ctx)) : next(written, ctx);
   };
   member.proposeFor(new ChainedWaiter(waiter, onApplied), command, ctx);

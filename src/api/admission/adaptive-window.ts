@@ -1,6 +1,6 @@
 /**
- * Decides how much work may be in flight. Costs are estimates, so the window is corrected by measurement: a sample is the time from
- * one admission until all work that was then in flight has finished.
+ * Sizes the window of a `FairQueue`: the total cost of the requests that may be in flight. Costs are estimates, so the window is corrected
+ * by measurement: a sample is the time from one admission until all work that was then in flight has finished.
  */
 import type { HostClock } from '../host-clock.ts';
 

@@ -12,9 +12,15 @@ import { heaviestClients } from './heaviest-clients.ts';
 
 const sampleIntervalMs = 5_000;
 const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
-/** Renewals have a known cost, and must keep their throughput while other work makes the member slow. */
+/**
+ * Renewals have a known cost, and must keep their throughput while other work makes the member slow. Their window (the limit on work in
+ * flight) therefore has a high minimum.
+ */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
-/** Large reads are interleaved with other work, so their window only bounds memory: 16 of them, besides those that bypass it. */
+/**
+ * Large reads are interleaved with other work, so their window only bounds memory. It holds 16 reads, in addition to those of light
+ * connections, which bypass the window (see `FairQueue`).
+ */
 const largeReadUs = 100;
 const largeReadWindow = { minUs: 16 * largeReadUs, initialUs: 16 * largeReadUs, maxUs: 16 * largeReadUs };
 
@@ -57,7 +63,7 @@ export class Admission {
   /** Returns the client that made the RPC. Call it after authentication. An idle client is forgotten at the next sample. */
   getClient(ctx: CallContext): Client {
     const user = ctx.caller?.user ?? '';
-    // Connections on a Unix socket have the same address.
+    // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection, identifies it.
     const connection = ctx.connection?.liveness ?? ctx.peer;
     return this.#clients.get(user)?.get(connection) ?? this.#add(user, connection, ctx.peer);
   }
@@ -69,7 +75,7 @@ export class Admission {
 
   /**
    * Admits a read until its RPC ends, since its result stays in memory while it is sent. Returns undefined if it need not wait. The promise
-   * rejects if the RPC has ended or the member is suspended.
+   * rejects if the RPC has ended or the member has stopped serving its state (`Member.suspendReason`).
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
     if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));

@@ -18,7 +18,10 @@ export class Client {
   /** `host:port`. */
   readonly address: string;
   readonly writes: Flow;
-  /** Shares the write queue, but does not wait behind this client's writes: the client may retry its lock on another member. */
+  /**
+   * Deletions of the keys of abandoned Lock calls. They do not wait behind this client's writes: the client may retry on another member
+   * with the same key, which a late deletion would remove.
+   */
   readonly lockCleanups: Flow;
   readonly renewals: Flow;
   readonly largeReads: Flow;

@@ -1,4 +1,7 @@
-/** Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, as the window adapts to real time. */
+/**
+ * Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, because `AdaptiveWindow` adjusts the
+ * limit on their total from measured times.
+ */
 
 const requestUs = 20;
 const bytesPerUs = 100;

@@ -1,6 +1,7 @@
 /**
- * Bounds the work in flight and shares it fairly (V6, decision 0050). Tasks beyond the window wait in one FIFO queue per connection, and
- * the queues are served by deficit round robin. A connection with little in flight bypasses the window, so it never waits for a heavy one.
+ * Bounds the work in flight and shares it fairly (V6, decision 0050). Tasks beyond that bound (the window) wait in one FIFO queue per
+ * connection, and the queues are served by deficit round robin. A connection with little in flight bypasses the window, so it never waits
+ * for a heavy one.
  */
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
 import type { HostClock, HostTimer } from '../host-clock.ts';
@@ -73,7 +74,7 @@ export class Ticket implements Linked<Ticket> {
     this.#onRelease = onRelease;
   }
 
-  /** Only the first call counts. Starts no task synchronously, so it is safe inside a turn of the node. */
+  /** Only the first call counts. Starts no task synchronously, so it is safe to call from the node's loop. */
   release(succeeded: boolean): void {
     this.#onRelease?.(this, succeeded);
     this.#onRelease = undefined;
@@ -224,7 +225,10 @@ export class FairQueue {
     }
   }
 
-  /** Without a quorum the tasks would otherwise time out one window at a time (V3). */
+  /**
+   * Times out queued tasks when nothing succeeds (V3). Without a quorum, each windowful of tasks would otherwise have to start and time out
+   * before the next could.
+   */
   #checkStall(): void {
     const { clock, stallTimeoutMs, isApplying } = this.#options;
     if (this.#backlogged.isEmpty) {

@@ -134,7 +134,7 @@ class PendingCall implements Task, Reply {
     const ctx = this.#ctx;
     ctx.connection?.addBacklog?.(-this.#request.length);
     if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
-    // An abandoned write could overwrite what its caller has written since.
+    // Drop a write whose caller has given up. Applying it now could overwrite what that caller has written since.
     if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
     else if (hasCallEnded(ctx)) this.failed(rpcError('canceled'));
     else this.run();

@@ -2,8 +2,8 @@
  * Issues and verifies JSON Web Tokens. They carry etcd's claims, so tokens from etcd or an external issuer with the same keys are accepted.
  * The signing algorithm comes from the member's configuration, never from the token.
  *
- * The claims are `username`, `revision` (the auth revision at issue), `exp` (in seconds), `since` (see `Caller`) and `by` (a fingerprint of
- * the cluster's token key).
+ * The claims are `username`, `revision` (the auth revision at issue), `exp` (in seconds), `since` (the auth revision at which the user's
+ * password was set) and `by` (a fingerprint of the cluster's token key, a random secret that is created when authentication is enabled).
  *
  * As in etcd, a token older than the last auth change is rejected. A token that this cluster issued, as `by` shows, survives such changes
  * unless the user's password is set or authentication is enabled again.

@@ -61,8 +61,8 @@ export class Logins {
   }
 
   /**
-   * The address of a call without credentials. Undefined if a login was attempted from it: while authentication is disabled logins fail,
-   * and clients with a password call without a token.
+   * Returns the address of a call without credentials, for the metric of clients that authentication would lock out. Undefined if a login
+   * was attempted from it: while authentication is disabled logins fail, and clients with a password call without a token.
    */
   anonymousAddress(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;
@@ -84,7 +84,10 @@ export class Logins {
     return this.#jwt.read(users, token);
   }
 
-  /** Whether the call's token is for a password that this member has not applied yet. */
+  /**
+   * Whether the call's token is for a password that this member has not applied yet. `since` is the auth revision at which the password was
+   * set.
+   */
   isTokenAhead(ctx: CallContext): boolean {
     const caller = this.identifyCaller(ctx);
     return typeof caller === 'object' && caller.since > this.#member.state.users.settings.revision;
@@ -116,7 +119,7 @@ export class Logins {
     );
   }
 
-  /** Creates the token key. A restored cluster has users but no such key. */
+  /** Creates the replicated secret that signs simple tokens. AuthEnable normally does, but a restored cluster has users and no such key. */
   async #createTokenKey(ctx: CallContext): Promise<void> {
     const outcome = await this.#member.propose(authChange('enable', { secret: randomBytes(32) }), {
       ...ctx,
@@ -138,7 +141,7 @@ export class Logins {
       const hash = user === undefined || user.withoutPassword ? emptyBytes : user.hash;
       const matches = await this.passwords.matches(hash, password, { address, user: name });
       const { users } = this.#member.state;
-      // The password was set during the check, possibly to the same text.
+      // The password was set during the check, possibly to the same text, so check against the new hash.
       if (users.user(name)?.since !== user?.since) continue;
       if (!matches || user === undefined) throw rpcError('authFailed');
       return await (this.#jwt ?? this.#tokens).issue(users.settings, user);

@@ -1,6 +1,6 @@
 /**
- * Schedules password checks, round-robin by client address. Many services can share an address, so the number of logins from it proves
- * nothing. The limits apply to guessing instead: many passwords for one user, or wrong passwords for many users.
+ * Schedules password checks, round-robin by client address. Many services can share an address, so the number of logins from it does not
+ * indicate an attack. The limits apply to guessing instead: many passwords for one user, or wrong passwords for many users.
  */
 import { rpcError } from '../wire/errors.ts';
 

@@ -23,7 +23,7 @@ export class Passwords {
    * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout keeps its position.
    */
   readonly #pending = new Map<string, Promise<boolean>>();
-  /** When checks succeeded, by the same digest. */
+  /** When checks succeeded, by the same HMAC. */
   readonly #verifiedMs = new Map<string, number>();
 
   /** `cost` is the bcrypt cost factor, from 4 to 31. */
@@ -41,7 +41,8 @@ export class Passwords {
   async matches(hash: Uint8Array, password: string, source: PasswordSource): Promise<boolean> {
     if (!isValidPassword(password) || source.user.length > authLimits.nameBytesMax) return false;
     const text = Buffer.from(hash).toString('latin1');
-    // Without the name, unknown users would share one check, and its timing would reveal them.
+    // All unknown users have the empty hash. Without the name they would share one pending check, whose timing would reveal that they do
+    // not exist.
     const digest = createHmac('sha256', this.#key)
       .update(JSON.stringify([source.user, text, password]))
       .digest('base64');

@@ -49,7 +49,10 @@ export class TokenActivity {
     return bytes;
   }
 
-  /** Merges another member's table. Counts from before the request, so that passing a record around never extends a token. */
+  /**
+   * Merges another member's table. Its times are ages, which are subtracted from the time at which the request was sent. Network delay thus
+   * makes a use look older, and passing a record around never extends a token.
+   */
   async merge(request: () => Promise<Uint8Array>): Promise<void> {
     const requestedMs = this.#nowMs();
     const bytes = asBuffer(await request());

@@ -1,6 +1,7 @@
 /**
  * Simple tokens. Unlike etcd's they are signed instead of stored, so a login needs no log entry and a token survives a restart. A token
- * expires one TTL after it was issued or last used. A new password, or enabling authentication again, invalidates it at once.
+ * expires one TTL after it was issued or last used. A new password, or enabling authentication again, invalidates it at once. To detect a
+ * new password, the token carries `since`: the auth revision at which the password was set.
  *
  *     base64url of   issue time, s u48 · since u48 · random id, 12 bytes · HMAC-SHA-256 of the rest and the cluster id · name
  */
@@ -67,7 +68,7 @@ export class Tokens {
   #use(key: Uint8Array, token: string): VerifiedToken | undefined {
     // Anybody could sign with an empty key.
     if (key.length === 0) return undefined;
-    // Installing a snapshot brings the same key in another object.
+    // Compare the bytes too, because installing a snapshot replaces the key object even if the key is unchanged.
     if (this.#key !== key && compareBytes(this.#key, key) !== 0) this.#verified.clear();
     this.#key = key;
     const verified = this.#verified.get(token) ?? this.#verify(token);

@@ -22,7 +22,10 @@ import { readScheduler } from '../wire/read-scheduler.ts';
 const cacheTtlMs = 900;
 /** Maximum number of leases that Lease/Soonest returns. */
 export const soonestMax = 100;
-/** With up to this many leases, a follower queries the leader for the TTL of each. */
+/**
+ * With up to this many leases, a follower serves Lease/Soonest by querying the TTL of each. With more, the leader's report lists those that
+ * expire first.
+ */
 export const candidatesMax = 1_000;
 /** Maximum length of a log line's message, and of its fields. */
 const logTextLengthMax = 500;
@@ -156,7 +159,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
 
 function longestPauseMs({ leaseHistory }: Member): number {
   const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.nowMs - atMs <= pauseWindowMs);
-  // A stall records only the time beyond the lease clock's largest step.
+  // When the process pauses, the lessor's clock still advances by `lessorClockStepMsMax`. The incident records only the remainder.
   const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
   return Math.round(Math.max(0, ...pauses));
 }

@@ -78,7 +78,7 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
     guard.admission,
   );
   return (request, ctx, reply) => {
-    // Another member may have applied a new password first.
+    // Another member may have issued the token for a password that this one has not applied yet. A read barrier catches up first.
     const mustWait = member.state.authorizer.enabled && logins.isTokenAhead(ctx);
     if (mustWait) afterBarrier(request, ctx, reply);
     else checked(request, ctx, reply);
@@ -117,8 +117,8 @@ function admit(
   { name, rootOnly, member, logins, metrics }: MethodGuard,
   ctx: CallContext,
 ): AuthError | NotReady | undefined {
-  // A member that has no state yet cannot know whether authentication is enabled. Status is still served: it reports that condition, and
-  // reveals no more than the metrics.
+  // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it reports that
+  // condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.countAnonymous(address);

@@ -133,8 +133,8 @@ const leaderlessChecksMax = 3;
 
 /**
  * Implements the `hasleader: true` metadata. A member without a leader rejects such RPCs, and ends open streams with the same error after
- * three election timeouts. A member that is cut off from its leader ends them with a timeout instead, so that clients resume on another
- * member.
+ * three election timeouts. A member that is cut off (broken peer links or a hung disk keep it from serving) ends them with a timeout
+ * instead, so that clients resume on another member.
  */
 export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
   const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
@@ -178,7 +178,10 @@ function lostLeaderRecently({ leaseHistory, options }: Member): boolean {
   return change !== undefined && leaseHistory.nowMs - change.atMs < options.electionTimeoutMs;
 }
 
-/** After an ordinary error, Go's client waits half a second and may pick this member again, until its leases have expired (V13). */
+/**
+ * Makes gRPC retry on another member at once. After an ordinary error, Go's client waits half a second and may pick this member again,
+ * until its leases have expired (V13).
+ */
 function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
 }
@@ -197,7 +200,7 @@ const credentialCheckIntervalMs = 1_000;
 
 /**
  * Guards the services that access keys and leases. If this member's state has diverged (D6), RPCs fail with etcd's `corrupt cluster`, and
- * so do open streams, which may have delivered wrong data. A member without a state responds with `no leader`.
+ * so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds with `no leader`.
  *
  * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
  * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.

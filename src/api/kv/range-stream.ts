@@ -59,7 +59,8 @@ async function streamRange(
   const { result, revision } = await readInSteps(member, admission, ctx, (state) =>
     openAuthorizedRange(state, ctx, range),
   );
-  // The client may consume this stream only after other reads have finished.
+  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and they would
+  // deadlock if they were queued behind it.
   ctx.ticket?.release(true);
   if (result.type === 'rejected') throw rejectionError(result.reason);
   const header = headers.field(revision).bytes;

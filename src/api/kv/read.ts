@@ -1,6 +1,7 @@
 /**
- * The read path. A read waits for its barrier, unless it is serializable, and for a slot in the `ReadScheduler`. It then runs in steps, so
- * that a range of a million keys does not block other requests. It sees the revision at which it began.
+ * The read path. A read waits for a read barrier (etcd's ReadIndex wait), unless it is serializable, and for its share of the budget of the
+ * `ReadScheduler`. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
+ * revision at which it began.
  */
 import type { Range } from '../../state/commands/command.ts';
 import type { OpenRead } from '../../state/mvcc/open-read.ts';
@@ -44,7 +45,7 @@ export function runWhenReadable(
 
 function checkCanRespond(member: Member, ctx: CallContext): void {
   if (ctx.isBacklogged) throw rpcError('tooManyRequests');
-  // The member may have been suspended while this caller waited.
+  // The member may have stopped serving its state while this caller waited.
   if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
 }
 

@@ -41,7 +41,10 @@ import { rangeStreamMethod } from './range-stream.ts';
 import { openAuthorizedRange, readInSteps, runWhenReadable, waitUntilReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
-/** A `LeasedTxnRequest` whose txn is left encoded. */
+/**
+ * The request of leasehold.v1.KV/Txn, which also grants leases; its txn is left encoded. `shortcut` means that the client only wants to
+ * save a LeaseGrant round trip, and falls back to it if the request is rejected.
+ */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
   readonly leases: readonly { readonly id: Int; readonly ttlMs: Int }[];
@@ -179,15 +182,18 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
 }
 
 /**
- * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the data format (decision
- * 0037).
+ * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the data format. The
+ * first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat` (decision 0037).
  */
 function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
   const isUpgraded = state.scalars.get('format') >= extrasDataFormat;
   return isUpgraded && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
-/** Runs the first step at once, and further ones interleaved with other callers until the call ends. */
+/**
+ * Runs the first step of a resumable computation (base/steps.ts) at once, and further ones interleaved with other callers until the call
+ * ends.
+ */
 function runRequestSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
   const step = steps.next();
   if (step.done === true) return step.value;

@@ -1,6 +1,7 @@
 /**
  * Validates KV requests before anything is proposed, with etcd's errors in etcd's order (api/v3rpc/key.go). Invalid client input must be
- * rejected here, so that it never reaches an assertion. Large txns are validated in steps.
+ * rejected here, so that it never reaches an assertion. Large txns are validated in steps (base/steps.ts), so that other requests run in
+ * between.
  */
 
 import { type ByteString, byteString } from '../../base/bytes.ts';

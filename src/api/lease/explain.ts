@@ -1,4 +1,8 @@
-/** leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client renews it. */
+/**
+ * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client renews it. In the
+ * response, `life` describes a lease that exists, `end` its expiry or revocation, and `incidents` events on this member such as leader
+ * changes and stalls.
+ */
 import { toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
@@ -54,7 +58,10 @@ export const explainWire = {
   ExplainResponse: wireType<ExplainResponse>('leasehold.v1.ExplainResponse'),
 };
 
-/** Indexed by protobuf enum value. */
+/**
+ * Indexed by protobuf enum value. `emptied` means that a lease granted by a txn lost its last key. `frozen` and `thawed` are the start and
+ * end of an operator's suspension of lease expiry.
+ */
 const causes: readonly (RevocationRecord['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
 const clientStates: readonly ClientState[] = ['unknown', 'responsive', 'closed', 'paused', 'unreachable', 'silent'];
 const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];

@@ -1,8 +1,8 @@
 /**
  * Serves a keep-alive stream in either `KeepAliveFormat` (L2, L3). `RenewalBatcher` passes the renewals of all streams to the node in
- * batches. A renewal that must wait, for forwarding, a checkpoint to be cleared or an expiry in flight, does not delay those of other
- * leases. Responses for one lease keep their order, and those of one turn are sent together. An unknown or expired lease gets TTL 0, and
- * the stream stays open.
+ * batches. A renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a
+ * proposed expiry. It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration
+ * of the node's loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
  */
 import { int64From } from '../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../base/limits.ts';
@@ -39,7 +39,7 @@ export class Renewal extends ClientLeaseQuery {
   /** The id as int32 halves. */
   readonly hi: number;
   readonly lo: number;
-  /** The response header, captured before the renewal. */
+  /** The response header, captured before the renewal, so that a successful response never has a revision after the lease's revocation. */
   readonly header: HeaderField;
   readonly permit: RenewalPermit;
   isComplete = false;
@@ -120,7 +120,9 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
   #permit: RenewalPermit | undefined;
-  /** Requests that wait for a permit each, oldest first. Reading pauses meanwhile, so there is rarely more than one. */
+  /**
+   * Requests that wait for admission (a `RenewalPermit` each), oldest first. Reading pauses meanwhile, so there is rarely more than one.
+   */
   #queued: Uint8Array[] | undefined;
   /** Renewals whose response has not been sent, oldest first. */
   #pending = noRenewals;
@@ -225,7 +227,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     this.#delayed = undefined;
   }
 
-  /** A user may renew a lease only if it may write all attached keys. The check takes several steps only for thousands of keys. */
+  /** A user may renew a lease only if it may write all attached keys. The check yields to other requests only for thousands of keys. */
   #authorize(renewal: Renewal): void {
     const check = this.#shared.member.state.authorizer.checkLease(this.#ctx.caller, renewal.id, 'write');
     const onChecked = (denial: Denial | undefined): void => {

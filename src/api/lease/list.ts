@@ -80,7 +80,7 @@ function* filterReadable(
   const readable: FoundLease[] = [];
   const pauses = new PauseCounter(keysPerStep);
   for (const lease of leases) {
-    // Keys may have been attached to other leases since the search.
+    // Check the lease's current keys and also those to be returned, which may have moved to other leases since the search.
     const denial =
       (yield* authorizer.checkLease(caller, lease.id, 'read')) ?? (yield* authorizer.checkKeys(caller, lease.keys));
     if (denial === undefined) readable.push(lease);

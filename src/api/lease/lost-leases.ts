@@ -49,7 +49,7 @@ export class LostLeases {
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
   readonly #isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
-  /** Ring buffers indexed like the revocations in `LeaseHistory`. This layout keeps a mass expiry cheap. */
+  /** Ring buffers indexed like the revocations in `LeaseHistory`. A revocation is any removal of a lease, including by expiry. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
   readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
   /** Outstanding probes, oldest first. */

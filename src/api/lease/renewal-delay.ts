@@ -1,6 +1,6 @@
 /**
- * Delays periodic renewals briefly, so that those of many clients share one quorum round (decision 0054). A renewal is delayed before the
- * node sees it, which is equivalent to network latency.
+ * Delays periodic renewals briefly, so that those of many clients share one quorum round, in which a majority confirms the leader before it
+ * responds (decision 0054). A renewal is delayed before the node sees it, which is equivalent to network latency.
  */
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { HostClock } from '../host-clock.ts';
@@ -17,8 +17,9 @@ export interface PreviousRenewal {
 }
 
 /**
- * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL have passed
- * since the previous one. It then still reaches the leader before the checkpoint at half the TTL.
+ * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL have passed since
+ * the previous one. It then still reaches the leader before half the TTL, when the leader would write the remaining TTL to the log as a
+ * checkpoint.
  */
 export function isPeriodic(previous: PreviousRenewal | undefined, id: LeaseId, nowMs: number): boolean {
   if (previous?.id !== id || previous.grantedMs < ttlMsMin) return false;

@@ -1,6 +1,6 @@
 /**
  * etcd's LeaseTimeToLive. The TTL comes from the leader and the attached keys from this member's state, after a read barrier. The leader
- * needs no extra barrier: its own reply already waits for a quorum round and for all earlier commits to be applied.
+ * needs no extra barrier: its own reply already waits for a majority to confirm its leadership and for all earlier commits to be applied.
  */
 
 import { keysPerStep, type Steps } from '../../base/steps.ts';
@@ -40,7 +40,7 @@ export function timeToLiveMethod(member: Member, admission: Admission, headers: 
     if (ttl === undefined) return encode(id, ttl);
     const { state } = member;
     if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx, isAdmitted));
-    // Most leases have one key, which needs neither sorting nor steps.
+    // Most leases have one key, which needs neither sorting nor yielding to other requests.
     const keys = state.lessor.newestKeysOf(id, 2);
     if (keys.length < 2 && !state.authorizer.enabled) return accountResponse(encode(id, ttl, keys[0]), ctx);
     const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;

@@ -1,6 +1,8 @@
 /**
- * Takes one Lock or Campaign RPC through its wait queue. It uses callbacks because thousands may wait, and a suspended async function costs
- * a kilobyte. After a wait, success is reported only when the key is found to be first in a state read through a barrier (F3).
+ * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by create revision. A call
+ * joins by creating its key, and holds the lock when that key is first. It uses callbacks because thousands may wait, and a suspended async
+ * function costs a kilobyte. After a wait, success is reported only when the key is found to be first in a state read through a barrier
+ * (F3).
  */
 import { byteString, compareBytes } from '../../base/bytes.ts';
 import type { ShardedMap } from '../../base/collections/sharded-map.ts';
@@ -106,7 +108,8 @@ export class AcquireCall {
       onJoined();
       this.#onJoined(parseJoinResult(prefix, lease, result, revision), revision);
     } catch (error) {
-      // The join may have been applied, or may be applied later. Either way, its key is created after `revisionBefore`.
+      // The join may have been applied, or may be applied later. Either way, its key is created after `revisionBefore`, so the cleanup
+      // deletes only such a key and spares that of an earlier call.
       if (error instanceof UnavailableError && this.#removeOnFailure)
         this.#host.leave(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
       throw error;
@@ -118,7 +121,8 @@ export class AcquireCall {
     this.#joinRevision = revision;
     this.#keyUsage = this.#retainKey(candidate);
     const { replacesValue, value: newValue } = this.#request;
-    // If the caller has gone, a key that is new or must wait is removed. A key that was already first stays.
+    // If the caller has gone, a key that is new or must wait is removed. A key that existed and is first stays, because an earlier call
+    // with this lease may hold the lock.
     if (this.#hasEnded() && (created || !first)) this.#fail(rpcError('canceled'));
     else if (replacesValue && !created && compareBytes(value, newValue) !== 0) this.#proclaim(candidate, first);
     else this.#waitUntilFirst(first);
@@ -146,7 +150,7 @@ export class AcquireCall {
     this.#scheduleCheck(false);
   }
 
-  /** Called inside a turn of the node, so the check is deferred. */
+  /** Called while the node applies entries, so the check is deferred. */
   readonly #wake = (): void => {
     if (!this.#isIdle) return;
     this.#isIdle = false;

@@ -10,7 +10,10 @@ import type { Incoming } from '../wire/transport.ts';
 
 /** A stream that may have something to send. */
 export interface Sender extends Linked<Sender> {
-  /** Sends events using at most `pullsMax` pulls, and returns the number used. The sender reschedules itself if it has more. */
+  /**
+   * Sends events using at most `pullsMax` pulls, and returns the number used. A pull reads one watcher's next batch of events from the
+   * `WatchHub`. The sender reschedules itself if it has more.
+   */
   send(pullsMax: number): number;
 }
 
@@ -18,7 +21,7 @@ export class WatchScheduler {
   readonly #waiting = new LinkedQueue<Sender>();
   #isScheduled = false;
 
-  /** May be called inside a turn of the node: sending starts after it. */
+  /** May be called while the node applies entries, because sending starts asynchronously. */
   add(sender: Sender): void {
     this.#waiting.add(sender);
     if (this.#isScheduled) return;

@@ -1,6 +1,6 @@
 /**
- * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor that is pulled only while the client keeps reading, so a stalled
- * client costs one cursor per watcher and one bounded buffer (W12).
+ * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
+ * from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per watcher and one bounded buffer (W12).
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
  * an undelivered event (W6), so a watcher that starts in the past is created with the revision before its start.
@@ -159,7 +159,10 @@ export class WatchStream implements Sender {
     }
   }
 
-  /** Clients resume their watchers after Unavailable, with a new token. They never resume a canceled watcher. */
+  /**
+   * Ends the whole stream with Unavailable, after which clients resume their watchers with a new auth token. They would never resume a
+   * canceled watcher.
+   */
   #endIfCredentialsAreStale(): boolean {
     const { authorizer } = this.#member.state;
     if (!authorizer.enabled || authorizer.checkCaller(this.#ctx.caller) === undefined) return false;
@@ -250,7 +253,7 @@ export class WatchStream implements Sender {
     this.#send({ header: this.#headers.at(0), watchId: toInt64(id), canceled: true, compactRevision });
   }
 
-  /** Called inside a turn of the node, so it only queues the watcher for sending. */
+  /** Called while the node applies entries, so it only queues the watcher for sending. */
   #wake(entry: StreamWatcher | undefined): void {
     if (entry === undefined || this.#closed) return;
     if (this.#lagging.isEmpty && !this.#blocked) this.#shared.scheduler.add(this);

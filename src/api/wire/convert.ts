@@ -94,7 +94,7 @@ export function toFlatTxn({ compare, success, failure }: TxnRequest): Txn {
   };
 }
 
-/** Converts any validated txn, in steps. */
+/** Converts any validated txn, yielding periodically (base/steps.ts). */
 export function* convertTxn(message: TxnRequest, pauses = new PauseCounter(txnOpsPerStep)): Steps<Txn> {
   const compares = message.compare.map(toCompare);
   const success = yield* convertOps(message.success, pauses);

@@ -48,7 +48,7 @@ export class RpcError extends Error {
 /** Rejects a call that has not been processed and that another member may serve. gRPC asks the client to retry it there at once. */
 export class TryAnotherMember extends RpcError {}
 
-/** Reports that the node has no outcome for a request. It has no stack trace, because thousands may time out in one turn. */
+/** Reports that the node has no outcome for a request. It has no stack trace, because thousands may time out at once. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError';
   readonly reason: UnavailableReason;
@@ -179,7 +179,10 @@ export function errorTable(): ReadonlyMap<ErrorName, readonly [CodeName, string]
   return new Map(Object.entries(errorsByName) as [ErrorName, readonly [CodeName, string]][]);
 }
 
-/** Converts a rejection by the state machine. `wrongTerm` occurs only for the leader's own commands. */
+/**
+ * Converts a rejection by the state machine. `wrongTerm` occurs only for the leader's own commands, such as expiries, so a client should
+ * never see it.
+ */
 export function rejectionError(rejection: RejectionReason): RpcError {
   return rpcError(rejection === 'wrongTerm' ? 'internal' : rejection);
 }

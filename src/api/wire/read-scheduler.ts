@@ -1,6 +1,6 @@
 /**
  * Limits the reads and response bytes per event loop iteration. Reads run immediately while the budget lasts, and are otherwise queued and
- * released round-robin by client. Without this, a thousand 1 MB reads released by one quorum round would all be encoded before a heartbeat
+ * released round-robin by client. Without this, a thousand 1 MB reads released by one read barrier would all be encoded before a heartbeat
  * or the first response could be sent.
  */
 import { readsPerTurnMax, responseBytesPerTurnMax } from '../../base/limits.ts';
@@ -8,12 +8,14 @@ import { type Steps, stepsMsMax } from '../../base/steps.ts';
 import { RequestPriority } from './request-priority.ts';
 import type { MaybePromise } from './waiter.ts';
 
-/** The budget charged for one step. A step takes about a millisecond, as does encoding this many bytes. */
+/**
+ * The budget charged for one step of a long operation (base/steps.ts). A step takes about a millisecond, as does encoding this many bytes.
+ */
 const stepBytes = responseBytesPerTurnMax / 4;
 
 /**
- * A client's reads are released in runs, so that their responses share a socket write. Runs are short enough to serve this many clients per
- * iteration.
+ * A client's reads are released in consecutive runs, so that their responses share a socket write. Runs are short enough to serve this many
+ * clients per iteration.
  */
 const callersPerIterationMin = 8;
 
@@ -56,7 +58,8 @@ export class ReadScheduler {
   async step(caller: string): Promise<void> {
     this.charge(stepBytes);
     await this.acquireLowPriority(caller);
-    // The last step of an operation is never charged. Without this, the number released would double in each iteration.
+    // A step is charged when the next is requested, so the last one never is. If many operations ran their last step, `#largestBytes` would
+    // keep halving, and `#run` would release twice as many in each iteration.
     this.#largestBytes = Math.max(this.#largestBytes, stepBytes);
   }
 

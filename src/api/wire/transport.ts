@@ -46,7 +46,7 @@ export interface CallContext {
   onEnd?(listener: (reason: unknown) => void): void;
   /** Milliseconds allowed by the caller when the call was admitted; undefined without a deadline. */
   timeoutMs: number | undefined;
-  /** The admission ticket of a write or large read, which the method may release early. */
+  /** The place of a write or large read in admission control (`FairQueue`), which the method may release early. */
   ticket?: { release(succeeded: boolean): void };
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;

@@ -1,4 +1,7 @@
-/** Writes a large response into fixed-size chunks, whose buffers are pooled. */
+/**
+ * Writes a large response into fixed-size chunks, whose buffers are pooled. A version is one stored revision of a key, which is sent as a
+ * KeyValue.
+ */
 import { responsePartBytes } from '../../../base/limits.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';

@@ -19,7 +19,7 @@ import {
   opFields,
 } from './responses.ts';
 
-/** The number of a txn's inner responses that are built per step. */
+/** The number of a txn's inner responses that are built before yielding to other work (one step). */
 const responsesPerStep = 512;
 
 /** Returns undefined for a small result. `header` is a complete encoded field. */
@@ -45,7 +45,10 @@ export function encodeRangeStreamResponse(
   return message.toBytes();
 }
 
-/** Whether the result refers to a list of versions, or has more inner responses than are built in one step. */
+/**
+ * Whether the result refers to stored key versions (`found`) instead of holding copies, or has more inner responses than are built in one
+ * step.
+ */
 function isLarge(result: TxnOpResult): boolean {
   let left = responsesPerStep;
   const visit = (each: TxnOpResult): boolean =>

@@ -1,4 +1,4 @@
-/** Encodes the Lease responses that contain long lists, in steps. */
+/** Encodes the Lease responses that contain long lists. The encoders yield periodically (base/steps.ts). */
 
 import type { ByteString } from '../../../base/bytes.ts';
 import type { Sequence } from '../../../base/collections/paged-list.ts';
@@ -31,7 +31,10 @@ export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>)
   return bytes.subarray(0, offset);
 }
 
-/** A `LeaseInfo`. */
+/**
+ * A `LeaseInfo` message. `withItsKeys` is the wire name for a key-bound lease: one that a txn granted and that is revoked with its last
+ * key.
+ */
 export interface ListedLease {
   readonly id: bigint;
   readonly grantedMs: number;

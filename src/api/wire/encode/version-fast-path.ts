@@ -1,6 +1,7 @@
 /**
  * A fast path for measuring and encoding the most common key versions: a key of up to 511 bytes, a value below 64 KiB, and revisions and
- * version from 1 to 2^31 - 1. It reads the words of the `Block` directly, and calls only functions that V8 inlines.
+ * version from 1 to 2^31 - 1. It directly reads the 32-bit words of the `Block`, the buffer into which the store packs versions
+ * (state/mvcc/memory/block.ts), and calls only functions that V8 inlines.
  */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import {

@@ -1,4 +1,7 @@
-/** Encodes key versions as KeyValue fields, directly from their blocks. */
+/**
+ * Encodes key versions as KeyValue fields, directly from their blocks: the buffers into which the store packs them
+ * (state/mvcc/memory/block.ts).
+ */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';

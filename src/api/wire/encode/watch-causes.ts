@@ -13,7 +13,7 @@ const prefixBytes = 2 * (2 + 4);
 const eventsPerStep = 2_048;
 export const noCauses = new Uint8Array(0);
 
-/** Encodes both fields for `count` events, in steps. */
+/** Encodes both fields for `count` events, yielding periodically. */
 export function* encodeCauses(
   count: number,
   getDeleteInfo: (index: number) => DeleteInfo | undefined,

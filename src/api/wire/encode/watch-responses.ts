@@ -13,7 +13,10 @@ import { halvesFieldSize, putCopy, putHalvesField, putNumberField, splitInt64 } 
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
-/** The events of one pull, each encoded as an `events` field of WatchResponse with its tag and length. */
+/**
+ * A run: the events that one `WatchHub.pull` returned for a watcher, each encoded as an `events` field of WatchResponse with its tag and
+ * length.
+ */
 export class EncodedEvents {
   readonly events: readonly EventView[];
   /** One for each event. */
@@ -58,7 +61,7 @@ export class EncodedEvents {
 }
 
 const noEvents = new EncodedEvents([], []);
-/** With more entries, the cache would outlive V8's young generation. */
+/** With more entries, the cache would outlive V8's young generation, after which its buffers are more expensive to collect. */
 const cachedEventsMax = 4_096;
 
 /** Caches encoded events for other watchers. All streams of a member share one instance. */

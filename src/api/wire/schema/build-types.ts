@@ -1,4 +1,7 @@
-/** Builds protobufjs types from their JSON in steps. `Root.fromJSON` would block for about 20 ms, because its code is still cold. */
+/**
+ * Builds protobufjs types from their JSON in steps (base/steps.ts). `Root.fromJSON` would block for about 20 ms, because V8 has not
+ * optimized its code yet.
+ */
 import protobuf from 'protobufjs';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 
