@@ -45,7 +45,7 @@ test('a light caller does not wait behind the backlog of a heavy one', async () 
   const all = [...Array.from({ length: 20 }, () => read('heavy', 100)), read('light', 1)];
   expect(completed).toEqual([]);
   for (let iteration = 0; iteration < 3; iteration++) await nextIteration();
-  expect(completed.slice(0, 2).sort()).toEqual(['light', 'heavy']);
+  expect(completed.slice(0, 2).sort()).toEqual(['heavy', 'light']);
   expect(completed.length).toBeLessThan(8);
   await Promise.all(all);
   expect(completed).toHaveLength(21);
