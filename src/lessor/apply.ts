@@ -1,6 +1,9 @@
 /**
  * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and skip any lease whose
  * stamp has changed since they were proposed. Invariants: L2, L5, L6, L8, L10.
+ *
+ * A slot is a lease's row in the table, and a stamp identifies one incarnation of it (see `lessor.ts`). Large commands return `Steps`,
+ * generators that yield so that the node can do other work in between.
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -28,7 +31,7 @@ type RevokeCause = 'expired' | 'revoked';
 
 /** Describes the removal of a lease. */
 export interface Revocation {
-  /** `emptied` means that a key-bound lease lost its last key. */
+  /** `emptied` means that a key-bound lease (see `txn-leases.ts`) lost its last key. */
   readonly cause: RevokeCause | 'emptied';
   readonly keyCount: number;
   /** The revision that deleted its keys, or 0 if it had none. */

@@ -1,4 +1,8 @@
-/** Tracks the keys attached to each lease, as a doubly linked list of key slots (L9). The columns store slot + 1, so that 0 means none. */
+/**
+ * Tracks the keys attached to each lease, as a doubly linked list of key slots (L9). The columns store slot + 1, so that 0 means none.
+ *
+ * A slot is the row number of a lease in `Lessor`, or of a key in `KeyTable`.
+ */
 import { assert } from '../base/assert.ts';
 import { Int32Column } from '../base/collections/columns.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';

@@ -15,7 +15,7 @@
  * - Renew: `Primary.submit` queues the request, and `Primary.#renew` acknowledges it once a quorum has confirmed the leader.
  * - Checkpoint: `CheckpointScheduler` proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
- * - The expiry loop: in every turn `Primary.decide` calls `Expiry.findExpiredLeases`, and `applyExpire` later revokes them.
+ * - The expiry loop: in each node loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases`, and `applyExpire` later revokes them.
  *
  * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32 MB, plus 20 MB with
  * keys and checkpoints, and add no garbage collection work.
@@ -23,7 +23,9 @@
  * A *stamp* identifies one incarnation of a lease. Every grant and every cleared checkpoint issues a new one. The primary's commands carry
  * the stamp, so a stale command cannot affect a later incarnation.
  *
- * See docs/internals/lease-protocol.md. Invariants: L5, L6, L8, L9, L10.
+ * A *key-bound* lease is granted by a transaction and revoked with its last key (`txn-leases.ts`).
+ *
+ * See docs/internals/lease-protocol.md. The invariants are defined in docs/internals/invariants.md: L5, L6, L8, L9, L10.
  */
 import { assert } from '../base/assert.ts';
 import { toBytes } from '../base/bytes.ts';
@@ -68,7 +70,10 @@ export class Lessor {
   /** A buffer for encoding one lease for the checksum. */
   readonly #scratch = Buffer.alloc(LEASE_BYTES);
 
-  /** `seed` randomizes the id hash table and may differ between members. Clients choose ids, so it must be secret from them. */
+  /**
+   * `seed` randomizes the id hash table and may differ between members. It must be secret from clients, which could otherwise choose
+   * colliding ids.
+   */
   constructor(seed?: number, keys = new KeyTable()) {
     this.#ids = new IdTable(seed);
     this.keys = keys;
@@ -227,7 +232,7 @@ export class Lessor {
     return this.count * leaseQuotaBytes;
   }
 
-  /** The checksum of the records of all live leases. */
+  /** The running checksum of all live leases. It is part of the state digest, which members compare to detect corruption. */
   get sum(): RecordSum {
     return this.#sum;
   }

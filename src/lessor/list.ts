@@ -1,4 +1,7 @@
-/** Lists leases, or the keys of a lease, in steps. A listing restarts if the lessor changes between steps, so its result is consistent. */
+/**
+ * Lists leases, or the keys of a lease, in steps (`Steps`) between which commands may be applied. A listing restarts if the lessor changes
+ * between steps, so its result is consistent.
+ */
 
 import { assert } from '../base/assert.ts';
 import type { ByteString } from '../base/bytes.ts';

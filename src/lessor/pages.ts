@@ -1,6 +1,6 @@
 /**
- * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots. New leases
- * mostly take adjacent slots, so many grants dirty few pages. Invariant: D3.
+ * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots (rows of
+ * `Lessor`). New leases mostly take adjacent slots, so many grants dirty few pages. Invariant: D3.
  */
 import { assert } from '../base/assert.ts';
 import { CRC_BYTES } from '../state/schema/fields.ts';

@@ -1,6 +1,6 @@
 /**
  * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, in steps between which leases may be granted and
- * revoked. A lease that exists throughout keeps its slot and id, so it is returned exactly once (L15).
+ * revoked. A lease that exists throughout keeps its slot (its row in `Lessor`) and id, so it is returned exactly once (L15).
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../base/steps.ts';
@@ -23,7 +23,7 @@ export interface LeaseSearch {
 export interface FoundLease {
   readonly id: LeaseId;
   readonly keyCount: number;
-  /** Whether the lease is revoked with its last key. */
+  /** Whether the lease is key-bound, that is, revoked with its last key. The field has the name used in the API. */
   readonly withItsKeys: boolean;
   /** Some of its keys, or of those in the interval; ascending. */
   readonly keys: readonly KeyVersion[];

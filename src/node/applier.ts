@@ -1,6 +1,8 @@
 /**
  * Applies committed entries in a bounded number of steps per turn, because heartbeats must continue while a command changes a million keys.
  * While an entry is partly applied, the node only exchanges peer messages and renews leases (L19).
+ *
+ * A turn is one iteration of the node loop, and a step is the work between two yields of a `Steps` generator.
  */
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -78,7 +80,10 @@ export class Applier {
     return false;
   }
 
-  /** Counts a step towards JIT warm-up. Only steps that yield count, because short entries run little of the same code. */
+  /**
+   * Counts a cold step. The first steps of a process are kept small, because they run slowly until V8 has compiled the code. Only steps
+   * that yield count, because short entries run little of the same code.
+   */
   #countColdStep(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;
   }

@@ -1,6 +1,7 @@
 /**
- * Queues the node's inputs in order. Each turn takes a bounded amount of work. While a long command is being applied, only inputs that do
- * not touch the state machine are taken. Lease queries and their responses have a separate queue, which every turn serves (L19).
+ * Queues the node's inputs in order. Each turn (iteration of the node loop) takes a bounded amount of work. While a *long command*, one
+ * that takes several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their responses
+ * have a separate queue, which every turn serves (L19).
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
@@ -9,7 +10,10 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** The cost of a command or read, and of each transaction operation, relative to a renewal. */
 const commandWork = 6;
 const operationWork = 6;
-/** The cost multiplier for requests that a long command blocked. They complete together, in code that V8 has not run recently. */
+/**
+ * The cost multiplier for requests that a long command blocked. They all complete at once, and slowly, because their code has not run for a
+ * while.
+ */
 const blockedWeight = 5;
 /** A write is large from this size on. */
 export const largeBytesMin = 16 * 1024;
@@ -56,7 +60,7 @@ export class InputQueue {
     this.#blocked = this.#scanned;
   }
 
-  /** Whether inputs marked by `markBlocked` remain. */
+  /** Whether requests that queued up behind a long command are still waiting. */
   get hasBlocked(): boolean {
     return this.#blocked > 0;
   }
@@ -110,8 +114,8 @@ function largeWriteBytes(input: Input): number {
 }
 
 /**
- * Estimates the cost of an input. Size is ignored, because large writes would pile up here, before any limit applies. They are throttled
- * earlier, using `largeBytes`.
+ * Estimates the cost of an input. Size is ignored: taking large writes more slowly would make them pile up in this queue, which has no size
+ * limit. `LargeWriteThrottle` holds them back before they are queued.
  */
 function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;

@@ -1,6 +1,6 @@
 /**
  * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
- * single member may not know yet that the joining member has become a voter. Invariant: R16.
+ * single member may not know yet that the joining member has become a voter, and a voter must not start empty. Invariant: R16.
  */
 import type { StateMachine } from '../state/state-machine.ts';
 import type { MemberId } from '../storage/format/entry.ts';
@@ -29,7 +29,9 @@ export function readMembership(
 /** The joining member's entry in the member list. */
 export interface JoinStatus {
   readonly member: MemberId;
-  /** Whether it may start with an empty directory. A voter may not, because it has acknowledged entries (R13). */
+  /**
+   * Whether it may start with an empty directory. A voter may not, because quorums rely on the entries and votes that it has stored (R13).
+   */
   readonly mayStartEmpty: boolean;
 }
 

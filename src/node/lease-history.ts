@@ -30,7 +30,7 @@ export type Incident =
   | { readonly type: 'leader'; readonly member: MemberId; readonly atMs: number }
   /** This member was stalled for `ms`, until `atMs`. */
   | { readonly type: 'stalled'; readonly ms: number; readonly atMs: number }
-  /** A freeze began. */
+  /** A freeze began: an operator suspended lease expiry. */
   | { readonly type: 'frozen'; readonly atMs: number }
   /** A freeze ended after `ms`. */
   | { readonly type: 'thawed'; readonly ms: number; readonly atMs: number }
@@ -38,11 +38,11 @@ export type Incident =
   | { readonly type: 'installed'; readonly atMs: number };
 
 export class LeaseHistory {
-  /** The host time of the last turn. */
+  /** `LessorClock.hostMs` at the last turn (iteration of the node loop). */
   nowMs = 0;
   /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
   monoMs: number | undefined;
-  /** Entries up to here may have been applied long ago, in an earlier boot. */
+  /** Entries up to here may have been applied long ago, before this process started. */
   #replayedTo: Index | undefined;
   readonly #ids = new RecentIds(revocationsMax);
   readonly #causes = new Uint8Column();

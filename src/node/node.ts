@@ -25,6 +25,9 @@
  * - `leader/`: work that only the leader does, including driving the primary lessor.
  * - `corruption/`: detection and repair of diverged state.
  * - `health/`: detection of slow disks and partial network failures.
+ *
+ * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *boot* is one run of a member's process. A *freeze* is a period
+ * in which an operator has suspended lease expiry. Ids such as L19 refer to docs/internals/invariants.md.
  */
 import { unreachable } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
@@ -135,19 +138,26 @@ export class Node {
     return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
   }
 
-  /** Queues an input and requests a turn. The leader's own sync usually completes before any follower's, and then needs no turn. */
+  /**
+   * Queues an input and requests a turn. The exception is a leader's WAL fsync that completes before any follower has acknowledged the
+   * entries. It cannot commit anything by itself, so it is handled in the turn that the acknowledgement causes.
+   */
   enqueue(input: Input): void {
     this.queue.push(input);
     if (input.type !== 'persisted' || !this.raft.canDeferPersisted) this.#wake();
   }
 
-  /** The number of queued inputs, not counting a WAL sync at the head of the queue, which does not indicate load. */
+  /**
+   * The number of queued inputs, which `TurnLoop` uses to detect load. A completed WAL fsync at the head is not counted, because `enqueue`
+   * leaves it waiting even with a single client.
+   */
   get queued(): number {
     return this.queue.lengthWithoutSync;
   }
 
   /**
-   * Whether client requests are pending, or inputs other than ticks are queued. A queued message may belong to another member's request.
+   * Whether client requests are pending, or inputs other than ticks are queued. Large reads pause for them. Peer messages count, because a
+   * client of another member may be waiting for our acknowledgement.
    */
   get hasPendingRequests(): boolean {
     return this.#clients.hasPending || this.queue.hasMoreThanTicks;
@@ -161,6 +171,7 @@ export class Node {
   /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
+    // Some renewals wait for a large command, or behind the requests that queued up during it. Pause expiry until both are done (L12).
     const renewalsWait = busy || this.queue.hasBlocked;
     const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
@@ -187,7 +198,8 @@ export class Node {
     if (leaderTerm === undefined) this.#proposer.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);
     else this.#proposer.propose(leaderTerm, this.#forwards, this.#clients.proposals, this.#leaderTasks, nowMs);
     this.#proposer.membershipChanges.turn(this.#machine, this.#clients.proposals);
-    // This must precede the next WAL write, because under steady load one is always outstanding afterwards.
+    // A snapshot can be installed only while no WAL write is in flight. Under steady load that is only now, before `takeReady` starts the
+    // next.
     this.#installer.proceed(this.#backendWriter.writing);
   }
 

@@ -1,4 +1,8 @@
-/** A node's parameters: its identity, its timeouts, and the state found on disk. */
+/**
+ * A node's parameters: its identity, its timeouts, and the state found on disk.
+ *
+ * `node.ts` explains turns and steps.
+ */
 import type { RaftInitialState } from '../raft/raft.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -28,7 +32,8 @@ export interface NodeOptions {
   /** The payload limit of one append; the default is in `limits.ts`. A low limit makes a log conflict span several appends. */
   readonly appendBytesMax?: number | undefined;
   /**
-   * How many sends to spare followers may go undelayed in a burst (see `ReplicationPacer`). With 0, they are delayed under light load too.
+   * How many sends to spare followers (those that the quorum does not need) may go undelayed in a burst (see `ReplicationPacer`). With 0,
+   * they are delayed under light load too.
    */
   readonly spareBurst?: number | undefined;
   /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */

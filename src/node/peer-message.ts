@@ -1,6 +1,9 @@
 /**
  * The messages between members: Raft messages, forwarded requests, digests and health reports. A forwarded request names a term. Only the
  * leader of that term accepts it, and it is never forwarded again.
+ *
+ * `boot` counts the starts of the forwarding member. Sequence numbers begin again at each start, so responses echo it. A digest is a
+ * checksum of a member's whole state.
  */
 import type { Message } from '../raft/message.ts';
 import type { LeaseId } from '../state/commands/command.ts';

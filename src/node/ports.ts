@@ -1,6 +1,6 @@
 /**
- * The interfaces through which a node performs I/O. The server, the simulator and the tests each implement them. No call blocks: its result
- * arrives later as an `Input`.
+ * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the tests each implement
+ * them. No call blocks: its result arrives later as an `Input`.
  */
 
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -17,7 +17,7 @@ export interface Ports {
   readonly snapshots: SnapshotsPort;
   /** Reports a diagnostic to the operator. */
   report(diagnostic: Diagnostic): void;
-  /** Requests a turn as soon as possible. Called at most once between two turns. */
+  /** Requests a turn (a call of `Node.turn`) as soon as possible. Called at most once between two turns. */
   wake(): void;
   /**
    * Requests a turn after this delay. An earlier turn repeats the request if needed. If the host ignores it, the work waits for the next
@@ -72,8 +72,8 @@ export interface SnapshotsPort {
    */
   send(to: MemberId, term: number): void;
   /**
-   * Replaces the backend with the staged snapshot and the WAL with `log`. Renaming the IDENTITY file commits both. Completes with a
-   * `snapshotInstalled` input.
+   * Replaces the backend with the staged snapshot and the WAL with `log`. Both take effect atomically, when the data directory's IDENTITY
+   * file is replaced. Completes with a `snapshotInstalled` input.
    */
   install(header: SnapshotHeader, log: WriteGroup): void;
   /** Discards a rejected snapshot. If it is corrupt, `corruption` describes how. */

@@ -1,6 +1,6 @@
 /**
- * Batches the waiting requests once per turn. The leader packs commands into log entries and proposes them. A follower forwards commands
- * and lease queries to the leader.
+ * Batches the waiting requests once per turn (iteration of the node loop). The leader packs commands into log entries and proposes them. A
+ * follower forwards commands and lease queries to the leader.
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -30,7 +30,7 @@ export class Proposer {
   readonly #boot: number;
   readonly #raft: Raft;
   readonly #ports: Pick<Ports, 'peers' | 'wakeIn'>;
-  /** The last batch number. It increases within a boot, so the leader can detect duplicates. */
+  /** The last batch number. It increases within a boot (one run of the process), so the leader can detect duplicates. */
   #batch = 0;
   /** Clients' commands applied in this turn. */
   #appliedCommands = 0;
@@ -68,7 +68,10 @@ export class Proposer {
     this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);
   }
 
-  /** Sends only what renewals need while an entry is applied in part: a leader's clears, or a follower's queries (L19). */
+  /**
+   * Sends only what renewals need while an entry is applied in part: a leader's `clear` commands, which remove lease checkpoints, or a
+   * follower's queries (L19).
+   */
   submitForRenewals(leaseQueries: LeaseQueries, leaderTasks: LeaderTasks, nowMs: number): void {
     if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(leaseQueries, nowMs);
     else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
@@ -81,7 +84,7 @@ export class Proposer {
     for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);
   }
 
-  /** Counts an applied client command, because that client may soon send another. */
+  /** Counts an applied client command for `GroupCommit`. The leader's own commands have sequence number 0. */
   onCommandApplied({ seq }: Origin): void {
     if (seq !== 0) this.#appliedCommands++;
   }

@@ -1,6 +1,7 @@
 /**
- * Installs a received snapshot (R11). It is first loaded into a new state machine, over several turns. Once no write is outstanding, it
- * replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose installation has not begun.
+ * Installs a received snapshot (R11). It is first loaded into a new state machine, over several iterations (turns) of the node loop. Once
+ * no write is outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose
+ * installation has not begun.
  */
 import { assert } from '../base/assert.ts';
 import { snapshotStepsPerTurnMax } from '../base/limits.ts';
@@ -53,7 +54,7 @@ export class SnapshotInstaller {
     return this.#loading?.isWaiting === false;
   }
 
-  /** Starts loading a staged snapshot. */
+  /** Starts loading a staged snapshot, one that has been received and saved but is not yet in use. */
   beginLoad(header: SnapshotHeader, records: RecordStream): void {
     assert(this.#installing === undefined, 'R11: a snapshot was staged during an installation');
     this.#staged = undefined;

@@ -25,7 +25,7 @@ export interface NodeStatus {
   readonly primary: ReturnType<Primary<QueryKey>['stats']>;
   /** The total duration of this process's stalls. */
   readonly stalledMs: number;
-  /** See `LessorClock`. */
+  /** The elapsed and remaining time of a freeze, during which no lease expires. Both are 0 without one. */
   readonly frozenForMs: number;
   readonly frozenLeftMs: number;
 }

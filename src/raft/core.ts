@@ -225,7 +225,7 @@ export class Core {
     tickets.inFlight = 0;
   }
 
-  /** Appends an empty entry, which opens a term or invalidates a failed leadership transfer. */
+  /** Appends an empty entry, at the start of a term or after an aborted leadership transfer (see `tickTransfer`). */
   appendEmpty(): void {
     this.append([{ index: this.log.lastIndex + 1, term: this.term, kind: 'empty', payload: new Uint8Array(0) }]);
   }
@@ -299,8 +299,8 @@ export class Core {
   }
 
   /**
-   * Returns the next committed entries, up to a turn's byte limit. They are all durable locally, so the backend never runs ahead of the
-   * log. Returns none while a snapshot is needed.
+   * Returns the next committed entries, up to the byte limit of one `Ready`. They are all durable locally, so the backend never runs ahead
+   * of the log. Returns none while a snapshot is needed.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];

@@ -47,8 +47,9 @@ export function handleHeartbeat(core: Core, message: Heartbeat): void {
   if (core.installing === undefined) {
     if (message.commit > core.log.lastIndex) {
       core.dropInvalid('a heartbeat that commits beyond our log');
-      // The leader sends only a commit index that we acknowledged in its term, so recovery must have discarded the end of our log as a torn
-      // write. The leader would ignore a rejection below that index for the rest of the term, so request a snapshot instead.
+      // The leader sends only a commit index that we acknowledged in its term, so crash recovery must have discarded the end of our log as
+      // a torn write. The leader never lowers our match index within a term and would not resend those entries, so request a snapshot
+      // instead.
       core.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });
       return;
     }

@@ -1,4 +1,8 @@
-/** The Raft messages, as immutable values. The peer transport encodes them, and `validateMessage` checks each one on arrival. */
+/**
+ * The Raft messages, as immutable values. The peer transport encodes them, and `validateMessage` checks each one on arrival.
+ *
+ * A quorum *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`). `boot` counts the starts of a member.
+ */
 import type { Entry, Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { SnapshotMeta } from './types.ts';
 

@@ -46,9 +46,11 @@ export class Progress {
   sentCommit: Index = 0;
   /** Last entry whose commit the follower's own clients wait for. */
   awaitedIndex: Index = 0;
-  /** The newest round number sent to the follower in a heartbeat. */
+  /** The newest ReadIndex round number sent to the follower in a heartbeat. */
   sentRound = 0;
-  /** Whether the last commit, and the last round, reached a quorum without this follower. */
+  /**
+   * Whether the last commit, and the last round, reached a quorum without this follower. Its messages may then be delayed (`spares.ts`).
+   */
   missedCommitQuorum = false;
   missedRoundQuorum = false;
   /** The remaining ticks for which the follower counts as having active clients. */

@@ -189,8 +189,8 @@ export class Raft {
   }
 
   /**
-   * Requests a quorum's confirmation of the leader. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no
-   * leader is known. Tickets increase within a boot.
+   * Requests a quorum's confirmation of the leader. Returns a ticket, which a later `Ready.readState` confirms, or undefined if no leader
+   * is known. Tickets are increasing numbers.
    */
   readIndex(): number | undefined {
     return requestReadIndex(this.#core);
@@ -271,7 +271,10 @@ export class Raft {
     return this.#core.hasCommitted;
   }
 
-  /** Returns the pending work, if any. Call it once per turn. Committed entries are held back unless `mayApply` is set. */
+  /**
+   * Returns the pending work, if any. Call it once per iteration of the node loop. Committed entries are held back unless `mayApply` is
+   * set.
+   */
   takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {
     const core = this.#core;
     const roundsLost = takeTicketsLost(core.tickets);

@@ -2,13 +2,13 @@
  * Batched ReadIndex (Raft thesis §6.4). A *round* of heartbeats proves that a quorum was still in the leader's term after a request
  * arrived.
  *
- * 1. Each request gets a ticket. All requests before a `takeReady` share one round. One round is in flight while the next collects
- *    requests.
+ * 1. Each request gets a ticket, an increasing number. All requests before a `takeReady` share one round. One round is in flight while the
+ *    next collects requests.
  * 2. A round has a number, unique in its term. Heartbeats and appends carry the newest number, and responses echo it.
  * 3. A response counts only if it echoes the round's number or a later one. Others were sent before the round began (etcd-raft #397).
  *
- * A follower sends a `roundRequest` with its boot and a unique context, so it can discard responses meant for an earlier boot. If it
- * forms a quorum with the leader, as in a cluster of three, the request replaces the round. Invariant: R12.
+ * A follower sends a `roundRequest` with its boot number, which counts its starts, and a unique context, so it can discard responses meant
+ * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round. Invariant: R12.
  */
 import { assert } from '../base/assert.ts';
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';

@@ -12,7 +12,10 @@ export type ProposeResult =
   /** Too many bytes are uncommitted, a transfer or configuration change is in progress, or the disk is stuck. Retry later. */
   | { readonly type: 'busy' };
 
-/** Confirms every ticket up to and including `upTo`: a quorum was in the leader's term after each was issued. */
+/**
+ * Confirms every ticket (a number returned by `Raft.readIndex`) up to and including `upTo`: a quorum was in the leader's term after each
+ * was issued.
+ */
 export interface ReadState {
   readonly upTo: number;
   /** The read index, which is the commit index at the start of the round. A read waits until it is applied locally. */

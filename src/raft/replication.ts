@@ -37,7 +37,7 @@ export const emptyBroadcast: Readonly<BroadcastResult> = {
 /** Sends each follower as much as flow control allows, except for deferred messages. */
 export function broadcastAppend(core: Core, leadership: Leadership, flush: FlushOptions): BroadcastResult {
   const result = { ...emptyBroadcast };
-  // Heartbeats for a round go first, because their responses do not wait for the disk.
+  // Heartbeats for a ReadIndex round go first, because their responses do not wait for the disk.
   for (const [member, progress] of leadership.followers) {
     if (progress.sentRound >= (leadership.round?.number ?? 0)) continue;
     if (!isSpareForRounds(leadership, progress) || tryFlushSpare(flush, result))

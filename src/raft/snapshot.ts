@@ -30,7 +30,7 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
   const { index, term } = header.meta;
   // A member that has lost its state also accepts a snapshot below its commit index, provided that it leaves no gap before the log.
   if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;
-  // The snapshot must still cover every applied entry, so that none is applied twice in one boot.
+  // The snapshot must still cover every applied entry, so that none is applied twice by this process.
   if (core.needsSnapshot && index < core.applying) return undefined;
   const matchesLog = log.term(index) === term;
   if (!matchesLog && index <= commit) {

@@ -1,4 +1,8 @@
-/** The types of the state in `Core`: campaign, leadership, read tickets, snapshot installation and pending messages. */
+/**
+ * The types of the state in `Core`: campaign, leadership, read tickets, snapshot installation and pending messages.
+ *
+ * `read-index.ts` explains rounds and tickets.
+ */
 import type { Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { Message, SnapshotHeader } from './message.ts';
 import type { Progress } from './progress.ts';
@@ -11,7 +15,7 @@ export interface Campaign {
   readonly transfer: boolean;
 }
 
-/** A follower's request for a quorum round: its boot, and the number of the request within that boot. */
+/** A follower's request for a quorum round: its boot number, which counts its starts, and the number of the request within that boot. */
 export interface ReadIndexRequest {
   readonly boot: number;
   readonly context: number;

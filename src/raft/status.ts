@@ -56,7 +56,7 @@ export interface RaftStatus {
   readonly uncommittedBytes: number;
   /** Messages that wait for the disk. */
   readonly pendingMessages: number;
-  /** The number of invalid messages dropped in this boot. */
+  /** The number of invalid messages dropped since this process started. */
   readonly invalidMessages: number;
   readonly lastInvalidReason: string;
   /** Ascending by member; empty unless leading. */

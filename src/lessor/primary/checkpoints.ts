@@ -4,6 +4,8 @@
  * leases cost 0.9 MB of log and 0.25 s of CPU.
  *
  * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled, exactly once).
+ *
+ * `../lessor.ts` explains slots and stamps. A turn is one iteration of the node loop.
  */
 
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';

@@ -1,6 +1,9 @@
 /**
- * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. A clear counts as soon as it is
+ * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. Renewals are not logged, so a
+ * new leader would otherwise continue from the old checkpoint and expire the renewed lease early. A clear counts as soon as it is
  * committed, because every later leader applies it before setting deadlines. Invariants: L6, L8, L19.
+ *
+ * `../lessor.ts` explains slots and stamps.
  */
 import type { Clear } from '../../state/commands/command.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';

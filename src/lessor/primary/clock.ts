@@ -1,12 +1,14 @@
 /**
- * Derives three clocks from one reading of the host's monotonic clock per turn. They differ in how they treat a stall of this process:
+ * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the node loop. They differ in how they treat
+ * a stall of this process:
  *
  * - `leaseMs` follows the host's clock. It timestamps grants and renewals, so no deadline is ever early.
  * - `dueMs` decides which deadlines have passed. It pauses in a stall, so that renewals waiting in sockets are read first (L12).
  * - `nowMs` excludes stalls, and is used for timeouts.
  *
- * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze stops both,
- * so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease early (L1).
+ * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze, in which an
+ * operator suspends expiry, stops both, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a
+ * lease early (L1).
  */
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 

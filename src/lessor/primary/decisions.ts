@@ -2,6 +2,8 @@
  * Tracks the commands in flight for each lease. A *decision* is the primary's choice to expire, checkpoint or clear a lease. It is pending
  * from the moment it is made, before it is proposed, until it is applied or dropped, and it concerns one stamp. A lease has at most one
  * (L7), except that a clear may follow a checkpoint.
+ *
+ * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp identifies one incarnation of it (see `../lessor.ts`).
  */
 import { assert } from '../../base/assert.ts';
 import { Float64Column, Uint8Column } from '../../base/collections/columns.ts';
@@ -71,10 +73,10 @@ export class PendingDecisions {
 
 /**
  * Clients' revokes, proposed by this leader in this term and not yet applied. Kept by id, as the lease itself may not be applied yet.
- * Needed for L2 only (`revokes` in `test/model`); expiry ignores them.
+ * Renewals wait for them, because a follower may already have applied a revoke and reported its success (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /** For each revoke, oldest first: the ticket of the last query that arrived before it. */
+  /** For each revoke, oldest first: the ticket (an increasing number, see `LeaseQuery`) of the last query that arrived before it. */
   readonly #tickets = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 

@@ -2,6 +2,8 @@
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
  * promotion, only ever extended, and discarded at demotion (L3). Invariants: L1 (no lease expires early), L4, L14 (deadline order, bounded
  * batches).
+ *
+ * `../lessor.ts` explains slots and stamps. A *decision* is a command for a lease that the primary has issued but not yet applied.
  */
 import { assert } from '../../base/assert.ts';
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';

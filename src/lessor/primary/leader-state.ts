@@ -1,6 +1,7 @@
 /**
- * The primary's state for one term: deadlines, the checkpoint schedule and pending decisions. It is created at promotion and discarded at
- * demotion, so nothing carries over to another term (L3). Promotion assigns deadlines in slices, over several turns.
+ * The primary's state for one term: deadlines, the checkpoint schedule and pending decisions (commands issued but not yet applied). It is
+ * created at promotion and discarded at demotion, so nothing carries over to another term (L3). Promotion assigns deadlines in slices, over
+ * several iterations (turns) of the node loop. `../lessor.ts` explains slots and stamps.
  */
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
 import type { Checkpoint, Clear, Expire } from '../../state/commands/command.ts';
@@ -111,7 +112,7 @@ export class LeaderState {
   /** Decides the commands to propose now: clears, then checkpoints, then expires. */
   decide(dueMs: number, limits: PrimaryLimits, isBlocked: (slot: number) => boolean): PrimaryCommand[] {
     const clears = this.clears.decide(this.term, limits, isBlocked);
-    // No lease may expire during promotion, because some may so far have only the deadline set by a renewal.
+    // No lease may expire during promotion, because a slice that has not run yet may still extend its deadline.
     if (this.promoting) return clears;
     const checkpoints = this.checkpoints.decide(this.term, dueMs, limits);
     const expiryLimits = dueMs < this.#graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;

@@ -5,6 +5,9 @@
  * and applied entries, and proposes the commands that `decide` returns.
  *
  * Invariants: L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query delays no other lease), L19.
+ *
+ * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
+ * is one iteration of the node loop. `../lessor.ts` explains slots, stamps and key-bound leases.
  */
 import { assert } from '../../base/assert.ts';
 import type { Command, LeaseId } from '../../state/commands/command.ts';
@@ -198,7 +201,7 @@ export class Primary<Key> {
 
   /**
    * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
-   * it has committed another entry (L7).
+   * it has committed another entry, which invalidates them. The successor could otherwise use a TTL from before the renewal (L7).
    */
   exportTtls(nowMs: number): Iterable<RemainingTtl> {
     return this.#leaderState?.exportTtls(nowMs) ?? [];

@@ -1,7 +1,7 @@
 /**
- * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round. `Primary` may then *defer* it until the
- * round's read index is applied, or *block* it while a command for its lease is pending. A waiting query delays no other lease (L14), and
- * the renewals of one lease keep their order.
+ * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round, the ReadIndex heartbeat exchange that
+ * confirms the leader. `Primary` may then *defer* it until the round's read index is applied, or *block* it while a command for its lease
+ * is pending. A waiting query delays no other lease (L14), and the renewals of one lease keep their order.
  */
 import { assert } from '../../base/assert.ts';
 import { inputsPerTurnMax } from '../../base/limits.ts';
@@ -37,7 +37,7 @@ export class QueryQueue<Key> {
   /** The last renewal of each lease in `#deferred`. */
   readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
   #lastTicket = 0;
-  /** Blocked queries in arrival order, by lease slot. */
+  /** Blocked queries in arrival order, by the lease's slot (its row in `Lessor`). */
   readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
   #unblocked: LeaseQuery<Key>[] = [];

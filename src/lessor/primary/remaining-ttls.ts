@@ -2,13 +2,15 @@
  * Counts down remaining TTLs on every member's own clock, so that a new leader can continue where the previous one stopped. The log
  * contains no timestamps, so this state is in memory only. It has two sources.
  *
- * Checkpoints: the member remembers when it applied each one. A renewal must first clear the checkpoint through the log, so the time since
- * then counts under any leader, or none.
+ * Checkpoints: the member remembers when it applied each one. A renewal must first clear the checkpoint through the log, so a checkpoint
+ * that still exists proves that no renewal was acknowledged since. All time since then can be deducted, whichever member led.
  *
  * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
  * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
  *
  * Invariants: L1, L7. `test/model` checks both rules in every order of events.
+ *
+ * `../lessor.ts` explains slots and stamps.
  */
 import { Float64Column } from '../../base/collections/columns.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';

@@ -1,8 +1,8 @@
 /**
- * Detects and repairs a state that has diverged from the other members' (D6). Each member reports its digest to the leader, where
- * `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own report. If it is confirmed,
- * or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a snapshot. A mismatch
- * also raises the member's CORRUPT alarm, which an operator must disarm.
+ * Detects and repairs a state that has diverged from the other members' (D6). Each member reports its digest (a checksum of its whole
+ * state) to the leader, where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own
+ * report. If it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and
+ * waits for a snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must disarm.
  */
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -170,8 +170,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Continues the memory check. A failure needs no comparison and raises no alarm, because the other members agree. The state is kept, even
-   * if corrupt, when no other member has one.
+   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a comparison. It
+   * raises no alarm. The state is kept, even if corrupt, when no other member has one.
    */
   #checkMemory(machine: StateMachine, nowMs: number): void {
     if (!this.#isMemoryCorrupt) {
@@ -196,7 +196,10 @@ export class CorruptionChecker {
     this.onSuspended();
   }
 
-  /** Stops retrying the alarms that are raised. This runs after every entry, because the next one may disarm an alarm. */
+  /**
+   * Stops retrying the alarms that are raised. This runs after every entry. Otherwise we could miss an alarm that the next entry disarms,
+   * and raise it again.
+   */
   #pruneRaisedAlarms(machine: StateMachine): void {
     if (this.#alarms.size === 0) return;
     for (const member of this.#alarms.keys())
@@ -230,7 +233,7 @@ export class CorruptionChecker {
       this.#disputeLoggedAtMs = nowMs;
       this.#ports.report({ type: 'disputed', index, digests });
     }
-    // A member whose memory changed can detect that itself.
+    // Without a majority the corrupt member is unknown, so each side verifies its own memory against its checksums.
     this.#memoryCheck.scheduleNow();
     const { id: from, term } = this.#raft;
     const digest = digests.get(from);

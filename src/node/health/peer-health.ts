@@ -3,7 +3,8 @@
  * received, as in NTP, which shows that both directions work and gives the round-trip time. That time includes the wait for both event
  * loops, so a member that lacks CPU looks like a member with slow links.
  *
- * Silence is counted in this member's report intervals, so that a pause of this process is not held against the peer.
+ * Silence is counted in this member's report intervals, and a pause of this process ends only one interval, so it does not make the peer
+ * look unreachable.
  */
 import type { HealthReport } from '../peer-message.ts';
 import { SlownessDetector, slowThresholdMs } from './slowness.ts';

@@ -2,8 +2,9 @@
  * Queues the commands that followers forward to the leader. Each batch is accepted at most once, and only in the term that it names.
  * Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see `Proposals`). Invariant: K3.
  *
- * Only the leader of that term can safely reject a batch. It is a single boot of one member, so a batch number that is new to it was
- * certainly not proposed in the term. Any other member might be seeing a duplicate of a proposed batch.
+ * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so the leader remembers
+ * what it accepted, and a batch number that is new to it was certainly not proposed in the term. Any other member might be seeing a
+ * duplicate of a proposed batch.
  */
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../base/limits.ts';
 import { runToCompletion } from '../../base/steps.ts';
@@ -19,7 +20,7 @@ export interface ForwardedCommand {
   readonly from: MemberId;
 }
 
-/** The batch numbers received from one boot of a member, within a window below the highest. */
+/** The batch numbers received from one boot (process run) of a member, within a window below the highest. */
 interface SeenBatches {
   readonly boot: number;
   highest: number;
@@ -44,7 +45,7 @@ export class ForwardQueue {
 
   /**
    * Accepts a new batch for the current term. `commands` are its decoded commands. Returns the rejections to send if the queue is full or
-   * `noSpace` applies (S5). Ignores commands that are malformed or have another origin.
+   * `noSpace` applies (S5). Ignores commands that are malformed or whose origin (member and boot) is not the sender.
    */
   accept(
     message: ForwardCommands,

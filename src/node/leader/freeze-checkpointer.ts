@@ -1,6 +1,9 @@
 /**
  * Writes the remaining duration of a freeze to the log, so that restarted members can continue the countdown, and ends the freeze on time.
  * `LessorClock` stops lease time meanwhile. Invariant: L17.
+ *
+ * A freeze is a period, requested by an operator, during which no lease expires. Its checkpoints are `frozen` commands, and are unrelated
+ * to lease checkpoints.
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import type { FreezeCheckpoint } from '../../state/commands/command.ts';

@@ -1,6 +1,6 @@
 /**
- * Delays proposals briefly so that they share a log entry (decision 0026). Clients that get responses in the same turn send their next
- * commands microseconds apart, and each separate entry costs every member a sync and a wake-up.
+ * Delays proposals briefly so that they share a log entry (decision 0026). Clients that get responses in the same turn (iteration of the
+ * node loop) send their next commands microseconds apart, and each separate entry costs every member an fsync and a wake-up.
  *
  * After responding, the leader therefore waits up to 1 ms for as many commands as it just completed or had queued, up to a limit. It does
  * so only if most recent waits succeeded. A single client never waits, and neither do the leader's own commands.

@@ -1,6 +1,9 @@
 /**
  * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is promoted once the
  * first entry of the leader's term is applied, and demoted as soon as the role or term changes. Invariants: L3, L13.
+ *
+ * Besides the primary's, those commands are compaction steps (`SweepScheduler`), format upgrades (`FormatUpgrade`) and checkpoints of a
+ * freeze, during which no lease expires (`FreezeCheckpointer`). `../node.ts` explains turns, rounds and boots.
  */
 import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -59,7 +62,10 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 
 /** The minimum interval between repeats of all checkpoints, however often followers rejoin. */
 const repeatIntervalMs = 1_000;
-/** The interval between turns while the expiry clock catches up. It gains nothing between the last turn and the next stall (L4). */
+/**
+ * The interval between turns while the expiry clock catches up. The time between the last turn and the next stall counts as stalled, so
+ * with rare turns an often stalled host would never catch up (L4).
+ */
 const catchUpIntervalMs = 20;
 /** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
@@ -83,7 +89,8 @@ export class LeaderTasks {
   #rejoinCount = 0;
   #nextRepeatMs = 0;
   /**
-   * The newest stamp before the entry being applied. It identifies existing leases whose id a transaction declares but does not grant (L4).
+   * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may name an existing
+   * lease without granting it, and must not restart that lease's TTL (L4).
    */
   #stampBefore = 0;
   /** Whether an entry applied since the last `decide` may allow further commands. */
@@ -193,7 +200,7 @@ export class LeaderTasks {
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
-    // Followers may have restarted before this term, so repeat the checkpoints once.
+    // Followers count down from each lease checkpoint in memory, and may have lost that in a restart. Repeat the checkpoints once.
     this.#rejoinCount = -1;
     this.#nextRepeatMs = dueMs;
   }
@@ -202,7 +209,7 @@ export class LeaderTasks {
   sendTtls(to: MemberId, ports: Pick<Ports, 'peers'>): void {
     const { term, lastIndex: index } = this.#raft;
     const entryTerm = this.#raft.termAt(index);
-    // If the transfer was aborted in this turn, no later entry would follow to let renewals resume.
+    // Sending pauses renewals until a later entry commits. Aborting a transfer appends that entry, so do not send after the abort.
     if (this.primary.term !== term || this.#raft.leadTransferee !== to) return;
     const { lessor } = this.#machine;
     if (lessor.count > transferredLeasesMax) return;
@@ -309,7 +316,7 @@ export class LeaderTasks {
 
   /** Handles an applied command, successful or not. `tookSeveralTurns` is set if it succeeded in an entry that took more than one turn. */
   onCommandApplied(command: Command, tookSeveralTurns = false): void {
-    // The client learns of the lease only now, so its TTL starts again.
+    // The TTL began in an earlier turn, but the client cannot renew until it gets this response. Restart the TTL.
     for (const id of tookSeveralTurns ? grantedLeaseIds(command) : []) {
       const slot = this.#machine.lessor.slotOf(id);
       if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore)

@@ -1,4 +1,8 @@
-/** Delivers the primary's responses to local clients and, in batches, to the members that forwarded the queries. */
+/**
+ * Delivers the primary's responses to local clients and, in batches, to the members that forwarded the queries.
+ *
+ * A response names the boot (process run) that sent the query, because sequence numbers start again after a restart.
+ */
 import type { AddressedResponse, LeaseResponse } from '../../lessor/primary/primary.ts';
 import type { MemberId, Term } from '../../storage/format/entry.ts';
 import type { PeerResponse } from '../peer-message.ts';

@@ -2,6 +2,8 @@
  * Handles membership changes. Requests reach the leader as commands (K3). It queues them, validates each against the latest membership, and
  * proposes one configuration entry at a time. It promotes learners that were added as voters, and transfers leadership before its own
  * removal. On every member, this also keeps the transport's peer list current. Invariants: K3, R15, D5, V12.
+ *
+ * It also rejects commands that need a newer data format than some member's release supports.
  */
 import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
@@ -73,7 +75,7 @@ export class MembershipChanges {
     if (this.#lacksFormat(leader, dataFormatOfCommand(command))) proposals.reject([seq], sentTerm, 'oldMember');
   }
 
-  /** Whether a command must come first in its entry or message, as a member may not be able to read it. */
+  /** Whether some member may be unable to decode the command. It must then start a batch, because only the first command is checked. */
   needsFormatCheck(command: Command): boolean {
     return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
   }

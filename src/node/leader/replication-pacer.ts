@@ -1,8 +1,9 @@
 /**
  * Delays the leader's messages that no client waits for, because a message and its response cost as much as many commands.
  *
- * A new commit index waits up to 1 ms for an append to carry it, unless the follower's clients wait for it or a quorum round begins. Under
- * steady load, spare followers, which the quorum does not need, receive entries and rounds at intervals. A short burst is sent immediately.
+ * A new commit index waits up to 1 ms for an append to carry it, unless the follower's clients wait for it or a quorum round (ReadIndex)
+ * begins. Under steady load, spare followers, which the quorum does not need, receive entries and rounds at intervals. A short burst is
+ * sent immediately.
  */
 import { commitNoticeMsMax } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';

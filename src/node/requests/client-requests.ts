@@ -83,7 +83,7 @@ export class ClientRequests {
     return true;
   }
 
-  /** Requests one round for all barriers and queries of a turn. */
+  /** Requests one ReadIndex quorum round for all new read barriers and lease queries. */
   requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: number): void {
     if (leaderTasks.leaderTerm !== undefined)
       for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs))
@@ -95,7 +95,7 @@ export class ClientRequests {
     if (leaderTasks.needsTicket) leaderTasks.assignTicket(ticket);
   }
 
-  /** Handles the leader's reply to forwarded requests, if they are from this boot. */
+  /** Handles the leader's reply to forwarded requests, unless they were sent before this process started. */
   handleLeaderResponse(message: ForwardRejection | ForwardReplies, nowMs: number): void {
     if (message.boot !== this.#boot) return;
     if (message.type === 'forwardRejection') this.proposals.reject(message.seqs, message.term, message.reason);
@@ -131,7 +131,7 @@ export class ClientRequests {
     this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);
   }
 
-  /** Extends all timeouts by the time for which a long command has blocked requests. */
+  /** Extends all timeouts by the time for which applying one large command has blocked requests. */
   extendDeadlines(ms: number): void {
     this.proposals.extendDeadlines(ms);
     this.reads.extendDeadlines(ms);

@@ -1,7 +1,7 @@
 /**
  * Tracks the commands of this member's clients from submission to outcome. `Proposer` sends them. Each command carries its *origin*
- * (member, boot and sequence number), so a member responds to its own clients when it applies the command, without a message from the
- * leader.
+ * (member, boot number, which counts its starts, and sequence number), so a member responds to its own clients when it applies the command,
+ * without a message from the leader.
  *
  * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
  * entry of the older term can follow, so its remaining commands are safely sent again. Invariants: K3 (at most once), V3 (every request
@@ -58,8 +58,8 @@ export class Proposals {
   }
 
   /**
-   * Queues a command, or rejects it if too many are waiting. `rewrittenBytes` is the size of existing values that it writes again, which
-   * counts towards the limit like its own size.
+   * Queues a command, or rejects it if too many are waiting. `rewrittenBytes` is the size of existing values that it writes again (puts
+   * with `ignoreValue`), which counts towards the limit like its own size.
    */
   submit(
     command: Command,

@@ -40,8 +40,8 @@ export class Quota {
   }
 
   /**
-   * Handles a measurement. A briefly full disk raises no alarm, because alarms persist and compacting the log may free enough. The host
-   * reports low memory only after two measurements.
+   * Handles a measurement. A briefly full disk raises no alarm, because alarms persist and compacting the log may free enough. Low memory
+   * raises it at once, because the host has already confirmed it with a second measurement.
    */
   onSpaceReport(
     { freeBytes, reserveBytes, memoryLow = false }: SpaceReport,
@@ -95,7 +95,7 @@ export class Quota {
   }
 }
 
-/** Returns the size of the existing values that the command would write again. */
+/** Returns the size of the existing values that the command would write again through puts with `ignoreValue`. */
 export function measureRewrittenBytes(command: Command, machine: StateMachine): number {
   return rewrittenBytes(command, machine.valueBytes);
 }

@@ -1,6 +1,6 @@
 /**
  * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
- * round that began after the request, *and* this member has applied the round's read index. Invariants: R12, K1.
+ * round of heartbeats that began after the request, *and* this member has applied the round's read index. Invariants: R12, K1.
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
 import type { Index } from '../../storage/format/entry.ts';

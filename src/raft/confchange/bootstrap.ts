@@ -64,7 +64,7 @@ export function initialMembership(token: string, members: readonly MemberDescrip
   return { clusterId: hash64(['cluster', token, ...lines]), membership, payload: encodeMembership(membership) };
 }
 
-/** The bits of a restored cluster's id that follow from the flags alone. */
+/** A cluster restored from a snapshot gets a new id, except for these bits, which come from the id that its command-line flags yield. */
 const configuredIdMask = 0xffffn;
 
 /**
