@@ -1,7 +1,7 @@
 /**
  * Leases, locks, elections, a service registry and watches for Node.js. Start with {@link Client}.
  *
- * @privateRemarks Invariant: V10.
+ * @privateRemarks Invariant: V10. Such ids refer to docs/internals/invariants.md.
  * @module leasehold/client
  */
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';

@@ -13,7 +13,7 @@ import type { Host } from './host.ts';
 import type { Network } from './network.ts';
 import type { CallHeader } from './server-call.ts';
 
-/** A member that accepts calls. */
+/** A member that accepts calls. `TestMember` implements it. */
 export interface CallAcceptor extends Acceptor {
   /** Returns the function that creates the server side of a call, in the member's process. `end` is the client's end of the connection. */
   createCallOpener(end: ConnectionEnd): OpenCall;

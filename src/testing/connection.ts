@@ -18,7 +18,7 @@ export interface PingTimes {
   readonly timeoutMs: number;
 }
 
-/** Accepts connections. */
+/** Accepts connections. `TestMember` implements it. */
 export interface Acceptor {
   readonly host: Host;
   /** Returns undefined to refuse. */

@@ -20,7 +20,7 @@ import { decodeSnapshotMeta } from '../storage/snapshot/meta.ts';
 export interface DirectoryOwner {
   readonly clusterId: bigint;
   readonly memberId: MemberId;
-  /** Payload of entry 1. */
+  /** The encoded initial member list, which is the payload of the first log entry. */
   readonly membership: Uint8Array;
 }
 
@@ -36,7 +36,9 @@ export class Disks {
   boot = 0;
   wal: MemoryWal;
   backend = new MemoryBackend();
+  /** Part of the WAL's identity. It increases whenever a snapshot replaces the WAL and backend. */
   #generation = 1;
+  /** A snapshot that has been received but not installed yet. */
   #staged: MemoryBackend | undefined;
 
   /** Overrides the WAL's segment size, if one was given. */

@@ -22,7 +22,10 @@ interface PendingTimer {
 }
 
 export class Host implements Clock {
-  /** Set for the hosts of clients, so that `client.close()` also completes while the test does not advance time. */
+  /**
+   * Set for the hosts of clients, because `client.close()` may send requests. Those need virtual time to pass, even if the test does not
+   * advance it.
+   */
   advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
   readonly name: string;
   readonly timeline: Timeline;
@@ -194,7 +197,7 @@ export class Host implements Clock {
   }
 
   #run(timer: PendingTimer): void {
-    // Rates are fractions, so the clock may read slightly less than the timer's due time.
+    // With clock drift there are rounding errors, so the clock may read slightly less than the timer's due time.
     this.#floorMs = Math.max(this.#floorMs, timer.dueMs);
     const { callback } = timer;
     timer.callback = undefined;

@@ -83,7 +83,10 @@ export class TestMember implements CallAcceptor {
   readonly #environment: MemberEnvironment;
   node: Node | undefined;
   #server: ServerContext | undefined;
-  /** True if the current turn applied an entry or sent a response, so that promises may settle. */
+  /**
+   * True if the current turn (one iteration of the node loop) applied an entry or sent a response. Either may settle promises, which
+   * `Driver` must then let run before time advances.
+   */
   #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();
 
@@ -104,7 +107,7 @@ export class TestMember implements CallAcceptor {
     return this.node !== undefined;
   }
 
-  /** The number of starts. Work from an earlier boot is discarded. */
+  /** The number of starts. Scheduled work carries this number, so that work from before a restart is discarded. */
   get boot(): number {
     return this.disks.boot;
   }

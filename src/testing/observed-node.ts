@@ -1,11 +1,14 @@
-/** A node that notifies the test cluster of every response, so that promises can settle before virtual time advances. */
+/**
+ * A node that notifies the test cluster of every response, because a response may settle a promise. `Driver` then yields to the event loop
+ * before it advances virtual time; for speed, it skips that after node iterations without such effects.
+ */
 
 import type { Input } from '../node/input.ts';
 import { Node } from '../node/node.ts';
 import { ClientLeaseQuery, LeaseQueryBatch } from '../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../node/requests/response.ts';
 
-/** Wraps a batch of lease queries to report each response. */
+/** Wraps a batch of lease queries, such as renewals, to report each response. */
 class ObservedQueries extends LeaseQueryBatch {
   readonly #inner: LeaseQueryBatch;
   readonly #onResponse: () => void;

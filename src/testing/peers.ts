@@ -98,7 +98,7 @@ export class Peers {
     const targetBoot = target.boot;
     const isReachable = (): boolean =>
       target.up && target.boot === targetBoot && !target.host.paused && !this.#isCut(from, target);
-    // The backend is read only if the target is reachable.
+    // Taking a snapshot scans the whole backend, so skip it if the transfer cannot succeed.
     const snapshot = isReachable() ? from.disks.snapshot() : undefined;
     this.#timeline.after(this.#prng.between(snapshotMsMin, snapshotMsMax), () => {
       const ok = snapshot !== undefined && isReachable() && target.disks.canStage;

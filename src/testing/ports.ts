@@ -1,6 +1,7 @@
 /**
- * In-memory implementations of the node's ports. Disk writes have a small latency and complete even while the process is paused. Each
- * result becomes an `Input` for the boot that requested it.
+ * In-memory implementations of `Ports`, through which a node does all its I/O. Disk writes have a small latency. They complete even while a
+ * test has paused the member (`TestCluster.pause`), as a kernel completes the writes of a stopped process. Each result is queued as an
+ * `Input` of the node, unless the member was killed or restarted since the request.
  */
 import type { Prng } from '../base/prng.ts';
 import type { Input } from '../node/input.ts';
@@ -10,14 +11,15 @@ import type { MemberId } from '../storage/format/entry.ts';
 import type { Disks } from './disks.ts';
 import type { Host } from './host.ts';
 
-/** The member, as its ports use it. */
+/** The part of `TestMember` that its ports use. */
 export interface PortsOwner {
   readonly host: Host;
   readonly disks: Disks;
   readonly prng: Prng;
   readonly up: boolean;
-  /** Number of starts. */
+  /** How often the member has started. It identifies the current run of its process. */
   readonly boot: number;
+  /** Runs one iteration of the node loop, unless the member has restarted since `boot`. */
   turn(boot: number): void;
   enqueue(boot: number, input: Input): void;
 }
@@ -77,7 +79,7 @@ export function createMemberPorts(member: PortsOwner, sender: PeerSender): Ports
         }),
       discard: () => disks.discard(),
     },
-    // Not used: members do not compare states here.
+    // Diagnostics, such as corruption or a slow leader, are meant for an operator. A test cluster drops them.
     report: () => {},
   };
 }

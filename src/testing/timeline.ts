@@ -1,4 +1,7 @@
-/** Virtual time: a queue of steps, ordered by time and then by insertion. It keeps a fingerprint of all steps that have run. */
+/**
+ * Virtual time: a queue of steps (scheduled callbacks), ordered by time and then by insertion. It keeps a fingerprint of all steps that
+ * have run, so that tests can check that two runs were identical.
+ */
 import { hashBytes } from '../base/binary/hash.ts';
 
 /** A scheduled step. */
@@ -65,7 +68,10 @@ export class Timeline {
     return this.#heap[0]?.atMs;
   }
 
-  /** Marks the running step as quiet: it settled no promise and started no asynchronous work, so the driver need not yield after it. */
+  /**
+   * Marks the running step as quiet: it settled no promise and started no asynchronous work, so `Driver` can run the next step without
+   * yielding to the event loop.
+   */
   markQuiet(): void {
     this.#quiet = true;
   }

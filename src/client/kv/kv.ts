@@ -27,6 +27,7 @@ export interface PutSettings extends CallSettings {
 export class Kv {
   readonly #core: Core;
   readonly #operations: Operations;
+  /** Runs puts with `ttl`, which need a new lease. */
   readonly #leasedTxns: LeasedTxns;
 
   constructor(core: Core, leasedTxns: LeasedTxns) {

@@ -1,4 +1,7 @@
-/** Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. */
+/**
+ * Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. The public field
+ * `stoodStill` is the length of that pause.
+ */
 import type { LeaseError } from '../errors.ts';
 import type { LeaseLoss, LostReason } from './tracked-lease.ts';
 

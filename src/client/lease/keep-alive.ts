@@ -152,6 +152,7 @@ export async function keepAliveOnce(
   if (signal?.aborted === true) throw cancelledError(signal);
   const timeoutText = `${formatLeaseName(lease)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
+    // Renewals are sent in numbered batches. One that was sent before this call does not count as its renewal.
     const firstBatch = renewer.batchCount + 1;
     let timer: Timer | undefined;
     let unsubscribe = (): void => undefined;

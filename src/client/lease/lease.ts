@@ -1,6 +1,7 @@
 /**
  * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
- * call check the clocks first, so a process that was paused too long detects the loss before it sends anything else (F7).
+ * call check the clocks first, so a process that was paused too long detects the loss before it sends anything else (F7 in
+ * docs/internals/invariants.md).
  */
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
@@ -66,7 +67,8 @@ export async function createLease(context: LeaseContext, { ttl, label, ...option
   const budget = createBudget(context.core, options);
   const lease = new Lease(context, await context.calls.grant(ttl, options), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
-  // The TTL counts from the first unanswered attempt, so an outage can use it up before the grant succeeds.
+  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. An outage has used it up
+  // before the grant succeeded, so grant another lease.
   return new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
 }
 

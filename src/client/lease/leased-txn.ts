@@ -21,7 +21,7 @@ export interface LeasedTxnResult {
 export class LeasedTxns {
   readonly #core: Core;
   readonly #leaseCalls: LeaseCalls;
-  /** True once the cluster has rejected the combined RPC as unimplemented. */
+  /** True once the cluster has rejected the RPC that does both (`leasehold.v1.KV/Txn`) as unimplemented. */
   #unsupported = false;
 
   constructor(core: Core, calls: LeaseCalls) {
@@ -71,7 +71,7 @@ export class LeasedTxns {
     budget: Budget,
   ): Promise<LeasedTxnResult> {
     const granted = await this.#leaseCalls.grant(ttl, budget()).catch((error: unknown) => {
-      // The grant may have been applied, but no key was written.
+      // To the caller, `mayHaveApplied` is about its keys. The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
     });
     // A lease that cannot be revoked in time expires.

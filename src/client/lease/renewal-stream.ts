@@ -1,7 +1,7 @@
 /**
- * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses the batch protocol if
- * the member supports it. Each id has at most one renewal in flight, so each response belongs to exactly one batch. Lease state is managed
- * by `Renewer`.
+ * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses leasehold's batch
+ * protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one renewal in flight, so each response
+ * belongs to exactly one batch, from whose send time the new TTL is counted. Lease state is managed by `Renewer`.
  */
 import { onAbort } from '../abort.ts';
 import { type Clock, readClocks, sleep } from '../clock.ts';
@@ -47,7 +47,7 @@ export class RenewalStream {
   readonly #core: Core;
   readonly #clock: Clock;
   readonly #listener: RenewalStreamListener;
-  /** Members without the batch protocol, until their connection breaks. */
+  /** Members without the batch protocol, until their stream breaks: a member that restarts may have been upgraded. */
   readonly #batchUnsupported = new WeakSet<Channel>();
   #inFlight = new Map<bigint, RenewalBatch>();
   /** The number of the last batch. */
@@ -75,7 +75,7 @@ export class RenewalStream {
 
   /**
    * Returns how many renewals can be sent now. This is 0 while there is no stream, its buffer is full, too many renewals are in flight, or
-   * another member is preferred. In the last case the stream moves there after the final response.
+   * another member is preferred (`prefer: 'leader'`). In the last case the stream moves there after the final response.
    */
   capacity(): number {
     const active = this.#active;

@@ -1,7 +1,8 @@
 /**
  * Keeps all leases of a client alive, using one stream and one timer. Each lease is renewed every third of its TTL, and renewals due at
  * about the same time are batched. After a broken stream, missed renewals are spread out, urgent ones first. If a lease's safe deadline
- * passes or a member reports it missing, its listeners are notified and it is never renewed again.
+ * passes or a member reports it missing, its listeners are notified and it is never renewed again. The safe deadline is the send time of
+ * the last successful renewal, plus the TTL, minus a margin: the lease cannot expire before it.
  */
 import { onAbort } from '../abort.ts';
 import { type Clock, elapsedMs, type Instant, readClocks } from '../clock.ts';
@@ -169,7 +170,7 @@ export class Renewer {
       this.#schedule.cancelRenewal(lease);
       this.#ready.add(lease);
     }
-    // If access is denied, unconfirmed leases will never be confirmed.
+    // If access is denied, leases that still await their first response will never get one.
     if (error.code !== 'auth_failed' && error.code !== 'permission_denied') return;
     for (const lease of [...this.#ready]) if (!lease.confirmed) this.#markLost(lease, 'unreachable');
   }
@@ -237,7 +238,8 @@ export class Renewer {
     const stalled = lateMs > stallThresholdMs && !this.#stalled;
     this.#stalled = stalled;
     if (stalled) {
-      // Responses may be waiting in the socket, so read them first. This is not done twice in a row, since the process may always be slow.
+      // The process was paused, so responses may be waiting in the socket. Read them before deciding that the member is unresponsive. This
+      // is not done twice in a row, or a process whose timers are always late would never renew.
       this.#stream.extendDeadline(lateMs);
       this.#timer.schedule(nowMs + graceMs);
       return;
@@ -251,7 +253,10 @@ export class Renewer {
     this.#arm();
   }
 
-  /** Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. */
+  /**
+   * Reschedules all deadline checks if the wall clock has jumped ahead of the monotonic clock. The machine may have been suspended, which
+   * stops the monotonic clock and its timers while TTLs keep running on the members.
+   */
   #checkWallClock(aheadMs: number): void {
     const jumpedMs = aheadMs - this.#wallAheadMs;
     if (jumpedMs > 0 && jumpedMs <= clockJumpThresholdMs) return;
@@ -310,8 +315,8 @@ const graceMs = 20;
 const idleTimeoutMs = 1_000;
 
 /**
- * Spreads missed renewals over time after a new stream opens. Leases that are urgent, awaited or unconfirmed stay in `ready`, as does the
- * one nearest to its deadline, which tests whether the member responds. The rest are rescheduled.
+ * Spreads missed renewals over time after a new stream opens. Leases that are urgent, that a caller waits for, or that have had no response
+ * yet stay in `ready`, as does the one nearest to its deadline, which tests whether the member responds. The rest are rescheduled.
  */
 function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
   const nowMs = clock.monotonicMs();

@@ -1,4 +1,7 @@
-/** Tracks the shortest TTL of a changing set of leases. This is cheap because there are few distinct TTLs. */
+/**
+ * Tracks the shortest TTL of a changing set of leases, from which `RenewalStream` derives its timeouts. This is cheap because there are few
+ * distinct TTLs.
+ */
 
 /** Used while no TTL is known, in ms. */
 const defaultTtlMs = 60_000;

@@ -1,6 +1,6 @@
 /**
- * Pure functions that compute renewal times and safe deadlines. All times are measured from when a successful request was sent, because the
- * server's TTL cannot have started earlier (F6).
+ * Pure functions that compute renewal times and safe deadlines, before which a lease cannot expire. All times are measured from when a
+ * successful request was sent, because the server's TTL cannot have started earlier (F6 in docs/internals/invariants.md).
  */
 
 /**
@@ -16,7 +16,10 @@ export function periodMs(ttlMs: number): number {
   return ttlMs / 3;
 }
 
-/** Renewals due within this time are sent together. A power of two, so that slots of different TTLs coincide. */
+/**
+ * Renewals due within this time are sent together. Due times are rounded down to a multiple of it. It is a power of two, so that the
+ * rounded times of different TTLs coincide.
+ */
 export function renewalResolutionMs(ttlMs: number): number {
   return floorToPowerOfTwo(ttlMs / 48, 128);
 }

@@ -25,9 +25,12 @@ export interface Removal {
 /** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
-/** The same limit for a key whose lease is not renewed: half a minute in total. A key that arrives later expires. */
+/** The same limit for `removeStray`: half a minute in total. Nothing renews the lease of such a key, so one that arrives later expires. */
 const strayRechecksMax = 5;
-/** Maximum retries after the session is lost. They matter because an outage may restart the TTL, and the key blocks other waiters. */
+/**
+ * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can restart TTLs after an
+ * outage, and the key would block other waiters until it expires.
+ */
 const retriesWithoutSessionMax = 16;
 /** Deletions per transaction; the default of `--max-txn-ops` is 128. */
 const batchMax = 64;
@@ -40,12 +43,12 @@ export class Cleanup {
     this.#core = core;
   }
 
-  /** Keys that may exist but protect no work. The client deletes them when it is closed. */
+  /** Keys of waiters and of released locks that may still exist. No work runs under them. The client deletes them when it is closed. */
   get tracked(): readonly Uint8Array[] {
     return [...this.#tracked];
   }
 
-  /** Keys are compared by identity. */
+  /** Adds a key to `tracked`. `untrack` must be given the same object. */
   track(key: Uint8Array): void {
     this.#tracked.add(key);
   }

@@ -1,7 +1,8 @@
 /**
  * Implements `tryLock` in a single request: the transaction that enters the empty queue also creates the lease. That lease is removed with
- * its key, so it is never shared with another lock. Members reject the request if the result would differ from a grant followed by a
- * transaction, for example while the cluster can still be downgraded.
+ * its key, so it is never shared with another lock. The request's `shortcut` flag tells members that the client can use LeaseGrant instead.
+ * They then return `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would raise the cluster's data format and
+ * so prevent a downgrade.
  */
 import { type Clock, type Instant, readClocks } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
@@ -23,7 +24,7 @@ type TryResult = AcquiredKey | 'taken' | 'undecided';
 export class TryLockFastPath {
   readonly #context: LeaseContext;
   readonly #cleanup: Cleanup;
-  /** The last rejection. Longer TTLs may still be accepted. */
+  /** The last rejection. Its cause may have been a TTL below the minimum, so longer TTLs are still tried. */
   #lastRejection = { seconds: 0n, untilMs: 0 };
 
   constructor(context: LeaseContext, cleanup: Cleanup) {
@@ -83,7 +84,7 @@ export class TryLockFastPath {
     return 'undecided';
   }
 
-  /** Deletes a key that the next attempt would mistake for another client's. */
+  /** Deletes the key that this attempt may have created. The fallback uses a different key, and would find the lock taken by this one. */
   async #deleteOwnKey(key: Uint8Array, wait: Wait): Promise<void> {
     try {
       await wait.retry(() => this.#cleanup.delete({ key, token: undefined }, { signal: wait.signal }));

@@ -1,6 +1,6 @@
 /**
- * An acquired lock or term. It is held until it is released, its session's lease is lost, or its key is deleted. Every query checks the
- * clocks instead of relying on a timer, so the result is correct immediately after a process pause.
+ * An acquired lock or term (a period of leadership in an election). It is held until it is released, its session's lease is lost, or its
+ * key is deleted. Every query checks the clocks instead of relying on a timer, so the result is correct immediately after a process pause.
  */
 import { onAbort } from '../abort.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
@@ -140,7 +140,8 @@ export class Held implements AsyncDisposable {
       throw lost;
     }
     const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
-    // The key may expire during a slow release. That does not mean that it was lost before the release.
+    // The key was already gone. If the lease cannot have expired yet, another client deleted it. Otherwise it may have expired during a
+    // slow release, after the work had finished, which is not an error.
     if (!found && elapsedMs(core.clock, start) < remaining) throw keyDeletedError();
   }
 

@@ -85,6 +85,7 @@ export class Locks {
     const { queue, mode, timeoutMs } = request;
     const { session, ttl = defaultSessionTtl } = request.options;
     return this.#withTimeout(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
+      // Without a session to reuse, one request can create both the lease and the key.
       if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {
         const result = await this.#fastPath.try(queue, ttl, wait);
         if (result !== 'undecided') return result === 'taken' ? undefined : result;
@@ -109,7 +110,8 @@ export class Locks {
       return await Wait.run(this.#context.core, options, (wait) => wait.retry(() => attempt(wait)));
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
-      // The callback has not run and the key is being deleted. The next call gets a new session unless the caller supplies it.
+      // The callback has not run and the key is being deleted, so nothing was applied. A lost lease is retryable if the client created the
+      // session, because the next call gets a new one.
       const retryable = error.retryable || (error.code === 'lease_lost' && session === undefined);
       throw withFlags(error, { retryable, mayHaveApplied: false });
     }

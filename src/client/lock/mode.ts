@@ -1,6 +1,7 @@
 /**
- * Lock modes, and the rule that admits a key: all older keys have its mode, and there are fewer of them than the mode's capacity. The set
- * of older keys can only shrink, so an admitted key stays admitted. Invariants: F8, F9.
+ * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create revision. A key is
+ * admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them than the mode's capacity. The set of
+ * older keys can only shrink, so an admitted key stays admitted. Invariants: F8, F9.
  */
 import { LeaseError } from '../errors.ts';
 
@@ -28,8 +29,9 @@ export function semaphoreMode(limit: unknown): Mode {
 }
 
 /**
- * How many of the nearest older keys of its mode a waiter reads. With capacity N, at least N of the nearest 2N - 1 must be deleted before
- * its turn. Once N have been released, all remaining older keys fit into the next read, however long the queue was.
+ * How many of the nearest older keys of its mode a waiter reads. With capacity N, it is admitted when at most N - 1 remain, so N of the
+ * nearest 2N - 1 must be deleted first. Keys are admitted in order, so once N of those have held and released the lock, few enough older
+ * keys remain for one more read, however long the queue was.
  */
 export function lookahead({ capacity }: Mode): number {
   return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;
@@ -50,8 +52,8 @@ export interface Blockers {
 }
 
 /**
- * Returns undefined if the waiter is admitted. Keys of its own mode are checked first, so that a writer's release does not wake a whole
- * semaphore queue.
+ * Returns undefined if the waiter is admitted. The waiter watches the returned keys. Its own mode is checked first: otherwise all semaphore
+ * waiters behind an exclusive holder would watch that key, and wake together.
  */
 export function findBlockers({ capacity }: Mode, { sameMode, otherMode }: Predecessors): Blockers | undefined {
   if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };

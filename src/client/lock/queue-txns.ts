@@ -1,6 +1,7 @@
 /**
  * Locks and elections on the wire, as in etcd's clientv3/concurrency: the keys under `<name>/` form a queue ordered by create revision,
- * which is also a holder's token. This file builds the transactions that enter, check and leave a queue, and reads their responses.
+ * which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see `Mode`). This file builds the transactions
+ * that enter, check and leave a queue, and reads their responses.
  */
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
@@ -77,7 +78,7 @@ export interface Revisions {
 }
 
 export interface Entry extends Revisions {
-  /** If false, the candidate may still be admitted; `positionTxn` determines that. */
+  /** True if the response proves that the candidate holds the lock. If false, it still may; `positionTxn` determines that. */
   readonly admitted: boolean;
 }
 

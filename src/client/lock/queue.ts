@@ -1,6 +1,7 @@
 /**
- * The queue of a lock or an election. A candidate watches only the keys just ahead of it, so a release does not wake all waiters. It is
- * admitted when one linearizable read shows its own key and no blocker. A wait that ends early deletes its key. Invariant: V9.
+ * The queue of a lock or an election. Each candidate puts a key under `<name>/`, and the keys are ordered by create revision. A candidate
+ * watches only the keys just ahead of it, so a release does not wake all waiters. It is admitted, and so holds the lock, when one
+ * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key. Invariant: V9.
  */
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
@@ -35,7 +36,7 @@ export interface QueueContext {
 export interface AcquiredKey extends Revisions {
   /** The key, including the client's namespace. */
   readonly key: Uint8Array;
-  /** See `Removal`. */
+  /** An unanswered request to create the key may still arrive, and create it again after its deletion. */
   readonly createInDoubt: boolean;
   readonly handle: SessionHandle;
 }
@@ -113,7 +114,7 @@ export class Candidate {
       handle.discard();
       return new LeaseError('lease_lost', 'the lease was not found', { cause: error });
     }
-    // The client replaces an implicit session that was lost in an outage.
+    // If the client created the session and lost it in an outage, a retry gets a new session and may succeed.
     const { lost } = handle.session.lease;
     const replaceable = handle.implicit && (lost === 'unreachable' || lost === 'expired');
     return replaceable ? withFlags(error, { retryable: true }) : error;
@@ -197,7 +198,7 @@ export class Candidate {
     const watches = ranges.map((range) => new Watch(watchPool, range, { from: revision + 1n, only: 'delete', signal }));
     const follow = async (watch: Watch): Promise<void> => {
       for await (const event of watch) {
-        // Any other event is a resync, after which deletions may have been missed.
+        // Any other event is a resync: the history was compacted, so deletions may have been missed.
         if (event.type !== 'delete') return;
         const id = keyId(event.key);
         blockers.delete(id);

@@ -1,4 +1,4 @@
-/** One period of leadership in an election. */
+/** One period of leadership in a client's `Election`. It is unrelated to Raft terms. */
 import { onAbort } from '../abort.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { LeaseError } from '../errors.ts';

@@ -1,4 +1,7 @@
-/** Bounds the wait for a lock or term. Failed requests are retried until the signal aborts, the timeout elapses or the client is closed. */
+/**
+ * Bounds the wait for a lock or an election term. Failed requests are retried until the signal aborts, the timeout elapses or the client is
+ * closed.
+ */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';

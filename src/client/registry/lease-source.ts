@@ -51,7 +51,10 @@ class DedicatedLeaseSource implements LeaseSource {
     return this.#lease;
   }
 
-  /** A reused lease may have expired along with the key, so retry. A newly granted one should still exist. */
+  /**
+   * If the lease was reused, its revocation or expiry may be why the key was lost, so a new one is tried at once. If it was just granted,
+   * the error is unexpected and is passed on.
+   */
   onLeaseNotFound(): boolean {
     this.detach();
     return !this.#isNewlyGranted;
@@ -118,7 +121,10 @@ class SessionLeaseSource implements LeaseSource {
     if (key !== undefined && !(await this.#tryDelete(key))) void this.#deleteLater(key);
   }
 
-  /** If the key is registered again meanwhile, that registration loses it once and puts it again. */
+  /**
+   * Retries until the session ends. If the key is registered again under this session meanwhile, a retry deletes the new key too; that
+   * registration then puts it again.
+   */
   async #deleteLater(key: KeyLike): Promise<void> {
     for (let failures = 0; !this.exhausted; failures++) {
       const backoffMs =

@@ -23,7 +23,7 @@ export interface RegistrationContext extends LeaseContext {
 }
 
 export interface RegistrarOptions {
-  /** The key may contain the lease's id, and then changes with each new lease. */
+  /** The key may contain the lease's id, as in go-zero's layout, and then changes with each new lease. */
   readonly keyOf: (lease: bigint) => KeyLike;
   readonly leaseSource: LeaseSource;
   readonly desired: DesiredValue;

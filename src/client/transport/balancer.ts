@@ -33,7 +33,7 @@ export class Balancer {
   readonly #closed = new AbortController();
   readonly #listeners: (() => void)[] = [];
   #current: Endpoint | undefined;
-  /** The endpoint that `prefer` named last, until it fails. */
+  /** The endpoint last passed to `prefer`, until it fails. `preferLeader` uses this to direct calls to the leader. */
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;

@@ -56,7 +56,10 @@ interface UnresponsiveTime {
 
 /** How long to wait for a response to begin if another member is available. Once begun, a response may use the whole timeout. */
 const attemptMsMax = 3_000;
-/** A call with less time remaining is not retried, since that would turn a definite failure into an unknown outcome. */
+/**
+ * A call with less time remaining is not retried, since the retry would probably time out in flight and turn a definite failure into an
+ * unknown outcome.
+ */
 const attemptMsMin = 50;
 /** A member is considered failed after this long without a response, over one or several attempts. */
 const unresponsiveMsMin = 1_000;
@@ -123,7 +126,7 @@ export class Calls {
     };
   }
 
-  /** Marks the rejection of a token that the client cannot replace as permanent. */
+  /** Marks the rejection of an auth token as permanent if the client has no password with which to get another. */
   classify(error: LeaseError): LeaseError {
     return needsNewToken(error) && this.#tokens?.renewable === false ? withFlags(error, { retryable: false }) : error;
   }
@@ -170,7 +173,7 @@ export class Calls {
   ): void {
     const nowMs = this.#clock.monotonicMs();
     const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
-    // Parallel waits count once.
+    // Concurrent calls wait during the same time, so only the part after `untilMs` is added.
     const total = { waitedMs: waitedMs + Math.max(0, nowMs - Math.max(sentMs, untilMs)), untilMs: nowMs };
     this.#unresponsive.set(channel, total);
     if (Math.max(timeoutMs, total.waitedMs) < unresponsiveMsMin) return;

@@ -1,6 +1,6 @@
 /**
- * The transport interface: a connection to one member that sends and receives bytes by full method name. Tests and other transports can
- * replace the gRPC implementation.
+ * The transport interface: a connection to one member that sends and receives bytes by full method name. `GrpcChannel` implements it for
+ * production, and `MemoryChannel` for `TestCluster`.
  */
 import type { CallFailure } from '../errors.ts';
 

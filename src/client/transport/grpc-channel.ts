@@ -58,7 +58,7 @@ class GrpcChannel implements Channel {
     this.#diagnosis =
       tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = parseHost(target);
-    // An IP address is not a valid TLS server name.
+    // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against the address.
     const [address, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
     const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, address);
@@ -81,7 +81,7 @@ class GrpcChannel implements Channel {
 
   async ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadline = Date.now() + timeoutMs;
-    // A frozen member cannot complete a new handshake, but its existing connections stay open.
+    // A new connection proves that the member is running. An existing one stays open even if the process hangs, so it needs a probe.
     if (this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY)
       await this.#probe(timeoutMs, signal);
     await this.#waitForConnection(deadline, signal);
@@ -181,7 +181,7 @@ class GrpcChannel implements Channel {
 
   close(): void {
     this.#isClosed = true;
-    // grpc-js lets pending calls finish, which streams never do.
+    // On close, grpc-js keeps the connection until pending calls finish. Watch and keep-alive streams never do, so cancel them.
     for (const call of [...this.#calls]) call.cancel();
     this.#client.close();
     this.#diagnosis?.close();
@@ -247,7 +247,7 @@ class GrpcStream implements StreamCall {
     call.on('data', (bytes: Uint8Array) => {
       if (!this.#finished) message(bytes);
     });
-    // The status may overtake messages that wait for `resume`; the `end` event does not.
+    // The `status` event can fire while a paused stream still has unread messages, so success is reported on `end`, which follows them.
     call.on('end', () => setImmediate(() => finish(undefined)));
     call.on('error', (error) => finish(toCallFailure(error, tracker.maybeSent)));
     call.on('drain', () => this.#wakeWriters());

@@ -15,7 +15,7 @@ export interface OpenStream {
 export class Streams {
   readonly #balancer: Balancer;
   readonly #calls: Calls;
-  /** Metadata of each channel's newest stream. */
+  /** Metadata of each channel's newest stream, which identifies the auth token to discard if the member rejects it. */
   readonly #lastMetadata = new WeakMap<Channel, Metadata>();
 
   constructor(balancer: Balancer, calls: Calls) {
@@ -40,7 +40,7 @@ export class Streams {
     return { call: channel.stream(typeof path === 'string' ? path : path(channel), metadata, sink), channel };
   }
 
-  /** Whether a stream of this channel should move to the preferred member. */
+  /** Whether a stream of this channel should move to the preferred member (`prefer: 'leader'`). */
   shouldMove(channel: Channel): boolean {
     return this.#balancer.shouldMove(channel);
   }

@@ -21,8 +21,8 @@ export class Position {
   }
 
   /**
-   * The revision to request, one before `next`. etcd accepts a watch from exactly the compacted revision, although the deletions of that
-   * revision are gone, but rejects an earlier one. `take` drops the duplicate events.
+   * The revision to request, one before `next`. If `next` is exactly the compacted revision, etcd accepts the watch but omits that
+   * revision's deletions. Starting one earlier turns this silent gap into a compaction error. `take` drops the duplicate events.
    */
   get start(): bigint {
     return this.#next > 1n ? this.#next - 1n : this.#next;
@@ -57,7 +57,7 @@ export class Position {
     this.#fragments = [];
   }
 
-  /** Continues after `revision`, at which a resync has listed the keys. */
+  /** Continues after `revision`, at which the watch has listed all keys because its events were compacted. */
   restart(revision: bigint): void {
     this.#fragments = [];
     this.#next = revision + 1n;

@@ -27,7 +27,7 @@ export function isPermanentError({ code, retryable }: LeaseError): boolean {
   return ['permission_denied', 'auth_failed', 'unimplemented', 'invalid_argument', 'closed'].includes(code);
 }
 
-/** A watch of the client, whether on a stream or not. */
+/** A `Watch` of the client, whether on a stream or not. */
 interface OpenWatch {
   clientClosed(error: LeaseError): void;
 }
@@ -70,7 +70,7 @@ export class WatchStreamPool {
     this.#groupBySubscriber.delete(subscriber);
   }
 
-  /** Retries a rejected watch on a new stream with a new token, since the old token may have expired. */
+  /** Retries a rejected watch on a new stream with a new auth token, since the old token may have expired. */
   reauthenticate(subscriber: Subscriber): void {
     this.#groupBySubscriber.get(subscriber)?.reauthenticate(subscriber);
   }
@@ -90,7 +90,10 @@ export class WatchStreamPool {
 /** A group of watches that share one stream, which is reopened when it breaks. */
 class WatchGroup {
   readonly #core: Core;
-  /** False after a member turns out not to support deletion causes, until its stream is lost. */
+  /**
+   * Whether to use `leasehold.v1.Watch`, which also reports why keys were deleted. If a member lacks it, etcd's Watch is used until that
+   * stream is lost.
+   */
   #requestsCauses = true;
   readonly #subscribers = new Set<Subscriber>();
   #stream: WatchStream | undefined;

@@ -117,7 +117,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       startRevision: this.#position.start,
       prevKv,
       fragment: true,
-      // Always requested: a quiet watch that knows its progress survives a compaction.
+      // Progress advances the position of an idle watch, so that after a reconnection it is less likely to start at a compacted revision.
       progressNotify: true,
       filters: only === undefined ? [] : [only === 'put' ? noDelete : noPut],
     };
@@ -156,7 +156,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   /** @internal */
   cancelled(cause: LeaseError, onCreate: boolean): void {
     const error = this.#pool.core.calls.classify(cause);
-    // Older servers return "permission denied" for an expired token.
+    // Older servers return "permission denied" for an expired auth token.
     const mayBeStaleToken = needsNewToken(error) || (error.code === 'permission_denied' && onCreate);
     if (mayBeStaleToken && !this.#reauthenticated) {
       this.#reauthenticated = true;

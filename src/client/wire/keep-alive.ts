@@ -11,7 +11,10 @@ export interface RenewalProtocol {
   readonly path: string;
   /** Maximum number of ids sent together, with one timestamp; also the maximum per message. */
   readonly batchSizeMax: number;
-  /** The maximum number of ids in flight. Renewals queued at a member use up TTL, and urgent ones cannot overtake them. */
+  /**
+   * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so time in a member's queue is lost, and urgent ones
+   * cannot overtake them.
+   */
   readonly inFlightMax: number;
   /** The messages that renew these ids, in order. */
   encode(ids: readonly bigint[]): readonly Uint8Array[];

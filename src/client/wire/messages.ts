@@ -195,6 +195,7 @@ export interface LeaseInfo {
   readonly leftMs: bigint;
   readonly keyCount: bigint;
   readonly keys: readonly Uint8Array[];
+  /** The lease is removed with its last key. The server calls such a lease key-bound. */
   readonly withItsKeys: boolean;
 }
 export interface ListResponse extends BaseResponse {

@@ -1,6 +1,6 @@
 /**
  * The schema of administrative RPCs (alarms, members, users, snapshots, cluster status) and of some leasehold extensions.
- * `operator-messages.ts` derives their types from these rows.
+ * `operator-messages.ts` derives their types from these rows. The fields are documented in `proto/`.
  */
 
 /** Long rows are assembled with template literals, because `+` would lose their literal type. */
@@ -106,7 +106,10 @@ export const operatorSchema = {
 
 /** See `calls`. */
 export const operatorCalls = {
-  /** These four are leasehold extensions; other servers return `unimplemented`. */
+  /**
+   * These four are leasehold extensions; other servers return `unimplemented`. Look returns every member's status, Freeze suspends lease
+   * expiry, Soonest lists the leases that expire next, and Explain reports why a lease ended.
+   */
   look: ['/leasehold.v1.Cluster/Look', 'LookRequest', 'LookResponse'],
   freeze: ['/leasehold.v1.Lease/Freeze', 'FreezeRequest', 'FreezeResponse'],
   soonest: ['/leasehold.v1.Lease/Soonest', 'SoonestRequest', 'SoonestResponse'],
