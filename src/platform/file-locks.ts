@@ -15,7 +15,10 @@ export async function lockingProcess(path: string, kind: LockKind, expectedPid?:
   return findWithLsof(path);
 }
 
-/** A container does not see the locks of others. btrfs and overlayfs list another device number, so the process id must match there. */
+/**
+ * Searches /proc/locks, which omits the locks of other containers. On btrfs and overlayfs its device number differs from that of `stat`, so
+ * a lock on the same inode also matches if `expectedPid` holds it.
+ */
 async function findInLockTable(path: string, kind: LockKind, expectedPid?: string): Promise<string | undefined> {
   const file = await stat(path).catch(() => undefined);
   if (file === undefined) return undefined;

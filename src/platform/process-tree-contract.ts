@@ -2,7 +2,7 @@
 
 /** Identifies a tree. It can be passed to another process. */
 export interface TreeId {
-  /** A random name. */
+  /** A random name. On Unix, descendants inherit it in their environment, which identifies them even after their parent exits. */
   readonly name: string;
   /** The process that starts the command. It is not part of the tree. */
   readonly owner: number;
@@ -20,7 +20,7 @@ export interface TreeMember {
   readonly isDaemon: boolean;
 }
 
-/** A command and all its descendants. */
+/** A command and all its descendants. Implemented by `UnixProcessTree` and `WindowsProcessTree`. */
 export interface ProcessTree {
   /** Finds the processes that are running now. */
   scan(): readonly TreeMember[];

@@ -14,7 +14,10 @@ export class UnixProcessTree implements ProcessTree {
   #members = new Map<number, Partial<ProcessInfo>>();
   /** Sessions that members created. An empty one is dropped, because its ID can be reused. */
   #sessions = new Set<number>();
-  /** Sessions that the last scan dropped. It misses a child whose parent forks and exits meanwhile, so the next scan checks again. */
+  /**
+   * Sessions that the last scan dropped. A session can look empty if its last process forks and exits during a scan, so the next scan
+   * checks again.
+   */
   #dropped: readonly number[] = [];
 
   constructor(id: TreeId, readTable: typeof readProcessTable = readProcessTable) {

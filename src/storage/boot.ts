@@ -3,6 +3,8 @@
  * is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL or identity, or data from a newer release,
  * fails the start with an error that names the file. A failure before step 5 leaves the directory unchanged.
  * Invariants: S2, S3, S6, S7, R13, R11.
+ *
+ * A boot is one start of the member, and a generation is the directory that holds a WAL and its backend. See `datadir/identity.ts`.
  */
 
 import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
@@ -49,7 +51,7 @@ export interface BootOptions {
 
 /** A member's state as loaded from disk. */
 export interface BootResult {
-  /** Includes this start's boot and token, which are on disk. */
+  /** Includes this start's boot number and random boot token, which are already on disk. */
   readonly identity: Identity;
   readonly hardState: HardState;
   readonly base: LogBase;
@@ -150,7 +152,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const knownBoots = await KnownBoots.open(files.peers);
   const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
   for (const guarded of [knownBoots, secrets, quarantine]) guarded.guard = guard;
-  // Fence off a previous process that may still be running. This must follow the write of IDENTITY, or it would acknowledge lost writes.
+  // If the member last ran on another host, the lock does not prove that its process has exited. Fence it off by replacing the segment
+  // files that it has open. IDENTITY is written first, because that is how it learns to stop acknowledging its writes.
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();

@@ -1,7 +1,7 @@
 /**
  * Finds damage in an open data directory and repairs it from memory (decision 0052). Small files are replaced one by one. Any damage to log
- * or backend is repaired by writing the next generation, which takes effect with the rename of IDENTITY; until then the old one stays in
- * use. `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7, S10, S11.
+ * or backend is repaired by writing the next generation (a new directory with both), which takes effect with the rename of IDENTITY; until
+ * then the old one stays in use. `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7, S10, S11.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { walSegmentBytes } from '../base/limits.ts';
@@ -32,7 +32,7 @@ export interface RepairHost {
   state(): StateMachine | undefined;
   /** Damage was found on disk. */
   onDamage(description: string): void;
-  /** The state in memory does not match its digest. */
+  /** The state in memory does not match its digest, the running hash of all its records. */
   onMemoryDamage(): void;
 }
 
@@ -124,7 +124,7 @@ export class DiskRepair {
     else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
   }
 
-  /** The reserve stays free, so that a repair raises no NOSPACE alarm. */
+  /** Requires `bytes` in addition to the disk reserve, because using the reserve would raise a NOSPACE alarm. */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
     const missing = Math.ceil((bytes + reserveBytes - freeBytes) / 2 ** 20);

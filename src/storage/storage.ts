@@ -1,6 +1,6 @@
 /**
  * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that memory after a
- * restart, and so that it keeps its promises to Raft.
+ * restart, and so that it keeps its promises to Raft. IDs such as S1 refer to docs/internals/invariants.md.
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
@@ -21,8 +21,8 @@
  * Two folders do no I/O: `format/` has the WAL's encoding and recovery, the storage interfaces and their in-memory implementations for the
  * simulator, and `bbolt/` reads and writes etcd's file format for backups.
  *
- * `MemberStorage`, in this file, holds the open generation and switches to the next one. The node decides what to write. A failed write is
- * normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
+ * `MemberStorage`, in this file, holds the open generation and switches to the next one. The node (`node/node.ts`) decides what to write. A
+ * failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -136,7 +136,9 @@ export class MemberStorage {
     this.stage = this.newStage();
   }
 
-  /** All stages share one directory: reserve `stage` before using another one. */
+  /**
+   * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage` before using another.
+   */
   newStage(): SnapshotStage {
     const { paths, hook, ownership } = this.#options;
     return new SnapshotStage(
@@ -182,7 +184,8 @@ export class MemberStorage {
       else if (this.#canSurvive(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
       else done(this.#ownership.rootCause(error));
     };
-    // A write that was suspended may have gone to a file that another process has fenced off.
+    // If this process was suspended during the write, another one may have taken over and replaced the segment file (see `Ownership`). The
+    // write is then lost, so ownership is checked again before it is acknowledged.
     const onSynced: WriteCallback = (error) =>
       error === undefined ? this.#ownership.ifOwned(onWritten, onWritten) : onWritten(error);
     this.#logWrites.start(() =>
@@ -284,7 +287,7 @@ export class MemberStorage {
     return space;
   }
 
-  /** Whether the last measurement found at least twice the reserve free. */
+  /** Whether the last measurement found more than twice `DiskSpace.reserveBytes` free. */
   get hasSpareSpace(): boolean {
     return this.#hasSpareSpace;
   }
@@ -473,7 +476,8 @@ export class MemberStorage {
     wal.setOwner({
       guard,
       onDamage: (description) => this.#reportDamage(generation, description),
-      // A repair that waits for this write lets it fail, and repeats it in the new log.
+      // A repair closes `#logWrites` and waits for the write in flight. Retrying would block the repair, so the write fails instead, and is
+      // repeated in the new WAL.
       shouldRetry: (error) => generation === this.#current && !this.#logWrites.isClosed && this.#canSurvive(error),
     });
     backend.owner = {

@@ -26,7 +26,7 @@ const batchBytes = 4 * 1024 * 1024;
 
 export interface RestoredRevision {
   readonly revision: number;
-  /** The cluster must bump the revision again, from a clock, before it serves. */
+  /** Before it serves, the cluster must still move its revision to the Unix time in microseconds (`state/mvcc/bump.ts`). */
   readonly bumpPending: boolean;
 }
 
@@ -38,7 +38,7 @@ export interface RestoredCounts {
 }
 
 export interface RestoredState extends RestoredCounts {
-  /** Equal for equal contents at equal revisions. 32 hexadecimal digits. */
+  /** A hash of the whole state, including its revision, as 32 hexadecimal digits. */
   readonly digest: string;
 }
 
@@ -75,9 +75,11 @@ export async function buildRestoredBackend(
     onProgress(keys);
   }
   for (const record of contents.auth()) records.putRecord(authRecord(record));
+  // The history needs a change at the compacted revision, so add a tombstone for an unused key.
   put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   scalars.set('bumpPending', Number(bumpPending));
+  // `sweep` and `swept` track the removal of compacted versions, of which there are none. See `BackendMeta` for the fields.
   const counters = {
     revision,
     compactRevision: revision,

@@ -19,6 +19,7 @@ export interface RestoredLease {
   readonly withKeys: boolean;
 }
 
+/** Implemented by `MachineContents` and `EtcdState`. */
 export interface Contents {
   /** The store's newest revision. */
   readonly revision: number;
@@ -26,7 +27,7 @@ export interface Contents {
   leases(): Iterable<RestoredLease>;
   /** The newest version of each key that has a value, in any order. */
   versions(): Iterable<KeyVersion>;
-  /** Users and roles. Previously issued tokens become invalid. */
+  /** Users and roles. The signing key is omitted, so previously issued auth tokens become invalid. */
   auth(): readonly AuthRecord[];
 }
 
@@ -56,7 +57,7 @@ export class MachineContents implements Contents {
 
   auth(): readonly AuthRecord[] {
     const { users } = this.#machine;
-    // Before the first change there are no records.
+    // Auth revision 1 means that users and roles were never changed, so nothing is stored.
     if (users.settings.revision === 1) return [];
     const type = 'auth';
     return [

@@ -44,6 +44,7 @@ export async function readMember(source: DataPaths, scratch: string): Promise<Me
   const notes: string[] = [];
   await removePath(scratch);
   await makeDirectory(scratch);
+  // The DISOWNED file keeps a removed or stale member from starting, so it is left out of the copy.
   const { disowned } = memberPaths(source.member);
   if (await pathExists(disowned))
     notes.push(`${disowned}: peers have rejected this member, so its directory may lack acknowledged writes`);

@@ -36,7 +36,10 @@ import { Progress } from './progress.ts';
 import { holdsMember, openSource, resolveSource } from './source.ts';
 import { formatSummary } from './summary.ts';
 
-/** Higher revisions come from a clock: this is September 2001 in microseconds. */
+/**
+ * A restored cluster moves its revision to the Unix time in microseconds when it starts, so that fencing tokens keep rising. A revision
+ * above this one (September 2001) is assumed to come from such a move.
+ */
 const clockRevisionMin = 1e15;
 
 /** Runs the command with the arguments that follow `restore`. Resolves with the exit code, and never rejects. */
@@ -130,7 +133,7 @@ async function restoreInto(
   const source = await openSource(sourcePath, { ...options, scratch: join(paths.memberNew, 'source'), progress });
   const { contents } = source;
   const start = restoredRevision(contents.revision, bump);
-  // A dry run detects damage, and computes the digest from which the IDs are derived.
+  // A dry run detects damage, and computes the digest (a hash of the whole state) from which the IDs are derived.
   const dryRun = await buildRestoredBackend(
     contents,
     start,
@@ -169,7 +172,8 @@ function restoredRevision(source: number, bump: number | undefined): RestoredRev
   }
   if (source + 2 * fixedBump > bumpedRevisionMax)
     throw new RestoreError(`the source's revision, ${source}, is too high for the default bump; set --bump-revision`);
-  // A revision from a clock must stay behind the clock, or two restores within 1,000 s would start at the same revision.
+  // If the source was itself restored, its revision is a time in microseconds, and `fixedBump` would put it up to 1,000 s ahead of the
+  // clock. The move to the current time at startup could then no longer give two restores of one backup different revisions.
   return { revision: source + (source < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
 

@@ -1,6 +1,10 @@
 /**
  * The on-disk backend: a LevelDB database, plus the files that hold key versions (decision 0041). Readers see a single ordered sequence of
  * records. Writes and merges are serialized. Invariants: S1, S4 (the first error is final), D3.
+ *
+ * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to
+ * files, and commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic. A merge rewrites
+ * version files to reclaim space.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -95,7 +99,7 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** Like `chunks`, but expands packs into single records. */
+  /** Like `chunks`, but expands each `RecordPack` into single records. */
   async *scan(): AsyncIterable<BackendRecord[]> {
     for await (const chunk of this.chunks()) yield unpackRecords(chunk);
   }
@@ -117,7 +121,7 @@ export class DiskBackend implements Backend {
     if (this.#isClosing) return true;
     await this.#enqueueChange((files) => files.requestCleanup());
     let isClean = false;
-    // Stop once the existing files are clean. Under continuous sweeps there may always be more to merge.
+    // Stop once the existing files are clean. If compaction keeps deleting versions, there may always be more to merge.
     for (let hasMerged = true; hasMerged && !isClean && !this.#isClosing; )
       [hasMerged, isClean] = await this.#enqueueChange(
         async (files) => [await files.merge(this.owner), files.isClean] as const,

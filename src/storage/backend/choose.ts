@@ -1,7 +1,7 @@
 /**
  * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
- * trimmed and cannot rebuild it, the quarantined ones are tried. An unusable backend is quarantined, never deleted, and an empty one is
- * reused instead of replaced. Invariants: S3, S7.
+ * trimmed and cannot rebuild it, the quarantined ones (moved aside by earlier starts) are tried. An unusable backend is quarantined, never
+ * deleted, and an empty one is reused instead of replaced. Invariants: S3, S7.
  */
 import { randomInt } from 'node:crypto';
 import { StateMachine } from '../../state/state-machine.ts';
@@ -75,7 +75,10 @@ export interface ActiveBackend {
   readonly message: string | undefined;
 }
 
-/** Applies the choice, so that the chosen backend is open in `directory`. `identity` must include the new boot. */
+/**
+ * Applies the choice, so that the chosen backend is open in `directory`. `identity.boot`, the number of this start, becomes part of a
+ * quarantined directory's name.
+ */
 export async function activateBackend(
   choice: BackendChoice,
   directory: string,

@@ -2,7 +2,7 @@
 
 import { isEnvironmentError } from '../../platform/files.ts';
 
-/** A version file or the catalog is missing or corrupt. The message names it. */
+/** A file of key versions, or the catalog that lists those files, is missing or corrupt. The message names it. */
 export class VersionFileError extends Error {
   override readonly name = 'VersionFileError';
 }

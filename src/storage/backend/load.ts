@@ -1,4 +1,8 @@
-/** Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (decision 0040). */
+/**
+ * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (decision 0040).
+ *
+ * The files are LevelDB's tables, and the append-only files of key versions that a catalog in LevelDB lists (`version-files/`).
+ */
 
 import { randomInt } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
@@ -20,7 +24,7 @@ import { visitVersions } from './version-files/read.ts';
 const partsPerThread = 8;
 /** If the tables are a smaller fraction of the backend than this, checking them is not worth waiting for a worker to start. */
 const parallelCheckRatioMin = 1 / 32;
-/** Limits the size of a part, because the main thread adopts its blocks in one step. */
+/** Limits the size of a part, because the main thread adds all of a part's memory blocks to the state without yielding. */
 const partFilesMax = 128;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
@@ -64,7 +68,7 @@ export async function loadFiles(
     : readInParts(all, loader, threads));
   // The workers exit while this thread builds the key index.
   const closed = threads.close();
-  // Yield first, because the following code is not compiled yet and runs slowly.
+  // Yield first, because V8 has not optimized the following code yet, so it would overrun the current time slice.
   await new Promise(setImmediate);
   const machine = isValid ? await runInSlices(loader.finishInSteps()) : undefined;
   await closed;

@@ -52,8 +52,8 @@ export async function createBackend(directory: string, identity: WalIdentity): P
 }
 
 /**
- * Loads the whole backend, verifying every record and the digest (S2). Throws only if the data may be intact: for environment errors
- * (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
+ * Loads the whole backend, verifying every record and the stored hash of the whole state (S2). Throws only if the data may be intact: for
+ * environment errors (permissions, a lock), an unknown format, or an error from `checkMemory`. Closes `threads`.
  */
 export async function readBackend(
   directory: string,
@@ -83,7 +83,8 @@ async function openBackend(
     backend = await DiskBackend.open(directory);
     await checkMemory?.(backend);
     const fromFiles = await backend.level.readTables((all) => loadFiles(all, threads));
-    // Retry through LevelDB, because only its view can prove damage. Free the first attempt, since two states may not fit in memory.
+    // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free the first attempt,
+    // since two states may not fit in memory.
     if (fromFiles === undefined) await threads.close().then(requestGc);
     const loaded = fromFiles ?? (await load(backend.scan()));
     if (!(loaded instanceof BackendCorruption)) return { type: 'good', backend, ...loaded };

@@ -1,6 +1,8 @@
 /**
  * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last copy of the state, and
  * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced (S7).
+ *
+ * `image` is the backend's directory name, and `<boot>` is the number of the start that found the damage.
  */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -8,7 +10,7 @@ import { renamePath, syncDirectory } from '../../platform/files.ts';
 import type { Index } from '../format/entry.ts';
 import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
 
-/** The quarantined backends of one generation. */
+/** The quarantined backends next to the current one. */
 export class BackendQuarantine {
   guard: Guard | undefined;
   readonly #backendPath: string;

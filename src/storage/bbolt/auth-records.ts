@@ -64,6 +64,7 @@ function encodeUser({ name, hash, roles, withoutPassword }: User): Buffer {
   ]);
 }
 
+/** `since` is the auth revision at which the password was set. etcd does not store it, so the file's auth revision is used. */
 function readUser(name: string, bytes: Buffer, since: number): User | undefined {
   const fields = decodeFields(bytes);
   if (fields === undefined) return undefined;

@@ -40,7 +40,10 @@ export function changeItem(change: VersionContent): Item {
 /** The version that etcd 3.7 writes. etcd 3.6 rejects it until `etcdutl migrate` has changed it. */
 const storageVersion = '3.7.0';
 
-/** Encodes the `meta` bucket. etcd resumes a compaction that is scheduled but not finished. */
+/**
+ * Encodes the `meta` bucket. `sweep` is set while compacted versions are still being removed. The compaction is then only marked as
+ * scheduled, and etcd resumes it.
+ */
 export function metaItems(meta: BackendMeta): readonly Item[] {
   const { appliedIndex, appliedTerm, compactRevision, sweep } = meta;
   const compacted = encodeRevisionKey({ revision: Math.max(0, compactRevision), sub: 0, isDeletion: false });
@@ -51,7 +54,7 @@ export function metaItems(meta: BackendMeta): readonly Item[] {
   return items.map(([name, value]) => [Buffer.from(name), value]);
 }
 
-/** Id of the first lease in a page, unsigned, as etcd orders them. */
+/** Returns the first ID in a lease page, a backend record that holds many leases. It is unsigned, as etcd orders IDs. */
 export function firstLeaseId(page: LeasePage): bigint {
   return page.bytes.readBigUInt64BE(LEASE_PAGE_HEADER_BYTES);
 }

@@ -8,7 +8,7 @@ import { type KeyMatcher, SlotHashTable } from '../../base/collections/slot-hash
 
 const slabBytes = 1024 * 1024;
 
-/** Stores keys back to back in large buffers, indexed by slot. */
+/** Stores keys back to back in large buffers, indexed by slot (the order of insertion). */
 class KeyArena implements KeyMatcher {
   readonly #slabs: Buffer[] = [];
   readonly #slab = new Int32Column();

@@ -12,7 +12,7 @@ import { NewestChanges } from './newest-changes.ts';
 import { type EtcdFile, EtcdFileError } from './reader.ts';
 import { readKeyValue, readLease, readRevisionKey } from './records.ts';
 
-/** `remainingMs` is 0 if the lease has no checkpoint. */
+/** `remainingMs` is 0 if the lease has no checkpoint. `withKeys` means that it is revoked with its last key. */
 export interface EtcdLease {
   readonly id: LeaseId;
   readonly grantedMs: number;
@@ -37,7 +37,7 @@ export class EtcdState {
       const index = changes++;
       const { revision, isDeletion } = requireValid(readRevisionKey(key), 'a revision');
       this.#revision = revision;
-      // A revision bump by a restore has no value.
+      // `etcdutl snapshot restore --bump-revision` records the new revision with an empty value.
       if (value.length === 0) continue;
       newest.record(
         requireValid(readKeyValue(value), `the change at revision ${revision}`).key,

@@ -29,7 +29,9 @@ export class DataDirError extends Error {
   }
 }
 
-/** The remedy for a member that has lost durable Raft state (R13), and so must not rejoin under the same ID. */
+/**
+ * The remedy for a member that has lost durable Raft state (R13), and so must not rejoin under the same ID: it could vote twice in a term.
+ */
 export const rejoinRemedy = [
   'put back a copy of the data directory that was made after this member last stopped;',
   'without one remove this member, and add a new one',

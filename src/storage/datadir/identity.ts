@@ -1,7 +1,7 @@
 /**
- * The IDENTITY file: the cluster and member ID, the current generation, and the boot counter. Replacing it is the commit point of a
- * snapshot install. Together with `KnownBoots`, it detects a member that was started from a stale copy of its directory. Invariants: S6,
- * R11, S2.
+ * The IDENTITY file: the cluster and member ID, the current generation (the directory with the WAL and backend), and the boot counter,
+ * which counts the member's starts. Replacing it is the commit point of a snapshot install. Together with `KnownBoots`, it detects a member
+ * that was started from a stale copy of its directory. Invariants: S6, R11, S2.
  *
  * The counter alone cannot reveal a copy that is exactly one boot behind, because both reach the same number. Each boot therefore also has
  * a random token, and peers remember the pair. A copy that restarts several times before it reaches a peer overtakes the counter, so a
@@ -17,7 +17,7 @@ import { DataDirError, rejoinRemedy } from './error.ts';
 
 /** The owner of a directory. */
 export interface MemberKey {
-  /** Hash of the token and the first member list; the same on all members. */
+  /** Hash of --initial-cluster-token and the first member list; the same on all members. */
   readonly clusterId: bigint;
   readonly memberId: MemberId;
 }
@@ -38,7 +38,7 @@ export interface Identity extends MemberKey {
   readonly earlierTokens?: readonly bigint[] | undefined;
 }
 
-/** The number of tokens that fit in a peer handshake. */
+/** The number of boot tokens that fit in a peer handshake. */
 const earlierTokensMax = 32;
 
 /** Encodes the file. Data format 1 must match the output of release 0.1.0 exactly, because that release also reads it. */

@@ -10,7 +10,10 @@ import { type Identity, readIdentity } from './identity.ts';
 import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
-/** The second line of DISOWNED, if the member was removed from its cluster. */
+/**
+ * The DISOWNED file keeps a directory from ever starting again. This is its second line if the member was removed from its cluster.
+ * Otherwise, peers found the directory to be a stale copy.
+ */
 export const removedMarker = 'removed';
 const removedRemedy =
   'to rejoin, add it as a new member, with an empty --data-dir (in Kubernetes, delete its volume claim)';

@@ -1,6 +1,7 @@
 /**
- * The PEERS file: the highest boot seen from each peer. A member started from a stale copy of its directory presents a boot that its peers
- * have already seen, and the peer handshake rejects it (S6).
+ * The PEERS file: the highest boot seen from each peer. A boot is one start of a member, identified by a counter and a random token
+ * (`identity.ts`). A member started from a stale copy of its directory presents a boot that its peers have already seen, and the peer
+ * handshake rejects it (S6).
  *
  * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
  * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the rename, the file's contents

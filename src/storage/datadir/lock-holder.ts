@@ -23,13 +23,18 @@ export async function readLastHolder(paths: DataPaths): Promise<string> {
   return (await readText(holderPath(paths))).trim();
 }
 
-/** Whether the member last ran under this kernel. Only then does the lock prove that its process has ended. */
+/**
+ * Whether the member last ran under this kernel. Only then does the lock prove that its process has ended, because locks on a shared disk
+ * are unreliable between hosts.
+ */
 export async function lastRanHere(paths: DataPaths): Promise<boolean> {
   const bootId = kernelBootId();
   return bootId !== '' && bootId === (await readText(join(paths.lock, kernelName)));
 }
 
-/** Records that the member runs under this kernel. If that fails, the next start is merely slower. */
+/**
+ * Records that the member runs under this kernel. If that fails, the next start needlessly copies WAL segments to fence off this process.
+ */
 export async function recordKernelBoot(paths: DataPaths): Promise<void> {
   await writeFile(join(paths.lock, kernelName), kernelBootId(), { mode: 0o600 }).catch(() => undefined);
 }

@@ -1,4 +1,8 @@
-/** Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations. Invariants: S1, S6. */
+/**
+ * Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations. Invariants: S1, S6.
+ *
+ * A generation is a numbered directory with a WAL and its backend. A boot is one start of the member (`identity.ts`).
+ */
 import { closeSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +41,6 @@ export interface CreateMemberOptions {
   readonly hook?: StepHook;
 }
 
-/** Whether the data directory holds a member. If not, the caller asks the peers before it creates one. */
 export async function memberExists(paths: DataPaths): Promise<boolean> {
   try {
     return await pathExists(paths.member);

@@ -1,6 +1,8 @@
 /**
  * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them
  * (S9). A directory from an older release gets its secret at the next start.
+ *
+ * In stored data, a secret is called a `mark`.
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../format/entry.ts';

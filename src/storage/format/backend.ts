@@ -14,7 +14,7 @@ export interface BackendRecord {
   readonly value: Uint8Array;
 }
 
-/** One record or a pack of them. Only key versions are packed. */
+/** One record, or a pack of consecutive records in one buffer. Only key versions are packed. */
 export type RecordOrPack = BackendRecord | RecordPack;
 
 /** Records in key order. An undefined item means that the next record has not been read from disk yet. */
@@ -35,14 +35,14 @@ export interface BackendOps extends Iterable<BackendOp> {
   packed?(): Iterable<BackendOp | RecordPack>;
 }
 
-/** An atomic write: after a crash it is found whole or not at all. `ops` include the meta record (applied index, digest). */
+/** An atomic write: after a crash it is found whole or not at all. `ops` include the meta record (applied index, hash of the state). */
 export interface BackendBatch {
   readonly ops: BackendOps;
   /** Once this batch is on disk, the backend reflects every entry up to here. */
   readonly appliedIndex: number;
   /**
-   * Set on a batch that is too large for one write. All records from this key to the end of its family are new. They may be written ahead
-   * of the others, provided that no reader sees them before the batch is complete.
+   * Set on a batch that is too large for one write. All records from this key to the end of its family (the keys with the same first byte)
+   * are new. They may be written ahead of the others, provided that no reader sees them before the batch is complete.
    */
   readonly newFrom?: Uint8Array | undefined;
 }

@@ -1,6 +1,8 @@
 /**
  * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable once `completeSync` is
  * called; a crash before that may leave any part of it. Invariants: S1, R6, R13.
+ *
+ * `WalTail` plans the steps (file operations) of each write. The spare is the next segment, created in advance.
  */
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';

@@ -1,6 +1,7 @@
 /**
- * A pack holds consecutive backend records in one buffer, so that they are copied as a unit to a version file, and from there to
- * another member. The enclosing file or message has one checksum for all of them. The layout is frozen; `size` is big-endian.
+ * A pack holds consecutive backend records in one buffer, so that they are copied as a unit to a file of key versions
+ * (`backend/version-files/`), and from there to another member. The enclosing file or message has one checksum for all of them. The layout
+ * is frozen; `size` is big-endian.
  *
  *     (size u32 · key · value without its checksum) for each record        `size` covers all three, which equals the unpacked record's size
  */

@@ -1,6 +1,6 @@
 /**
- * The format of a WAL write group: a header, entry records, and a second copy of a changed vote. Invariants: R6 (term and vote are one
- * record, stored twice), S2.
+ * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a changed vote. Invariants:
+ * R6 (term and vote are one record, stored twice), S2.
  *
  * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log before the group (the
  * base) and the hard state after it, so any group can start a segment. CRCs are chained: each record's CRC is seeded with the previous one,
@@ -33,7 +33,7 @@ const FILLER_DISTANCE_SHIFT = 8;
 
 /** The fields of a group's header, apart from sizes and checksums. */
 export interface GroupFields {
-  /** Key of the group's segment; see `segmentKey`. */
+  /** The CRC of the segment's header, which seeds this header's CRC; see `segmentKey`. */
   readonly key: number;
   readonly segment: number;
   /** The offset in the segment. It detects misdirected writes. */

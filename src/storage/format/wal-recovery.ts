@@ -6,6 +6,9 @@
  * that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid last group is dropped as torn. A
  * flipped bit there is indistinguishable from a torn write, which is the format's one ambiguity. So that this cannot lose a vote, the
  * dropped group's term and vote are kept if either copy is valid. Its commit index is not kept, because it may cover dropped entries.
+ *
+ * A group is the data of one synced write (`wal-group.ts`). A seal is the empty group that ends a full segment, and the spare is the
+ * preallocated next segment.
  */
 import { assert } from '../../base/assert.ts';
 import { asBuffer } from '../../base/bytes.ts';

@@ -5,6 +5,8 @@
  *
  * The journal is named like a segment that no log ever reaches. A release that does not know about journals therefore reports a missing
  * segment, instead of mistaking an interrupted repair for a torn write.
+ *
+ * `wal-group.ts` defines groups (one per synced write), fillers (padding) and seals (the end of a segment).
  */
 import { crc32 } from '../../base/binary/crc.ts';
 import type { HardState } from './entry.ts';

@@ -4,6 +4,8 @@
  *
  * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote copy. A filler
  * identifies its write by the page in which it begins, and no two writes begin in the same page.
+ *
+ * `wal-group.ts` defines groups (one per synced write), fillers (empty groups that pad a write) and vote copies.
  */
 import type { MemberId, Term } from './entry.ts';
 import { decodeGroupHeader, decodeVoteCopy, type GroupHeader } from './wal-group.ts';
@@ -89,7 +91,8 @@ export function isInUse(file: Buffer, key: number): boolean {
 
 /**
  * Restores the segment's header if only its first write was torn: the two share a page, so a power failure may damage both. Returns the
- * file unchanged if anything was written later. The previous segment must be sealed, because that determines the header.
+ * file unchanged if anything was written later. The previous segment must be sealed (marked as continued), which proves that this one
+ * belongs to the log.
  */
 export function restoreHeader(file: Buffer, header: SegmentHeader, nextGroup: number, chain: number): Buffer {
   if (file.length < 2 * PAGE_BYTES || file.length % SECTOR_BYTES !== 0) return file;

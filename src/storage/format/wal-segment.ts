@@ -56,7 +56,7 @@ export function damageAt(file: string, offset: number, description: string): Wal
 
 /** One file operation. Steps run in order, each synced before the next begins. */
 export type WalStep =
-  /** Durably creates a file of `header` followed by zeros up to `sizeBytes`. It replaces an unused spare. */
+  /** Durably creates a file of `header` followed by zeros up to `sizeBytes`. It replaces an unused, preallocated file of that name. */
   | { readonly type: 'create'; readonly segment: number; readonly sizeBytes: number; readonly header: Buffer }
   /** Overwrite bytes within an existing file. */
   | { readonly type: 'write'; readonly segment: number; readonly offset: number; readonly bytes: Buffer };

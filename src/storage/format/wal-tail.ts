@@ -10,6 +10,8 @@
  *
  * To trim the log, `dropUpTo` determines the oldest segment still needed, and the next group records its number. Once that group is synced,
  * older files may be deleted, oldest first. Recovery can therefore tell a trimmed log from one that lost its first file.
+ *
+ * A group is the data of one synced write (`wal-group.ts`), a seal is an empty final group, and the spare is a preallocated segment.
  */
 import { assert } from '../../base/assert.ts';
 import { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
@@ -237,7 +239,7 @@ export class WalTail {
     state.sealed = false;
   }
 
-  /** Bytes after a seal are ignored, so a seal needs no fillers. */
+  /** Bytes after a seal are ignored, so a seal needs no padding. */
   #append(group: WriteGroup, hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
     const offset = this.#state.position;
     const fields = this.#groupFields(hardState, voteCopy, seal);

@@ -2,9 +2,9 @@
  * Replaces a small file atomically: write, sync, rename, sync the directory (S1). This is safe even if two processes share the directory
  * because locks are unreliable (S6).
  *
- * Each writer creates its own temporary file, removes all others, calls its guard, and renames. The later of two writers either removes the
- * other's temporary file, whose rename then fails, or its guard sees what the other wrote. A process that is suspended at any step
- * therefore never overwrites newer contents unless its guard allows it.
+ * Each writer creates its own temporary file, removes all others, calls its guard (a check that it still owns the directory), and renames.
+ * The later of two writers either removes the other's temporary file, whose rename then fails, or its guard sees what the other wrote. A
+ * process that is suspended at any step therefore never overwrites newer contents unless its guard allows it.
  */
 import { randomBytes } from 'node:crypto';
 import { open, readdir, rm } from 'node:fs/promises';

@@ -1,4 +1,7 @@
-/** Verifies an open backend as a start would: LevelDB's files first, then every record against the digest. Invariants: S2, S11. */
+/**
+ * Verifies an open backend as a start would: LevelDB's files first, then every record against the stored hash of the whole state.
+ * Invariants: S2, S11.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DiskBackend } from '../backend/backend.ts';
 import { findOwnerMismatch } from '../backend/owner-file.ts';
@@ -40,7 +43,7 @@ async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | u
 async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise<void> {
   const source = await openSnapshot(backend, reader.read);
   try {
-    // Packs come from version files, which the reader has counted already.
+    // Packs come from the files of key versions, which `reader.read` has already counted toward the rate limit.
     for await (const chunk of source.chunks)
       await reader.throttle(
         chunk.reduce((sum, item) => sum + (item instanceof RecordPack ? 0 : recordsByteLength(item)), 0),

@@ -8,7 +8,7 @@ const chunkBytes = 256 * 1024;
 export class ScrubReader {
   /** Waits as long as the rate limit requires for this many bytes. Rejects to cancel the pass. */
   readonly throttle: (bytes: number) => Promise<void>;
-  /** Resizable memory is page-aligned. */
+  /** Direct reads need an aligned buffer, and V8 aligns a resizable `ArrayBuffer` to a page. */
   readonly #aligned = Buffer.from(new ArrayBuffer(chunkBytes, { maxByteLength: chunkBytes }), 0, chunkBytes);
   #flag = directReadFlag;
 

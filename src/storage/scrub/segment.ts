@@ -10,7 +10,7 @@ export interface ExpectedSegment {
   readonly path: string;
   readonly header: Buffer;
   readonly sizeBytes: number;
-  /** Where its synced groups end: at an offset, or with a seal. The spare has none. */
+  /** Where its synced writes end: at an offset, or at the seal that closes a full segment. The spare is preallocated and still empty. */
   readonly end: number | 'sealed' | 'spare';
 }
 

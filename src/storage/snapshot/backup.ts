@@ -30,9 +30,9 @@ import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDama
 
 /** The size of a chunk in the Snapshot RPC, as in etcd. */
 export const snapshotFileChunkBytes = 32 * 1024;
-/** The approximate number of leases that are sorted at a time. */
+/** etcd's file has leases in ID order, but the backend does not. They are sorted in ID ranges of about this many leases. */
 const leasesPerRange = 2 ** 20;
-/** One lease ID is sampled per this many lease pages, to choose the ranges. */
+/** One lease ID is sampled per this many lease pages (backend records that hold many leases), to choose the ranges. */
 const pagesPerSample = 32;
 /** The work between yields to the event loop, counted as record bytes plus a fixed cost per record. */
 const workPerStep = 128 * 1024;

@@ -86,7 +86,7 @@ export async function checkReadable(backend: BackendSource, read?: ReadFile): Pr
   const description = await findUnreadableTable(backend, read);
   if (description === undefined || !backend.isOpen) return;
   const damage = new BackendUnreadableError(backend, description);
-  // A write could make LevelDB compact the table, and so read it.
+  // A write could make LevelDB compact the table, and so read it and crash the process (see `tables.ts`).
   backend.rejectWrites(damage);
   throw reportIfDamage(backend, damage);
 }
@@ -110,7 +110,7 @@ async function* verifyChunks(
       const next = await rest.next();
       chunk = next.done === true ? undefined : next.value;
     }
-    // A missing record shows only in the digest.
+    // A missing record shows only in the hash of the whole state, which `finish` compares with the meta record.
     throwIfDamage(backend, verifier.finish());
   } catch (error) {
     throw recordError(error);

@@ -1,10 +1,12 @@
 /**
- * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation. The node loads its
- * state from there, which also verifies what is on disk. The directory has no effect until it is installed, and an interrupted or damaged
- * stream leaves nothing behind. Invariants: S2, R11.
+ * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation (the directory that
+ * will replace the current WAL and backend). The node loads its state from there, which also verifies what is on disk. The directory has no
+ * effect until it is installed, and an interrupted or damaged stream leaves nothing behind. Invariants: S2, R11.
  *
  * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls run one at a time, in
  * order.
+ *
+ * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -140,7 +142,10 @@ export class SnapshotStage {
     });
   }
 
-  /** Ends the stream. Rejects and leaves nothing behind unless each record and the digest are valid, and the backend matches its header. */
+  /**
+   * Ends the stream. Rejects and leaves nothing behind unless each record and the hash of the whole state are valid, and the backend
+   * matches its header.
+   */
   end(): Promise<StagedSnapshot> {
     return this.#enqueue(async () => {
       const incoming = this.#incoming;

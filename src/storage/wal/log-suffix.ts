@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.ts';
 import type { Entry, HardState, Index, WriteGroup } from '../format/entry.ts';
 import type { LoadedLog } from '../format/wal.ts';
 
-/** Limits of one write of a copy. */
+/** The limits of one write when a repair copies the suffix to its new WAL. */
 const groupBytes = 1024 * 1024;
 const groupEntriesMax = 2_048;
 

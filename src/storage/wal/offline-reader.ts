@@ -25,7 +25,7 @@ interface Truncation {
   readonly index: Index;
 }
 
-/** Placeholder for entries that recovery would keep. */
+/** Recovery retains this instead of each real entry, so that the log does not accumulate in memory. */
 const placeholder: Entry = { index: 0, term: 0, kind: 'empty', payload: new Uint8Array() };
 
 /** Opens the WAL of the member whose --data-dir is `root`. Throws a `DataDirError` if it is missing or must not be read. */

@@ -12,7 +12,7 @@ import { FileReader } from '../fs/file-reader.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
-/** A process has the current segment and the spare open. */
+/** A previous process may still have the current and the preallocated next segment open, so these are fenced (`SegmentFiles.fence`). */
 const openSegmentsMax = 2;
 
 /** The WAL is damaged, so the member must not serve or vote. The message gives the file, the offset and the remedy. */

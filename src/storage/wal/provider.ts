@@ -1,4 +1,7 @@
-/** The interfaces through which startup and snapshot installs create and open a WAL. Tests substitute logs that fail. */
+/**
+ * The interfaces through which startup and snapshot installs create and open a WAL. `fsWalProvider` and `FsWal` implement them. Tests
+ * substitute logs that fail.
+ */
 import type { Index, LogBase, WriteGroup } from '../format/entry.ts';
 import type { LoadedLog, Wal } from '../format/wal.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';

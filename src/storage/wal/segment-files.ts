@@ -1,6 +1,6 @@
 /**
  * Preallocates, reads, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the directory
- * (S1, M21). Tests can replace the system calls.
+ * (S1). Tests can replace the system calls.
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -59,7 +59,10 @@ export function isNoSpace(error: unknown): boolean {
 /** The segment files of one directory. */
 export class SegmentFiles {
   readonly directory: string;
-  /** Rejects if another process has taken over the directory. Fencing does not stop operations that use a path. */
+  /**
+   * Rejects if another process has taken over the directory. Its `fence` only cuts off open descriptors, so operations on paths need this
+   * check.
+   */
   guard: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
   /** Kept open after the first sync, so that the directory can be synced even if descriptors run out. */

@@ -52,7 +52,10 @@ export class SharedSnapshot {
   }
 }
 
-/** Writes the operations atomically. Returns the bytes at the end of LevelDB's log, for scrubbing. */
+/**
+ * Writes the operations atomically. Returns the bytes that now end LevelDB's log, so that the background check (`scrub/`) can detect
+ * truncation.
+ */
 export async function writeAtomically(
   store: Database,
   directory: DirectoryHandle,
@@ -72,7 +75,10 @@ export async function writeAtomically(
   return last && new Uint8Array(last);
 }
 
-/** Writes the new records at or above `newFrom` in parts, then all other operations atomically. Returns the same as `writeAtomically`. */
+/**
+ * Writes the new records (those from `newFrom` onward with the same first key byte) in parts, then all other operations atomically. Returns
+ * the same as `writeAtomically`.
+ */
 export async function writeInParts(
   store: Database,
   directory: DirectoryHandle,

@@ -1,6 +1,6 @@
 /**
- * Reads a backend's meta record without opening LevelDB, which would rewrite files. It parses LevelDB's logs and the first entry of its
- * tables, and skips anything unreadable. See LevelDB doc/log_format.md and table_format.md.
+ * Reads a backend's meta record (format, applied index, membership) without opening LevelDB, which would rewrite files. It parses LevelDB's
+ * logs and the first entry of its tables, and skips anything unreadable. See LevelDB doc/log_format.md and table_format.md.
  */
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -71,7 +71,7 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
   }
 }
 
-/** Works in steps, because a log may hold megabytes of small entries. */
+/** Yields regularly so that the caller can pause, because a log may hold megabytes of small entries. */
 function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
   const versions: MetaVersion[] = [];
   for (const batch of readLogRecords(file)) {

@@ -36,7 +36,7 @@ export interface BackendSnapshot<Item = BackendRecord> {
   close(): Promise<void>;
 }
 
-/** Upper bound on the record families; a key begins with its family's number. */
+/** An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key. */
 const familiesMax = 16;
 /** If the list of tables is still outdated after this many attempts, LevelDB reads the tables instead. */
 const listAttemptsMax = 10;
@@ -121,7 +121,7 @@ export class LevelStore {
     await written;
   }
 
-  /** Describes what the files must contain, for scrubbing. Call it between writes. */
+  /** Describes what the files must contain, for the background check in `scrub/`. Call it between writes. */
   expectedFiles(): ExpectedFiles {
     const lastWritten = this.#activeCompactions > 0 ? undefined : this.#lastWritten;
     return { directory: this.#directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
@@ -148,7 +148,7 @@ export class LevelStore {
       const tables = await tablesInUse(this.#directory, names).catch(() => undefined);
       if (tables === undefined) return undefined;
       const all = { directory: this.#directory, tables };
-      // The first record holds the digest of all others, so comparing it proves that LevelDB sees the same data.
+      // The first record holds a hash of all others, so comparing it proves that LevelDB sees the same data.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       await mergeTables(all, ({ value }) => {

@@ -1,4 +1,9 @@
-/** Chooses adjacent version files to merge. This bounds the number of files, and their size to twice their live data. */
+/**
+ * Chooses adjacent version files to merge. This bounds the number of files, and their size to twice their live data.
+ *
+ * Version files are append-only, so a key version that compaction has swept (deleted) takes up space until a merge rewrites its file.
+ * `listCount > 0` means that a file has such versions.
+ */
 import type { VersionFile } from './catalog.ts';
 
 /** Limits the files in one merge, because the next backend write waits for it. */
@@ -15,7 +20,7 @@ export interface MergeRules {
 /** Returns the first group worth merging, or an empty array. The output of a merge is never chosen on its own, so merging terminates. */
 export function chooseMerge(files: readonly VersionFile[], rules: MergeRules): VersionFile[] {
   const smallBytes = rules.fileBytes / 4;
-  // Every run has some padding, so padding alone does not make a small file wasteful.
+  // Every write is padded to a whole page, so padding alone does not make a small file wasteful.
   const isWasteful = ({ number, length, liveBytes, listCount }: VersionFile): boolean =>
     (listCount > 0 && number < rules.cleanBelow) || (length > 2 * liveBytes && (listCount > 0 || length > smallBytes));
   let group: VersionFile[] = [];

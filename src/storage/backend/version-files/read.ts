@@ -1,4 +1,9 @@
-/** Reads the live versions from version files. A file that is missing, short or unreadable counts as damage. Invariant: S2. */
+/**
+ * Reads the live versions from version files. A file that is missing, short or unreadable counts as damage. Invariant: S2.
+ *
+ * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
+ * (`catalog.ts`). Versions are returned in packs: consecutive records in one buffer.
+ */
 
 import { join } from 'node:path';
 import { asBuffer } from '../../../base/bytes.ts';
@@ -33,7 +38,8 @@ type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
 
 /**
  * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `verifiesDigest` if the
- * caller verifies the backend's digest before using any record; the checksums of files without swept versions are then skipped.
+ * caller verifies the backend's digest, a hash of all live records, before using any record; the checksums of files without swept versions
+ * are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,

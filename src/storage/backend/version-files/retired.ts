@@ -1,6 +1,6 @@
 /**
- * Deletes version files that have left the catalog, once their readers have finished. The first write after a restart deletes any
- * leftovers.
+ * Deletes version files that the catalog in LevelDB no longer lists, once their readers have finished. The first write after a restart
+ * deletes any leftovers.
  */
 import { unlink } from 'node:fs/promises';
 import { join } from 'node:path';

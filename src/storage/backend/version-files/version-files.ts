@@ -2,6 +2,9 @@
  * Writes and merges a backend's version files, one change at a time. Data is synced before the catalog refers to it, the catalog is updated
  * in the same LevelDB batch as the rest of the backend, and files are deleted only after that batch. The object must not be used after a
  * failure. Invariants: S1, D3.
+ *
+ * Key versions (the entries of etcd's `key` bucket) are appended to these files in checksummed runs (`runs.ts`). The catalog in LevelDB
+ * lists the files, and the versions that compaction has swept (deleted) from each. A merge rewrites files without those versions.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -101,7 +104,10 @@ export class VersionFiles {
     return this.#files.length === 0;
   }
 
-  /** Writes a batch. Its new versions must be in ascending order, and above all earlier ones. */
+  /**
+   * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's changes. Its new
+   * versions must be in ascending order, and above all earlier ones.
+   */
   async write(ops: BackendOps): Promise<void> {
     /** The changed files, with the versions swept from each. */
     const changes = new Map<VersionFile, SweptList>();
