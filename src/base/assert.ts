@@ -1,6 +1,8 @@
 /**
  * Assertions, which stay enabled in production. A failure means that the member's own state is wrong: the process exits and replays its log
  * on restart. Input from clients or peers must never fail an assertion; return an error for it instead.
+ *
+ * An id such as R9, in an assertion or a comment, refers to docs/internals/invariants.md.
  */
 
 /** Thrown when an internal invariant is violated. The deterministic core never catches it. */

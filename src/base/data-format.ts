@@ -38,18 +38,27 @@ export const membershipDataFormat = 2;
 export const usersDataFormat = 3;
 
 /**
- * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes. The state records when they were enabled
- * (decision 0037).
+ * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes (suspensions of lease expiry). The state
+ * records when they were enabled (decision 0037).
  */
 export const extrasDataFormat = 4;
 
-/** Required for a backend with version files. It affects only the local disk (decision 0041). */
+/**
+ * Required for a backend with version files, which store key versions outside LevelDB (see `VersionFiles`). It affects only the local disk
+ * (decision 0041).
+ */
 export const versionFilesDataFormat = 5;
 
-/** Required for the `bump` command and a backend with a pending bump. Only recovered clusters use it (decision 0053). */
+/**
+ * Required for the `bump` command, which skips to a higher revision, and for a restored backend that awaits one. Only recovered clusters
+ * use it (decision 0053).
+ */
 export const bumpDataFormat = 6;
 
-/** Whether version files may be written. Every release that reads such a format also reads them, so they prevent no downgrade. */
+/**
+ * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same release, so from
+ * format 4 on this prevents no downgrade.
+ */
 export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;
 }

@@ -1,13 +1,19 @@
-/** Triggers a garbage collection to free the off-heap memory of discarded states and blocks. */
+/** Triggers a garbage collection to free the off-heap memory of discarded state machines and compacted key versions. */
 
-/** V8 collects when external memory exceeds 64 MiB. Untouched pages are free, but each separate allocation would cost a scavenge. */
+/**
+ * V8 collects when external memory exceeds 64 MiB. The buffer is never written, so it uses no physical memory. It is allocated in one
+ * piece, because each allocation would cost a scavenge (a minor collection).
+ */
 const triggerBytes = 96 * 1024 * 1024;
 
-/** Makes V8 start a concurrent collection soon. V8 does not count the state's memory, and otherwise collects only when its heap grows. */
+/**
+ * Makes V8 start a concurrent collection soon. The state is in `SharedArrayBuffer`s, which V8 does not count as external memory, so
+ * discarding them triggers no collection.
+ */
 export function requestGc(): void {
   try {
     void new ArrayBuffer(triggerBytes);
-    // The next buffer allocation triggers a scavenge. Pay for it now rather than in a busy turn.
+    // The next buffer allocation triggers a scavenge. Pay for it now rather than while serving a request.
     void new ArrayBuffer(1_024);
   } catch {
     // If the allocation fails, V8 is already collecting.

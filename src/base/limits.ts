@@ -1,6 +1,8 @@
 /**
  * User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. A turn is
  * one iteration of the node loop. A shared limit is one that `SharedLimit` divides among clients.
+ *
+ * As in etcd, the primary is the leader's lessor. The commands named below are described in `state/commands/command.ts`.
  */
 
 /** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */
@@ -43,10 +45,16 @@ export const logTrailingBytesMax = 24 * 1024 * 1024;
 export const logWaitingBytesMax = 256 * 1024 * 1024;
 export const logWaitingEntriesMax = 1_000_000;
 
-/** Interval between state digest comparisons: while entries are being applied or a reply is missing, and while the cluster is idle. */
+/**
+ * Interval between comparisons of the members' digests (hashes of their state): while entries are being applied or a reply is missing, and
+ * while the cluster is idle.
+ */
 export const digestCompareEveryMs = 5_000;
 export const digestCompareIdleMs = 60_000;
-/** After this long, a new leader sends snapshots even if no other member has confirmed its digest. */
+/**
+ * A new leader sends no snapshot until its digest is confirmed, so that it does not spread corruption. After this long, it is enough that
+ * the digest has not been contradicted.
+ */
 export const unverifiedSnapshotDelayMs = 2_000;
 /** Interval between checks of the keys in memory, and versions checked per heartbeat interval. A million versions take minutes. */
 export const memoryCheckEveryMs = 600_000;
@@ -72,8 +80,8 @@ export const messageDepthMax = 2 * txnDepthMax + 4;
 export const leaseTtlSecondsMax = 9_000_000_000;
 
 /**
- * Live leases. Their table uses up to 1 GB. This also bounds slot numbers: a snapshot with a higher slot is rejected before the table is
- * allocated.
+ * Live leases. Their table uses up to 1 GB. This also bounds slots (row numbers in that table): a snapshot with a higher slot is rejected
+ * before the table is allocated.
  */
 export const leasesMax = 2 ** 24;
 /** Leases in one `expire`, `checkpoint` or `clear` command. */
@@ -91,7 +99,7 @@ export const promotionSliceLeasesMax = 10_000;
 /** Largest step of the lessor clock in one turn; the rest of a longer stall does not count. */
 export const lessorClockStepMsMax = 250;
 
-/** Changes that one `sweep` command examines after a compaction. */
+/** Changes examined by one `sweep` command, which removes a batch of the versions that a compaction made obsolete. */
 export const sweepChangesMax = 1_000;
 /** Record bytes that one `sweep` command removes, unless a single record is larger. */
 export const sweepBytesMax = 1024 * 1024;

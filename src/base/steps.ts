@@ -1,6 +1,8 @@
 /**
  * Cooperative scheduling for long computations. They are written as generators (`Steps`) that yield about once per millisecond, so that the
  * caller can do other work between steps. Short computations never yield. The caller decides when to resume.
+ *
+ * A turn is one iteration of the node loop, and may run several steps.
  */
 
 import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';
@@ -22,7 +24,10 @@ export function valueCost(bytes: number): number {
   return 1 + (bytes >>> 11);
 }
 
-/** A resumable computation. It yields true if the remaining steps still read the state. */
+/**
+ * A resumable computation. It yields true if the remaining steps still read the state, and false if they only process what is already
+ * collected. `OpenRead` uses this to tell when compacted versions may be removed.
+ */
 export type Steps<T> = Generator<boolean, T, void>;
 
 export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {

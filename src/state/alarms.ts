@@ -63,7 +63,7 @@ export class Alarms {
     return undefined;
   }
 
-  /** Whether the alarms in memory still match their running digest. */
+  /** Whether the alarms in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
   get matchesDigest(): boolean {
     return isSumOf(this.records.sum, this.allRecords());
   }
@@ -94,7 +94,7 @@ function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
 }
 
 /**
- * Whether a CORRUPT alarm blocks the command. As in etcd, keys and leases cannot change and nothing expires, but checkpoints and
+ * Whether a CORRUPT alarm blocks the command. As in etcd, keys and leases cannot change and nothing expires, but lease checkpoints and
  * keep-alives continue.
  */
 function isBlockedWhenCorrupt(command: Command): boolean {

@@ -1,6 +1,7 @@
 /**
  * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then alarms, then the
- * command's own checks. Commands that may touch many keys return steps.
+ * command's own checks. Commands that may touch many keys return `Steps`, a generator that the caller can pause. `commands/command.ts`
+ * describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`.
  */
 
 import { unreachable } from '../base/assert.ts';
@@ -90,7 +91,7 @@ function dispatch(
       raiseFormat(scalars, extrasDataFormat);
       return applyTxn(kv, command, new TxnLeases(lessor, command.leases, observer));
     case 'expire':
-      // The expiry was decided before the freeze but ordered after it in the log.
+      // No lease may expire during a freeze, but the leader may have proposed this command before it applied the freeze.
       if (isFrozen(scalars)) return { type: 'done', touched: 0 };
       return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');
     case 'checkpoint':

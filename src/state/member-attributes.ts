@@ -33,7 +33,7 @@ export class MemberAttributes {
     }
   }
 
-  /** Whether the attributes in memory still match their running digest. */
+  /** Whether the attributes in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
   get matchesDigest(): boolean {
     return isSumOf(this.records.sum, this.allRecords());
   }

@@ -7,12 +7,15 @@ import type { KeyVersion } from './mvcc/memory/key-version.ts';
 
 /** Per-version overhead counted against the quota. It approximates the memory used. */
 export const versionQuotaBytes = 64;
-/** etcd's per-version overhead for a pending write. Response sizes use it too, and all releases must reject the same commands. */
+/**
+ * etcd's per-version overhead for a pending write. It must not change: it also counts towards the response size limit, which is checked at
+ * apply time, so members with different values would diverge.
+ */
 export const chargedVersionBytes = 256;
 /** Quota bytes of a lease. */
 export const leaseQuotaBytes = 64;
 
-/** Txns of at least this size are encoded and measured in steps, whether local or forwarded. */
+/** Txns of at least this size are encoded and measured in steps (see `base/steps.ts`), whether local or forwarded. */
 export const largeTxnBytes = 16 * 1024;
 const opsPerStep = 256;
 

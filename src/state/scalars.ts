@@ -1,6 +1,7 @@
 /**
- * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest as in
- * older releases (D1). Those releases never see such a record, because the commands that create one require a newer data format.
+ * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest (state
+ * hash) as in older releases (D1). Those releases never see such a record, because the commands that create one require a newer data
+ * format.
  */
 
 import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
@@ -11,11 +12,14 @@ import { WriteQueue } from './schema/write-queue.ts';
 
 /** These ids are stored in the backend. Never reuse one. */
 const ids = {
-  /** The state's data format, or 0 if it is below `extrasDataFormat`. */
+  /** The state's data format, or 0 if it is below `extrasDataFormat`, the first format that has scalars. */
   format: 1,
-  /** The remaining time of a freeze as of its last checkpoint, or 0 if there is none. */
+  /**
+   * The remaining time of a freeze, during which an operator has suspended lease expiry, or 0 if there is none. The state has no clock, so
+   * the leader periodically lowers the value through the log (see `lessor/freeze.ts`).
+   */
   frozenMs: 2,
-  /** 1 from a restore until the revision is bumped. */
+  /** 1 in a state restored from a backup, until a `bump` command has moved it to a higher revision (see `mvcc/bump.ts`). */
   bumpPending: 3,
 } as const;
 
@@ -48,7 +52,7 @@ export class Scalars {
     this.records.putRecord(scalarRecord(id, value));
   }
 
-  /** Whether the values in memory still match their running digest. */
+  /** Whether the values in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
   get matchesDigest(): boolean {
     return isSumOf(this.records.sum, this.allRecords());
   }

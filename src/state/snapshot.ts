@@ -1,6 +1,7 @@
 /**
  * A snapshot of the in-memory state as backend records. It stays readable while later entries are applied. Its meta record carries the
- * running digest, so `BackendVerifier` detects corrupt memory. Invariants: D3, S10.
+ * digest, a sum of hashes computed when the records were written. `BackendVerifier` rehashes the records, and so detects any that were
+ * corrupted in memory since. Invariants: D3, S10.
  */
 
 import { BufferView } from '../base/binary/buffer-view.ts';
@@ -12,7 +13,7 @@ import type { Blocks } from './mvcc/memory/blocks.ts';
 import { BlocksSnapshot } from './mvcc/memory/blocks-snapshot.ts';
 import { versionRecordBytes, writeVersionRecord } from './schema/records.ts';
 
-/** A larger version gets a pack of its own. */
+/** Size of a pack, a buffer of consecutive version records. A larger version gets a pack of its own. */
 const packBytes = 64 * 1024;
 const recordsPerChunk = 64;
 

@@ -11,7 +11,7 @@
  *
  * Long operations are generators (`Steps`), so that a large txn or range does not block heartbeats.
  *
- * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
+ * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5. Such ids refer to docs/internals/invariants.md.
  */
 
 import { assert } from '../base/assert.ts';
@@ -116,7 +116,7 @@ export class StateMachine {
     return this.#revisions.compacted;
   }
 
-  /** The last compaction and its sweep. */
+  /** The last compaction and its sweep, which removes the obsolete versions in batches. */
   get compaction(): Compaction {
     return this.#kv.compaction;
   }

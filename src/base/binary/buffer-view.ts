@@ -44,7 +44,7 @@ export const wordCopyBytesMax = 768;
 
 /**
  * Copies bytes and returns the target offset after them. It moves eight bytes at a time as doubles until it meets a NaN, whose bits V8 may
- * change. `| 0` avoids overflow checks.
+ * change. It copies the rest as integers. `| 0` avoids overflow checks.
  */
 export function copyWords(from: DataView, start: number, length: number, to: DataView, at: number): number {
   const end = (at + length) | 0;

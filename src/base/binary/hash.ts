@@ -1,6 +1,6 @@
 /**
- * A fast, non-cryptographic hash with four 32-bit lanes, used for the state digest (D1). The algorithm must never change: members compare
- * its results and store them on disk. The tests contain golden values.
+ * A fast, non-cryptographic hash with four 32-bit lanes, used for the state digest, which members compare to detect corruption (D1). The
+ * algorithm must never change: members compare its results and store them on disk. The tests contain golden values.
  */
 import { readInt32LE } from '../bytes.ts';
 

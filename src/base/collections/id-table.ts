@@ -182,7 +182,10 @@ export class IdTable {
     }
   }
 
-  /** Takes page faults one at a time. Rehashing would otherwise touch all pages in a single turn. */
+  /**
+   * The first write to each page of a new array causes a page fault. Rehashing writes to random cells and would take them all in a burst,
+   * so each insertion touches one page before rehashing starts.
+   */
   #touchPage(): void {
     this.#nextCells[this.#touchedCells] = 0;
     this.#touchedCells += cellsPerPage;

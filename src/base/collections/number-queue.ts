@@ -1,7 +1,7 @@
 /**
  * A queue of uint32 values with stable indexes. It consists of chunks, so growth copies nothing and dropped chunks can be freed. A full
- * chunk whose values ascend in small increments, as version addresses usually do, is delta-encoded to about half its size, unless a slice
- * already refers to it.
+ * chunk whose values ascend in small increments, as the addresses in `History` usually do, is packed (delta-encoded) to about half its
+ * size, unless a slice already refers to it.
  */
 import { allocStateMemory } from '../bytes.ts';
 import type { List } from './paged-list.ts';
@@ -66,7 +66,10 @@ export class NumberQueue {
     }
   }
 
-  /** The last chunk is never packed. Its memory is reused after packing, because V8 does not count it and would be slow to free it. */
+  /**
+   * The last chunk is never packed. Its memory is reused after packing, because discarded memory from `allocStateMemory` triggers no
+   * garbage collection and would linger.
+   */
   #addChunk(): void {
     const full = this.#chunks.at(-1) as Uint32Array | undefined;
     const packed = full === undefined || this.#shared.has(full) ? undefined : this.#tryPack(full, 0, 0);

@@ -2,6 +2,8 @@
  * A hash table from keys to slots, using open addressing over typed arrays. A 4-byte cell holds a slot and four bits of the key's hash, so
  * a lookup usually compares only one key. The table consists of segments that grow and split independently (extendible hashing), which
  * avoids long rehashing pauses.
+ *
+ * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable`, which implements `KeyMatcher`.
  */
 import { assert } from '../assert.ts';
 import { hashKey } from '../binary/key-hash.ts';
@@ -132,7 +134,7 @@ export class SlotHashTable {
       this.#addToDirectory(newSegment(2 * cells.length, stride), first);
     else {
       if (stride === this.#directory.length) this.#directory = this.#directory.concat(this.#directory);
-      // Reuse the segment as one of the halves. V8 does not count this memory and would be slow to free it.
+      // Reuse the segment as one of the halves. Discarded memory from `allocStateMemory` triggers no garbage collection and would linger.
       cells = cells.slice();
       segment.cells.fill(0);
       segment.size = 0;

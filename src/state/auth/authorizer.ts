@@ -1,7 +1,6 @@
 /**
  * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at apply time, so all
- * members agree, and reads are checked in the step that executes them. The `check` methods return undefined if access is allowed.
- * Invariants: A1, A2.
+ * members agree, and reads are checked when they execute. The `check` methods return undefined if access is allowed. Invariants: A1, A2.
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString } from '../../base/bytes.ts';
@@ -38,7 +37,10 @@ export class Authorizer {
     return this.#users.enabled;
   }
 
-  /** Returns the caller to record in a proposal. With authentication disabled there is none, which keeps the older encoding. */
+  /**
+   * Returns the caller to record in a proposal. With authentication disabled there is none, so releases that predate authentication can
+   * still decode the entry.
+   */
   proposalCaller(caller: Caller | undefined): Caller | undefined {
     return this.#users.enabled ? caller : undefined;
   }
@@ -109,7 +111,10 @@ export class Authorizer {
     return undefined;
   }
 
-  /** Returns the caller's user, or undefined if the caller is internal or authentication is disabled. */
+  /**
+   * Returns the caller's user, or undefined if the caller is internal or authentication is disabled. `since` is the auth revision at which
+   * the password was set, so a mismatch means that the caller logged in with an earlier password.
+   */
   resolveUser(caller: Caller | undefined): User | Denial | undefined {
     if (!this.#users.enabled) return undefined;
     if (caller === undefined) return 'userEmpty';

@@ -1,6 +1,6 @@
 /**
  * The backend records of users and roles. None exist before the first auth change, so clusters without users keep the same backend and
- * digest as in older releases. The layouts must not change; the tests contain golden copies.
+ * state hash as in older releases. The layouts must not change; the tests contain golden copies.
  *
  *     settings  05 00        | [enabled, revision, token key]
  *     user      05 01 name   | [hash, without password, since, roles…]
@@ -21,7 +21,7 @@ export interface AuthSettings {
   readonly enabled: boolean;
   /** Starts at 1. Incremented by each change to users or roles, and when authentication is disabled. */
   readonly revision: number;
-  /** The key that signs tokens. It is initially empty, and is replaced each time authentication is enabled. */
+  /** The key that signs auth tokens. It is initially empty, and is replaced each time authentication is enabled. */
   readonly tokenKey: Uint8Array;
 }
 
@@ -31,7 +31,7 @@ export interface User {
   readonly hash: Uint8Array;
   /** The user was created without a password. As in etcd, setting one later has no effect. */
   readonly withoutPassword: boolean;
-  /** See `Caller.since`. */
+  /** The auth revision at which the password was set. Credentials that carry another value (`Caller.since`) are stale. */
   readonly since: number;
   /** Ascending. */
   readonly roles: readonly string[];

@@ -123,7 +123,7 @@ export class AuthStore {
     }
   }
 
-  /** Whether the data in memory still matches its running digest. */
+  /** Whether the data in memory still matches the hash that `records` updates at each change. A mismatch means corrupt memory. */
   get matchesDigest(): boolean {
     return isSumOf(this.records.sum, this.allRecords());
   }
@@ -151,13 +151,14 @@ export class AuthStore {
   }
 
   #enable(tokenKey: Uint8Array): DoneResult | Rejection {
-    // A restored cluster has no token key. The first login proposes one.
+    // A restored cluster may have authentication enabled but no key to sign auth tokens. Its first login proposes `enable` to set one.
     if (this.enabled && this.#settings.tokenKey.length > 0) return ignored;
     const user = this.#users.get(root);
     if (user === undefined) return rejectWith('rootUserMissing');
     if (!user.roles.includes(root)) return rejectWith('rootRoleMissing');
     this.#putSettings({ ...this.#settings, enabled: true, tokenKey: Uint8Array.from(tokenKey) });
-    // The authorizer's lease cache refers to these objects, and was not maintained while authentication was disabled.
+    // The authorizer's lease cache was not maintained while authentication was disabled. It compares these objects by identity, so
+    // replacing them invalidates its entries.
     this.#permissionCache.clear();
     return done;
   }

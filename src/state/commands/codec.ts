@@ -5,6 +5,8 @@
  *
  *     command  [member u64, boot, seq, kind, …fields]
  *     entry    format u8 (`entryFormats`), then for each command its length u32 and its bytes
+ *
+ * The first three fields are the `Origin`: the proposing member, the number of times it has started, and a sequence number.
  */
 import { assert } from '../../base/assert.ts';
 import { allocLongLived, asBuffer } from '../../base/bytes.ts';
@@ -16,7 +18,7 @@ import { pack, text } from './msgpack.ts';
 import { Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
 import { encodeTxnInSteps, packCommand, readCommand, readStrings } from './tuples.ts';
 
-/** Commands or txn operations processed per step. */
+/** Commands or txn operations processed per step, that is, between two yields of a `Steps` generator. */
 const opsPerStep = 384;
 const LENGTH_BYTES = 4;
 

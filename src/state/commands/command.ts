@@ -23,8 +23,8 @@ export interface Origin {
 }
 
 /**
- * A lease and its stamp, which is a generation number. `Grant` and `Clear` assign a new stamp, which invalidates commands proposed for the
- * old one (L8).
+ * A lease and its stamp, a number drawn from a replicated counter. `Grant` and `Clear` assign a new stamp, which invalidates commands
+ * proposed for the old one (L8).
  */
 export interface StampedLease {
   readonly id: LeaseId;
@@ -113,8 +113,8 @@ export interface Growth {
   readonly rewrittenBytes: number;
 }
 /**
- * Expires leases, as decided by the primary. Leases whose stamp has changed are skipped (L8). Each lease's keys are deleted in their own
- * revision.
+ * Expires leases, as decided by the primary (the leader's lessor). Leases whose stamp has changed are skipped (L8). Each lease's keys are
+ * deleted in their own revision.
  */
 export interface Expire {
   readonly type: 'expire';
@@ -128,7 +128,10 @@ export interface Checkpoint {
   readonly term: number;
   readonly leases: readonly (StampedLease & { readonly remainingMs: number })[];
 }
-/** Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards. */
+/**
+ * Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards, because until then
+ * a new leader would resume from the shorter, checkpointed TTL.
+ */
 export interface Clear {
   readonly type: 'clear';
   readonly term: number;
@@ -189,14 +192,20 @@ export interface Freeze {
   readonly by: string;
   readonly why: string;
 }
-/** The leader's checkpoint of a freeze's remaining time. It applies only if the recorded time is still `beforeMs`. 0 ends the freeze. */
+/**
+ * Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock. It applies only if the
+ * recorded time is still `beforeMs`. 0 ends the freeze.
+ */
 export interface FreezeCheckpoint {
   readonly type: 'frozen';
   readonly beforeMs: number;
   readonly leftMs: number;
 }
 
-/** Moves the store to a higher revision and compacts all history. A member proposes it during a recovery. */
+/**
+ * Moves the store to a higher revision and compacts all history. A member proposes it during a recovery, so that lost revisions, which
+ * clients may hold as fencing tokens, are not issued again.
+ */
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;

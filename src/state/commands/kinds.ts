@@ -1,6 +1,8 @@
 /**
  * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
  * format. Invariants: D4, D5.
+ *
+ * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
  */
 import { dataFormatOfEntry, entryFormats, membershipDataFormat } from '../../base/data-format.ts';
 import type { Command } from './command.ts';
@@ -30,15 +32,15 @@ export const KIND = {
   bump: 22,
 } as const;
 /**
- * These tags are followed by a caller and then the command's kind. The second is used for kinds above 17, so that the first tag of a
- * command always determines its entry format.
+ * These tags are followed by a caller (the authenticated user) and then the command's kind. The second is used for kinds above 17, which
+ * need the newer `withExtras` format, so that the first tag of a command always determines its entry format.
  */
 export const CALLER_TAG = 16;
 export const CALLER_TAG_EXTRAS = 17;
 
 /** Returns the entry format that a command requires, given the first tag after its origin. */
 export function requiredEntryFormat(firstTag: number): number {
-  // A bump never has a caller.
+  // Only members propose a bump, so it has no caller tag and its kind is always the first tag.
   if (firstTag >= KIND.bump) return entryFormats.withBump;
   if (firstTag >= CALLER_TAG_EXTRAS) return entryFormats.withExtras;
   return firstTag >= KIND.authChange ? entryFormats.withUsers : entryFormats.plain;

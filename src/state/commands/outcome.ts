@@ -95,8 +95,8 @@ export interface GrantResult {
   readonly ttlMs: number;
 }
 /**
- * The result of a command that returns no data. `touched` counts the leases, members or alarms that it changed, or the versions that a
- * sweep removed.
+ * The result of a command that returns no data. `touched` counts the leases, members or alarms that it changed, or the compacted versions
+ * that a `sweep` command removed.
  */
 export interface DoneResult {
   readonly type: 'done';

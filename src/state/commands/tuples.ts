@@ -1,6 +1,8 @@
 /**
  * Converts commands to and from msgpack tuples, which defines the order of their fields in the log. Decoders treat their input as
  * untrusted, and throw `MalformedCommand` unless it is exactly one valid command.
+ *
+ * `command.ts` explains the commands and their fields. Large txns are converted by `Steps` generators, which the caller can pause.
  */
 import { unreachable } from '../../base/assert.ts';
 import { txnDepthMax } from '../../base/limits.ts';

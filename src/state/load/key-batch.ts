@@ -1,11 +1,14 @@
-/** A batch of ascending keys that `KeyLoader` passes to the key index. Their slots are consecutive, starting at `first`. */
+/**
+ * A batch of ascending keys that `KeyLoader` passes to the key index. Their slots (indexes in `KeyTable`) are consecutive, starting at
+ * `first`.
+ */
 import { FLAG } from '../mvcc/memory/block.ts';
 import type { KeySlot } from '../mvcc/memory/key-version.ts';
 
 export class KeyBatch {
   first: KeySlot = 0;
   count = 0;
-  /** The address of each key's newest version. */
+  /** The address in `Blocks` of each key's newest version. */
   readonly newest: Int32Array;
   /** Among the finished keys, those that are deleted and those that are attached to a lease. Both lists are ascending. */
   dead: KeySlot[] = [];

@@ -1,6 +1,9 @@
 /**
  * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency (S2, K2, L9). It processes
  * versions in key order, so it needs no lookups and fills every leaf of the index. Steps yield work units (see `visitInSteps`).
+ *
+ * The versions are already in memory (`Blocks`), and are referred to by address. They arrive in runs: batches of consecutive versions, each
+ * also sorted by key. Merging the runs gives the key order, and each new key gets the next slot (index in `KeyTable`).
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -78,7 +81,7 @@ export class KeyLoader {
     return true;
   }
 
-  /** Adds a run to the history. Versions before `start` have gaps and are skipped. */
+  /** Adds a run to the history. Versions before `start` are skipped, because compaction has left gaps among them. */
   *#addToHistory(run: VersionRun, start: Position): Generator<number, boolean> {
     const { addresses, base } = run;
     const first = this.#firstFrom(run, start);
@@ -207,7 +210,8 @@ export class KeyLoader {
     const version = blocks.at(address);
     if (!isValidSuccessor(previous === 0 ? undefined : blocks.at(previous), version, this.#history.compactRevision))
       return false;
-    // A deletion of an otherwise unknown key is valid only where watchers can still see it, until the next sweep.
+    // A key may begin with a tombstone if compaction removed its values but kept the deletion for watchers. Such a tombstone must still be
+    // within the history.
     return previous !== 0 || version.version > 0 || version.modRevision >= firstRevision;
   }
 

@@ -1,6 +1,9 @@
 /**
  * A stable k-way merge of version lists that are sorted by key. It returns a range of one list at a time, so sequential keys are rarely
  * compared. Otherwise the lists' next keys are compared by rank (see `KeyRanks`), with a pivot that advances with the merge.
+ *
+ * A list holds the addresses of versions in `Blocks`, the in-memory version storage. The caller merges in short steps between other work,
+ * so no call may take long.
  */
 import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
@@ -115,7 +118,10 @@ export class KeyMerge {
     this.#blocks = blocks;
   }
 
-  /** Adds a non-empty list. Lists must be added in revision order and before the first `next`, because no key may be below the pivot. */
+  /**
+   * Adds a non-empty list. Lists must be added in revision order, which breaks ties between equal keys. They must be added before the first
+   * `next`, because it may advance the pivot, and a key below the pivot cannot be ranked.
+   */
   add(list: SortedAddresses): void {
     const heap = this.#heap;
     const cursor = new ListCursor(this.#blocks, list, this.#listCount++);

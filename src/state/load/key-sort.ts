@@ -1,6 +1,6 @@
 /**
- * A stable sort of version addresses by key. Each pass extracts a three-byte digit from every key and radix-sorts the addresses by it.
- * Compared with a comparison sort, this reads keys less often and lets cache misses overlap.
+ * A stable sort of key versions, given as addresses in `Blocks`, by key. Each pass extracts a three-byte digit from every key and
+ * radix-sorts the addresses by it. Compared with a comparison sort, this reads keys less often and lets cache misses overlap.
  */
 import { commonPrefixLength } from '../../base/binary/key-order.ts';
 import { PairSort } from '../../base/collections/pair-sort.ts';

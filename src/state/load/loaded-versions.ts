@@ -1,4 +1,9 @@
-/** The first phase of loading: copies version records into blocks in revision order. `KeyLoader` later assigns them to keys. */
+/**
+ * The first phase of loading: copies version records into blocks (the store's off-heap buffers) in revision order. `KeyLoader` later
+ * assigns them to keys.
+ *
+ * The versions are divided into runs, batches of consecutive versions that are sorted by key separately and merged later.
+ */
 
 import { assert } from '../../base/assert.ts';
 import { type RecordPack, SIZE_BYTES } from '../../storage/format/record-pack.ts';
@@ -51,7 +56,7 @@ export class LoadedVersions {
     return true;
   }
 
-  /** Calls `add` for each version of a pack. */
+  /** Calls `add` for each version of a pack, which is a buffer of consecutive version records. */
   addPack(pack: RecordPack): boolean {
     for (let at = pack.start; at < pack.end; at = pack.recordEnd(at))
       if (!this.add(new VersionRecord(pack.buffer, at + SIZE_BYTES, pack.recordEnd(at)))) return false;

@@ -23,7 +23,7 @@ export class NaturalMergeSort {
   /** Start index of the current segment. */
   #start = 0;
 
-  /** `addresses` must be non-empty and in revision order. */
+  /** `addresses` locate the versions in `blocks`, the in-memory version storage. They must be non-empty and in revision order. */
   constructor(blocks: Blocks, addresses: Uint32Array) {
     this.#blocks = blocks;
     this.#addresses = addresses;

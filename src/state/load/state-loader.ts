@@ -1,6 +1,7 @@
 /**
  * Builds a state machine from the records of a backend or snapshot. Records are added incrementally, so the caller can do other work in
- * between. The loader verifies order, checksums, references and the digest (S2, D3), and returns corruption as a value.
+ * between. The loader verifies order, checksums, references and the digest, a hash of the whole state (S2, D3), and returns corruption as a
+ * value.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -15,7 +16,7 @@ import { StateMachine } from '../state-machine.ts';
 import { LoadedVersions } from './loaded-versions.ts';
 import type { VersionPart } from './version-part.ts';
 
-/** Each record costs one work unit, plus one per this many bytes. */
+/** Each record costs one work unit (see `base/load-steps.ts`), plus one per this many bytes. */
 const smallRecordBytes = 512;
 const inconsistentKeys: Readonly<BackendCorruption> = new BackendCorruption('key records are inconsistent');
 
@@ -39,7 +40,7 @@ export class StateLoader {
     return this.#verifier.format;
   }
 
-  /** Adds the next record or pack, in key order. Does not retain its memory. */
+  /** Adds the next record or pack (a buffer of consecutive version records), in key order. Does not retain its memory. */
   add(item: RecordOrPack): BackendCorruption | undefined {
     if (!(item instanceof RecordPack)) return this.#addRecord(item);
     const corruption = this.#verifier.check(item);

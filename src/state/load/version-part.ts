@@ -16,7 +16,7 @@ import { LoadedVersions, type TransferableVersions } from './loaded-versions.ts'
 /** Plain data that can be passed to another thread. */
 export interface VersionPart {
   readonly versions: TransferableVersions;
-  /** The `RecordSum` of the versions, in hexadecimal. */
+  /** The sum of the records' hashes (`RecordSum`), in hexadecimal. `StateLoader` needs it to verify the hash of the whole state. */
   readonly sum: string;
 }
 
@@ -26,7 +26,10 @@ export class VersionPartLoader {
   readonly #versions = new LoadedVersions(new Blocks(true));
   readonly #lastKey = new LastKey();
 
-  /** Adds the next record or pack, in key order. Returns false unless it contains only valid versions. */
+  /**
+   * Adds the next record or pack (a buffer of consecutive version records), in key order. Returns false unless it contains only valid
+   * versions.
+   */
   add(item: RecordOrPack): boolean {
     if (item instanceof RecordPack) return addPackToSum(item, this.#sum, this.#lastKey) && this.#versions.addPack(item);
     const verified = this.#checker.verify(item);

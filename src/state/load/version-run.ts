@@ -14,11 +14,11 @@ type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 
 /** Plain data in shared memory, so passing it to another thread does not copy it. */
 export interface VersionRun extends SortedAddresses {
-  /** In revision order. `base` must be added to each. */
+  /** The versions' addresses in `Blocks`, in revision order. `base` must be added to each. */
   readonly addresses: Uint32Array;
   /** Parallel to `addresses`: 1 if the version is the first change of its revision, else 0. */
   readonly startsRevision: Uint8Array;
-  /** From this index on, the changes have no gaps. */
+  /** From this index on, the changes have consecutive (revision, sub) positions. Compaction leaves gaps among older ones. */
   readonly contiguousFrom: number;
 }
 
@@ -79,7 +79,10 @@ export class RunBuilder {
   }
 }
 
-/** All runs are created here so that they share one V8 hidden class. `base` is signed for the same reason. */
+/**
+ * All runs are created here so that they share one V8 hidden class. `base` is made an int32, because a larger number would be stored as a
+ * double and change that class.
+ */
 export function createRun(
   { addresses, startsRevision, contiguousFrom, sorted }: Omit<VersionRun, 'base'>,
   base: VersionAddress,

@@ -28,7 +28,7 @@ export interface ObserveResult {
   readonly shouldYield?: true;
 }
 
-/** The applied state. Pass the current one at every pull, as a snapshot replaces it. */
+/** The applied state (`StateMachine`). Pass the current one at every pull, as a snapshot replaces it. */
 export interface ElectionState {
   readonly revision: number;
   openRange(range: Range): OpenRead<RangeResult | Rejection>;
@@ -53,14 +53,14 @@ export class ElectionObserver {
   #search: Search | undefined;
   #lastSeen: KeyValue | undefined;
 
-  /** `wake` is called inside a turn and may only set a flag. */
+  /** `wake` is called from within the node loop, so it may only set a flag. */
   constructor(hub: WatchHub, prefix: Uint8Array, wake: () => void) {
     this.#hub = hub;
     this.#prefix = prefix;
     this.#wake = wake;
   }
 
-  /** Returns about `bytesMax` of updates. The first call must follow a read barrier, and returns the current leader. */
+  /** Returns about `bytesMax` of updates. The first call must follow a read barrier (ReadIndex), and returns the current leader. */
   pull(state: ElectionState, bytesMax: number): ObserveResult {
     if (this.#watcher === undefined) return this.#findLeader(state);
     const result = this.#hub.pull(this.#watcher, bytesMax);

@@ -17,7 +17,7 @@ import { defaultRange } from '../mvcc/range.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 
-/** The queue's view of the applied state. Pass the current one at every call, as a snapshot replaces it. */
+/** The queue's view of the applied state (`StateMachine`). Pass the current one at every call, as a snapshot replaces it. */
 export interface QueueState {
   readonly revision: number;
   range(range: Range): RangeResult | Rejection;
@@ -116,7 +116,7 @@ export class QueueWaiter {
   readonly #wake: () => void;
   #watchers: Watcher[] = [];
 
-  /** `wake` is called inside a turn, at most once after each `check`, and may only set a flag. */
+  /** `wake` is called from within the node loop, at most once after each `check`, and may only set a flag. */
   constructor(hub: WatchHub, candidate: Candidate, wake: () => void) {
     this.#hub = hub;
     this.#candidate = candidate;
@@ -124,8 +124,8 @@ export class QueueWaiter {
   }
 
   /**
-   * Returns the candidate's position. If it becomes 'first' after waiting, the caller must pass a read barrier and check again before
-   * responding, because the local state may be stale and the key already deleted (F3).
+   * Returns the candidate's position. If it becomes 'first' after waiting, the caller must pass a read barrier (ReadIndex) and check again
+   * before responding, because the local state may be stale and the key already deleted (F3).
    */
   check(state: QueueState): QueuePosition {
     this.close();

@@ -5,6 +5,8 @@
  *
  * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also retains its
  * tombstones, so a watch that starts there misses nothing. Invariants: K6, D1, W3, W9.
+ *
+ * A change is one put or delete, at a position (revision, sub). A slot is a key's index in `KeyTable`.
  */
 
 import { PauseCounter, type Steps } from '../../base/steps.ts';
@@ -115,7 +117,7 @@ export class Compaction {
     return { revision: revisions.compacted + 1, sub: 0 };
   }
 
-  /** Ends a sweep that has reached the revisions that a bump skipped. */
+  /** Ends a sweep that has reached the revisions that a `bump` command skipped, which have no changes. */
   skipGap(): void {
     this.#position = undefined;
     this.#kv.history.restart(this.start);

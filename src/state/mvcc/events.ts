@@ -54,7 +54,8 @@ interface VersionSource {
  */
 function prevValue({ keys, revisions }: VersionSource, change: KeyVersion): KeyVersion | undefined {
   const { modRevision } = change;
-  // At or below the compacted revision, earlier versions are unavailable and the slot may belong to another key.
+  // At or below the compacted revision, earlier versions are unavailable and the key may have been removed, in which case another key may
+  // have reused its slot (its index in `KeyTable`).
   if (modRevision <= revisions.compacted || change.createRevision === modRevision) return undefined;
   return keys.valueAt(change.slot, modRevision - 1);
 }

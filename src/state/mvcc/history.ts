@@ -1,6 +1,7 @@
 /**
  * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is queued per watcher.
- * Changes below the compacted revision are hidden, but remain until they are swept. Invariants: W3, W9.
+ * Changes below the compacted revision are hidden, but remain until a sweep, the batched cleanup after a compaction, removes them.
+ * Invariants: W3, W9.
  */
 import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';
@@ -26,7 +27,7 @@ type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
-  /** The addresses of all changes, in (revision, sub) order. */
+  /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
   /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
   readonly #revisionStarts = new NumberQueue();
@@ -44,7 +45,7 @@ export class History {
     this.revisions = revisions;
   }
 
-  /** Sets the start of an empty history, before loading or after a bump. */
+  /** Sets the start of an empty history, before loading or after a `bump` command has skipped revisions. */
   restart(start: Position): void {
     assert(this.#revisionStarts.end === this.#revisionStarts.start, 'D3: only an empty history restarts');
     this.#baseRevision = start.revision - this.#revisionStarts.end;
@@ -90,7 +91,9 @@ export class History {
     this.#addresses.push(address);
   }
 
-  /** Appends the changes [from, to) of a loaded run. They must follow the last change without a gap. */
+  /**
+   * Appends the changes [from, to) of a run, a batch of versions loaded from the backend. They must follow the last change without a gap.
+   */
   restore({ addresses, startsRevision, base }: VersionRun, from: number, to: number): void {
     const indexOfFirst = this.#addresses.end - from;
     for (let at = from; at < to; at++) if (startsRevision[at] === 1) this.#revisionStarts.push(indexOfFirst + at);

@@ -1,6 +1,8 @@
 /**
  * The ordered index of keys, like etcd's treeIndex. A key is live if its newest version is a value, and dead if it is a tombstone. Live and
  * dead keys are in separate trees, so reads at the current revision never scan deleted keys.
+ *
+ * The trees hold slots. A slot is a key's index in `KeyTable`, which stores the key's versions.
  */
 import { assert } from '../../base/assert.ts';
 import { type ByteString, byteString } from '../../base/bytes.ts';

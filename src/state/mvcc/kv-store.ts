@@ -58,9 +58,9 @@ export class KvStore {
   readonly revisions: Revisions;
   readonly index: KeyIndex;
   readonly history: History;
-  /** Pending backend writes, and the digest sum of all retained versions. */
+  /** Pending backend writes, and the digest sum (the sum of the record hashes) of all retained versions. */
   readonly records = new WriteQueue();
-  /** The digest sum of all versions removed by sweeps. */
+  /** The digest sum of all versions removed by sweeps, the batched cleanup after a compaction. HashKV includes them. */
   readonly swept = new RecordSum();
   readonly compaction: Compaction;
   /** The current or most recent memory check. */
@@ -177,7 +177,7 @@ export class KvStore {
     this.#queueWrite(this.#add(newest, content));
   }
 
-  /** Adds the only change of the revision that a bump has moved to. */
+  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker`). */
   addMarker(marker: VersionContent): void {
     this.#queueWrite(this.#add(undefined, marker));
   }

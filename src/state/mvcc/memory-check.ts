@@ -1,7 +1,8 @@
 /**
- * Detects corruption of keys in memory (D6) by rehashing all versions in steps and comparing the result with the running digest. Comparing
- * digests between members is not enough, because a flipped bit in a stored value does not change the running digest. Leases need no scan: a
- * lease is rehashed when it changes or is removed, which exposes corruption.
+ * Detects corruption of keys in memory (D6) by rehashing all versions in steps and comparing the result with the running digest, the sum of
+ * the hashes that were computed as the versions were written. Comparing digests between members is not enough, because a flipped bit in a
+ * stored value does not change the running digest. Leases need no scan: a lease is rehashed when it changes or is removed, which exposes
+ * corruption.
  */
 
 import { BufferView, ensureCapacity } from '../../base/binary/buffer-view.ts';
@@ -59,7 +60,10 @@ export class MemoryCheck {
     return undefined;
   }
 
-  /** Called before a sweep removes a version. Hashes it unless the scan has already passed it. */
+  /**
+   * Called before compaction removes a version. The expected sum still includes it, so it is hashed now unless the scan has already passed
+   * it.
+   */
   onSwept(version: KeyVersion): void {
     const { key, modRevision, sub } = version;
     if (modRevision > this.#upTo || key < this.#key) return;

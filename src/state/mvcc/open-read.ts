@@ -1,6 +1,7 @@
 /**
- * A client read that runs in steps while entries are being applied. It sees a single revision, because versions are immutable and a sweep
- * first runs any open read that still needs the versions it removes. Invariants: K4, K6.
+ * A client read that runs in steps (see `base/steps.ts`) while entries are being applied. It sees a single revision, because versions are
+ * immutable and only a sweep, the cleanup after a compaction, removes them. A sweep first calls `drain` on every open read below the
+ * compacted revision. Invariants: K4, K6.
  */
 import type { Steps } from '../../base/steps.ts';
 import type { Range, Txn } from '../commands/command.ts';

@@ -1,6 +1,8 @@
 /**
  * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
  * in the range. Ties are broken by key, so every member returns the same result.
+ *
+ * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead`).
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareByteStrings, emptyBytes } from '../../base/bytes.ts';
@@ -54,7 +56,7 @@ export interface RangeSource extends CountSource {
 
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. 0 means the latest state, including the changes of
- * the command being applied. Any other revision is stable between steps until it is swept.
+ * the command being applied. Any other revision is stable between steps until compaction removes its versions.
  */
 export function* selectRange(source: RangeSource, range: Range, revision = range.revision): Steps<Selection> {
   const { index, revisions, keysPerStep } = source;
@@ -65,7 +67,7 @@ export function* selectRange(source: RangeSource, range: Range, revision = range
     return { versions: [], more: false, count: countLive };
   if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
     if (index.queues.get(interval) === undefined && countLive <= index.queues.keysMax) {
-      // Always yield true: even while the queue is only being sorted, later steps may read the store.
+      // Sorting yields false, which means that the store is no longer needed. The code below may still read it, so yield true.
       for (const steps = buildQueue(source, range, interval, revision); steps.next().done !== true; ) yield true;
     }
     // The cache reflects the current revision, which may have advanced during the previous steps.

@@ -1,6 +1,6 @@
 /**
  * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision, however many steps
- * it takes. It never sees later writes or a partly applied command. Invariants: K4, K6.
+ * it takes (see `OpenRead`). It never sees later writes or a partly applied command. Invariants: K4, K6.
  */
 import { byteString } from '../../base/bytes.ts';
 import { readBytesMax, responseBytesMax } from '../../base/limits.ts';
@@ -76,7 +76,8 @@ export function* checkResponseSize(
   ops: readonly (Range | DeleteRange)[],
   defaultRevision: number,
 ): Steps<RejectionReason | undefined> {
-  // The limit for commands must not change, because all releases must reject the same commands.
+  // `defaultRevision` is 0 when applying a command. That limit must not change, or members that run different releases would reject
+  // different commands and diverge.
   const bytesMax = defaultRevision === 0 ? responseBytesMax : readBytesMax;
   // Fast path: no operation can return more than the whole store.
   if (ops.length * kv.responseBytes <= bytesMax) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Tracks the store's revision (K2). It increases by one with every command that changes a key, and otherwise only by a `bump` command. The
- * changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
+ * Tracks the store's revision (K2). It increases by one with every command that changes a key, and otherwise only by a `bump` command,
+ * which skips revisions during a recovery. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
  */
 import { assert } from '../../base/assert.ts';
 

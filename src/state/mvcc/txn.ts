@@ -32,7 +32,10 @@ interface ChosenBranch {
 type LeafOp = Put | DeleteRange | Range;
 type ChosenOp = LeafOp | ChosenBranch;
 
-/** Applies a txn atomically, in steps if necessary. `leases` are the leases that it may grant. The caller commits the revision. */
+/**
+ * Applies a txn atomically, in steps (see `base/steps.ts`) if necessary. Unlike in etcd, a txn may carry `leases`, each of which is granted
+ * if an executed put refers to it. The caller commits the revision.
+ */
 export function applyTxn(
   kv: KvStore,
   txn: Txn,
@@ -64,7 +67,7 @@ export function* executeReadOnlyTxn(kv: KvStore, txn: Txn): Steps<TxnResult | Re
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    // Always yield true: even while one range is only being sorted, later ranges still read the store.
+    // Sorting a range yields false, which tells `OpenRead` that the store is no longer needed. Later ranges still read it, so yield true.
     yield true;
   }
 }

@@ -7,6 +7,8 @@
  *     format 2   00 | format u16 · index · term · revision · 0 · stamps · digest 4×u32 · configuration
  *
  * All other records are the same in both formats. Format 2 did not support compaction.
+ *
+ * The message for an unknown format calls the backend by its former name, "image".
  */
 import { unknownFormatMessage } from '../../base/data-format.ts';
 import type { Position } from '../mvcc/revision.ts';
@@ -27,13 +29,13 @@ export interface BackendMeta {
   readonly revision: number;
   /** -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** Position of the unfinished sweep after the last compaction; undefined if nothing is left to sweep. */
+  /** Position of the sweep, which removes obsolete versions in batches after a compaction; undefined if nothing is left to sweep. */
   readonly sweep: Position | undefined;
-  /** Sum over the version records removed by sweeps, 32 hexadecimal digits. */
+  /** Sum of the hashes of the version records removed by sweeps, 32 hexadecimal digits. */
   readonly swept: string;
-  /** The newest lease stamp issued. */
+  /** The newest lease stamp issued. Stamps are serial numbers that detect stale lease commands (see `StampedLease`). */
   readonly stamps: number;
-  /** The result of `StateMachine.digest()`. */
+  /** The hash of the whole state, from `StateMachine.digest()`. */
   readonly digest: string;
   /** The payload of the last applied configuration entry; empty before the first. */
   readonly configuration: Uint8Array;

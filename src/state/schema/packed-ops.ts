@@ -1,4 +1,7 @@
-/** A list of backend operations in which new versions are grouped into packs. They are unpacked only if iterated individually. */
+/**
+ * A list of backend operations in which new key versions are grouped into packs, buffers of consecutive records (`RecordPack`). They are
+ * unpacked only if iterated individually.
+ */
 import type { BackendOp, BackendOps } from '../../storage/format/backend.ts';
 import { RecordPack } from '../../storage/format/record-pack.ts';
 import { unpackRecords } from './version-pack.ts';

@@ -1,6 +1,6 @@
 /**
- * The basis of the state digest (D1): the sum of the hashes of all backend records. It is updated incrementally and does not depend on
- * order, so it is equal on all members that have applied the same entries.
+ * The basis of the state digest, which members compare to detect corruption (D1): the sum of the hashes of all backend records. It is
+ * updated incrementally and does not depend on order, so it is equal on all members that have applied the same entries.
  */
 import { addHash, hashBytes } from '../../base/binary/hash.ts';
 

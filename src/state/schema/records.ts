@@ -12,6 +12,9 @@
  *     auth     05 …                   | see `state/auth/codec.ts`
  *     partial  06                     | see `partial-write-record.ts`
  *     scalar   07 id u8               | the value, see `Scalars`
+ *
+ * A slot is a lease's row in the lessor's table. A stamp is a serial number that detects stale lease commands (see `StampedLease`). The
+ * digest is the hash of the whole state, which members compare (see `RecordSum`).
  */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../base/binary/buffer-view.ts';
@@ -51,7 +54,10 @@ export const LEASES_PER_PAGE = 32;
 export const LEASE_PAGE_KEY_BYTES = 5;
 export const LEASE_PAGE_HEADER_BYTES = LEASE_PAGE_KEY_BYTES + 4;
 export const LEASE_BYTES = 32;
-/** A flag added to the granted TTL of a lease that is removed with its last key. It exceeds every TTL, and the sum is a safe integer. */
+/**
+ * A flag added to the granted TTL of a key-bound lease, one that is removed with its last key. It exceeds every TTL, and the sum is a safe
+ * integer.
+ */
 export const KEY_BOUND_FLAG = 2 ** 52;
 
 /** Returns the granted TTL without that flag. */

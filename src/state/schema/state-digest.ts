@@ -1,5 +1,6 @@
 /**
- * Combines the record sums and the counters into the state digest (D1). It excludes the applied index, so no-op entries do not change it.
+ * Computes the state digest, the hash that members compare to detect corruption (D1). It adds the hashes of all records (`RecordSum`) to a
+ * hash of the counters, which `BackendMeta` describes. It excludes the applied index, so no-op entries do not change it.
  */
 
 import { BACKEND_FORMAT, type BackendMeta, LEGACY_BACKEND_FORMAT } from './meta-record.ts';

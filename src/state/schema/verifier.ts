@@ -1,6 +1,7 @@
 /**
- * Verifies a complete backend or snapshot (S2, D1). It checks each record's checksum, order and layout, and finally that the digest in the
- * meta record matches. On corruption, callers discard the data and rebuild it from the log or from peers.
+ * Verifies a complete backend or snapshot (S2, D1). It checks each record's checksum, order and layout, and finally that the records'
+ * hashes add up to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from
+ * peers.
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';
@@ -37,7 +38,7 @@ export class BackendCorruption {
 export class UnsupportedBackend extends BackendCorruption {}
 
 export class BackendVerifier {
-  /** Sums of the records read so far, by family. */
+  /** Sums of the hashes of the records read so far, by record type. */
   readonly sums = {
     lease: new RecordSum(),
     version: new RecordSum(),
@@ -72,7 +73,7 @@ export class BackendVerifier {
     return decoded;
   }
 
-  /** Like `read`, but also accepts a pack and returns only errors. */
+  /** Like `read`, but also accepts a pack (a buffer of consecutive version records) and returns only errors. */
   check(item: RecordOrPack): BackendCorruption | undefined {
     if (!(item instanceof RecordPack)) {
       const result = this.read(item);

@@ -9,7 +9,7 @@ import type { RecordSum } from './record-sum.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
 
-/** These limits let a pack be processed in one step. A single record may be larger. */
+/** These limits let a pack be processed without yielding to the event loop. A single record may be larger. */
 const packRecordsMax = 500;
 const packBytesMax = 128 * 1024;
 
@@ -41,7 +41,7 @@ export function versionEnd({ view }: BufferView, at: number, end: number): numbe
   return next <= end && isVersionAt(view, at + SIZE_BYTES, next) ? next : -1;
 }
 
-/** Adds the records to `sum`. Stops and returns false at the first key that is out of order. */
+/** Adds the records' hashes to `sum`. Stops and returns false at the first key that is out of order. */
 export function addPackToSum(pack: RecordPack, sum: RecordSum, lastKey: LastKey): boolean {
   const { bytes, view } = pack.buffer;
   for (let at = pack.start; at < pack.end; at = pack.recordEnd(at)) {

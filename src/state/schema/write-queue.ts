@@ -1,9 +1,10 @@
 /**
- * Queues the pending backend writes of one part of the state, and maintains the digest sum of that part's records.
+ * Queues the pending backend writes of one part of the state, and maintains the sum of the hashes of that part's records, which goes into
+ * the state digest (see `RecordSum`).
  *
  * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New versions are laid
- * out as packs, which the backend copies as they are. Other operations are split out lazily as the batch is read, since doing that at once
- * would block for 10 to 40 ms.
+ * out as packs (consecutive length-prefixed records), which the backend copies as they are. Other operations are split out lazily as the
+ * batch is read, since doing that at once would block for 10 to 40 ms.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../base/binary/buffer-view.ts';

@@ -6,6 +6,9 @@
  * Events are ordered (W1), unique (W2), gapless (W3), atomic per revision (W4) and resumable (W5). Filters and ranges (W7) and prev_kv (W8)
  * are honoured, and compaction is reported (W9). Only applied events at or after the start revision are delivered (W10), and only watchers
  * whose range matches are woken (W11).
+ *
+ * As in etcd, a watcher is synced if it has no events left to read. Long scans are `Steps` generators, which the caller can pause. The ids
+ * above refer to docs/internals/invariants.md.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -74,7 +77,7 @@ export class WatchHub {
 
   /**
    * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for `wake`. `wake` is
-   * called inside a turn and may only set a flag. It may be called again once a pull has synced the watcher.
+   * called from within the node loop, so it may only set a flag. It may be called again once a pull has synced the watcher.
    */
   watch(spec: WatchSpec, wake: (watcher: Watcher) => void): Watcher | WatchRejection {
     const range = toKeyRange(spec);
@@ -188,7 +191,7 @@ export class WatchHub {
     return { type: 'events', revision: watcher.nextRevision - 1, events };
   }
 
-  /** Captures the changes immediately, because a sweep may remove them from the history before they are read. */
+  /** Captures the changes immediately, because compaction may remove them from the history before they are read. */
   #readLarge(watcher: Watcher, revision: number): Steps<LargeRevisionEvents> {
     const changes = this.#history.changesAt(revision);
     const span = watcher.matchSpan(revision, changes.count);

@@ -100,7 +100,7 @@ export class Watcher {
   commitMatches(): boolean {
     const { firstMatch, lastMatch } = this;
     this.firstMatch = 0;
-    // It may have read them already.
+    // The hub pauses while it matches, so the watcher may have been cancelled or have pulled these revisions in the meantime.
     if (this.cancelled || lastMatch < this.nextRevision) return false;
     this.lastRevision = lastMatch;
     if (this.isUnsynced) return false;

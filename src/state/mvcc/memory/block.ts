@@ -2,7 +2,7 @@
  * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed` flag changes. A
  * reader can therefore keep using a version after the store has dropped it, by holding its block. `Blocks` is the allocator.
  *
- * A version consists of native-endian 32-bit words. This layout is never written to disk.
+ * A version consists of native-endian 32-bit words. This layout is never written to disk. The key slot is the key's index in `KeyTable`.
  *
  *     key slot | mod revision, low | flags u8 · mod revision, high u24
  *     value length u16 · sub u7 · key length u9     if `wide`: only the key length
@@ -50,7 +50,8 @@ export class Block {
 }
 
 /**
- * Allocations of at least this size are mapped separately, so they return to the OS when freed. A process may have about 65,000 mappings.
+ * Allocations of at least this size are mapped separately, so they return to the OS when freed. Smaller ones are not, because a process may
+ * have only about 65,000 mappings.
  */
 const mappedBytesMin = 128 * 1024;
 

@@ -1,6 +1,6 @@
 /**
- * A point-in-time view of all key versions that does not copy them. Blocks are append-only except for the `freed` flag, so it is enough to
- * record the blocks, their lengths, and which versions were freed later.
+ * A point-in-time view of all key versions that does not copy them. Blocks, the buffers that hold the versions (see `block.ts`), are
+ * append-only except for the `freed` flag, so it is enough to record the blocks, their lengths, and which versions were freed later.
  */
 import { type Block, FIRST_WORD, FLAG, flagsAt, wordsAt } from './block.ts';
 import { KeyVersion } from './key-version.ts';

@@ -1,6 +1,7 @@
 /**
- * The allocator for key versions. A version is identified by a uint32 address made of a block number and an offset. Versions are freed
- * individually, but memory is reclaimed by block: when most of a block is free, its remaining versions move to another (decision 0036).
+ * The allocator for key versions, which it appends to off-heap buffers called blocks (see `block.ts`). A version is identified by a uint32
+ * address made of a block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block is
+ * free, its remaining versions move to another (decision 0036).
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -75,7 +76,7 @@ export class Blocks {
     return makeAddress(number, writeVersion(this.#blocks[number] as Block, slot, content, this.#scratch));
   }
 
-  /** Adds a version from a backend record. Its slot is assigned later. */
+  /** Adds a version from a backend record. `KeyLoader` later fills in its slot (its key's index in `KeyTable`). */
   addRecord(record: VersionRecord): VersionAddress {
     const number = this.#blockWithSpace(recordWords(record));
     return makeAddress(number, writeRecord(this.#blocks[number] as Block, UNKNOWN_SLOT, record));

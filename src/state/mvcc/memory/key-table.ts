@@ -1,6 +1,6 @@
 /**
- * Maps each key's slot to its retained versions, oldest first. The table is off-heap. It uses four bytes for a key with one version and
- * about eight for each further version. `KeyIndex` maps keys to slots.
+ * Maps each key's slot, a small integer that identifies the key, to the addresses of its retained versions in `Blocks`, oldest first. The
+ * table is off-heap. It uses four bytes for a key with one version and about eight for each further version. `KeyIndex` maps keys to slots.
  */
 import { assert } from '../../../base/assert.ts';
 import type { ByteString } from '../../../base/bytes.ts';

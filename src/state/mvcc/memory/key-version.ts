@@ -1,5 +1,6 @@
 /**
- * An accessor for one version of a key. Instances are created on demand and hold only a block and an offset. See `block.ts` for the layout.
+ * An accessor for one version of a key. Instances are created on demand and hold only a block (an off-heap buffer of versions) and an
+ * offset. See `block.ts` for the layout.
  */
 
 import { int64From } from '../../../base/binary/int64.ts';

@@ -1,6 +1,6 @@
 /**
- * Compact lists of versions, at four bytes per element. They keep their blocks alive, so slow responses and watchers can still read
- * versions that the store has removed.
+ * Compact lists of versions, at four bytes per element. They hold references to the buffers (`Block`) that contain the versions, so slow
+ * responses and watchers can still read versions that the store has removed.
  */
 import type { GrowingList, List, Sequence } from '../../../base/collections/paged-list.ts';
 import type { Block } from './block.ts';

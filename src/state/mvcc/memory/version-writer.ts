@@ -1,4 +1,4 @@
-/** Appends versions to blocks. See `block.ts` for the layout. */
+/** Appends key versions to blocks, the store's off-heap buffers. See `block.ts` for the layout. */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import { high32, low32 } from '../../../base/binary/int64.ts';
