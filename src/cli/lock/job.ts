@@ -59,7 +59,7 @@ class Job {
     const env = treeEnvironment(tree.name, this.#environment());
     await this.#waitUntilSafeToStart();
     // The command inherits the tree's random name in its environment. The supervisor finds it by that name if leasectl is killed before it
-    // can send the PID.
+    // can send the PID. Windows has no such lookup.
     this.#update({ tree });
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ program, env });
