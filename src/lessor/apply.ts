@@ -1,9 +1,9 @@
 /**
  * Applies the lease commands: grant, revoke, expire, checkpoint and clear. The last three come from the primary, and skip any lease whose
- * stamp has changed since they were proposed. Invariants: L2, L5, L6, L8, L10.
+ * stamp has changed since they were proposed. Invariants (docs/internals/invariants.md): L2, L5, L6, L8, L10.
  *
- * A slot is a lease's row in the table, and a stamp identifies one incarnation of it (see `lessor.ts`). Large commands return `Steps`,
- * generators that yield so that the node can do other work in between.
+ * A slot is a lease's row in the table, and a stamp is its version number, which changes at each grant and cleared checkpoint (see
+ * `lessor.ts`). Large commands return `Steps`, generators that yield so that the node can do other work in between.
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -26,10 +26,8 @@ import type { Lessor } from './lessor.ts';
 
 const TTL_MS_MAX = leaseTtlSecondsMax * 1000;
 
-/** The reason why a lease and its keys are deleted. */
 type RevokeCause = 'expired' | 'revoked';
 
-/** Describes the removal of a lease. */
 export interface Revocation {
   /** `emptied` means that a key-bound lease (see `txn-leases.ts`) lost its last key. */
   readonly cause: RevokeCause | 'emptied';

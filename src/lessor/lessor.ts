@@ -25,7 +25,7 @@
  *
  * A *key-bound* lease is granted by a transaction and revoked with its last key (`txn-leases.ts`).
  *
- * See docs/internals/lease-protocol.md. The invariants are defined in docs/internals/invariants.md: L5, L6, L8, L9, L10.
+ * See docs/internals/lease-protocol.md. Invariants (docs/internals/invariants.md): L5, L6, L8, L9, L10.
  */
 import { assert } from '../base/assert.ts';
 import { toBytes } from '../base/bytes.ts';
@@ -82,12 +82,10 @@ export class Lessor {
 
   // ── queries ──
 
-  /** Number of leases. */
   get count(): number {
     return this.#ids.size;
   }
 
-  /** Keys attached to any lease. */
   get attachedKeyCount(): number {
     return this.#attached.count;
   }
@@ -111,7 +109,6 @@ export class Lessor {
     return this.stampAt(slot) !== 0;
   }
 
-  /** Id of the live lease in `slot`. */
   idAt(slot: number): LeaseId {
     return this.#ids.idAt(slot);
   }
@@ -220,7 +217,7 @@ export class Lessor {
     return this.keyCountAt(slot) > 1 ? runToCompletion(this.readKeysInSteps(slot)) : this.#attached.newestAt(slot, 1);
   }
 
-  /** Like `keysAt`, in steps. No key may be attached or detached meanwhile. */
+  /** Like `keysAt`, but yields periodically so that other work can run. No key may be attached or detached meanwhile. */
   readKeysInSteps(slot: number): Steps<Sequence<KeyVersion>> {
     return this.#attached.readSorted(slot);
   }

@@ -1,6 +1,6 @@
 /**
  * Tracks which pages of leases must be written to the backend. A page is one record that holds the leases of adjacent slots (rows of
- * `Lessor`). New leases mostly take adjacent slots, so many grants dirty few pages. Invariant: D3.
+ * `Lessor`). New leases mostly take adjacent slots, so many grants dirty few pages. Invariants (docs/internals/invariants.md): D3.
  */
 import { assert } from '../base/assert.ts';
 import { CRC_BYTES } from '../state/schema/fields.ts';
@@ -16,7 +16,6 @@ import {
 } from '../state/schema/records.ts';
 import type { BackendOp, BackendRecord } from '../storage/format/backend.ts';
 
-/** Size of a page without leases. */
 const EMPTY_PAGE_BYTES = LEASE_PAGE_HEADER_BYTES + CRC_BYTES;
 
 /** Writes the lease in a slot, or returns false if there is none. */
@@ -39,7 +38,7 @@ export class LeasePages {
   #dirty: number[] = [];
   #pendingBytes = 0;
 
-  /** Size of the next `drain`. */
+  /** An upper bound on the bytes that the next `drain` returns. */
   get pendingBytes(): number {
     return this.#pendingBytes;
   }
@@ -64,7 +63,6 @@ export class LeasePages {
   /** Returns one operation for each changed page and clears the changes. */
   drain(write: WriteLease): readonly BackendOp[] {
     const ops: BackendOp[] = [];
-    // One buffer for all pages.
     const bytes = Buffer.allocUnsafeSlow(this.#pendingBytes);
     let start = 0;
     for (const page of this.#dirty) {

@@ -1,7 +1,7 @@
 /**
  * Leases that a transaction grants for its own puts. Each is granted only if a put in the chosen branch refers to it. They are *key-bound*:
- * they are revoked with their last key, because overwriting the key would otherwise leave the lease behind until it expires. Invariant:
- * L18.
+ * they are revoked with their last key, because overwriting the key would otherwise leave the lease behind until it expires.
+ * Invariants (docs/internals/invariants.md): L18.
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -41,7 +41,6 @@ export class TxnLeases {
     return validateGrant(this.#lessor, lease, this.#referenced.size);
   }
 
-  /** Grants the leases passed to `reference`. */
   grantReferenced(): void {
     for (const { id, ttlMs } of this.#referenced) {
       const slot = this.#lessor.grant(id, ttlMs, true);

@@ -1,8 +1,9 @@
 /**
  * Applies committed entries in a bounded number of steps per turn, because heartbeats must continue while a command changes a million keys.
- * While an entry is partly applied, the node only exchanges peer messages and renews leases (L19).
+ * While an entry is partly applied, the node only exchanges peer messages and renews leases.
  *
  * A turn is one iteration of the node loop, and a step is the work between two yields of a `Steps` generator.
+ * Invariants (docs/internals/invariants.md): L19.
  */
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -72,8 +73,8 @@ export class Applier {
   }
 
   /**
-   * Hashes the keys that were loaded without hashing, until the turn's time is used up. Takes one step if the host does not measure time.
-   * Returns whether keys remain.
+   * Adds keys to the key hash table, which loading leaves empty for a faster start, until the turn's time is used up. Takes one step if the
+   * host does not measure time. Returns whether keys remain.
    */
   hashDeferredKeys(host: Pick<Ports, 'turnIsLong'>): boolean {
     while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return true;

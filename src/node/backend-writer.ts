@@ -1,6 +1,6 @@
 /**
  * Decides when the applied state is flushed to the backend and how far the log is compacted. The backend never runs ahead of the WAL, and
- * the log is compacted only up to a *completed* backend write. Invariants: S1, D3, V6.
+ * the log is compacted only up to a *completed* backend write. Invariants (docs/internals/invariants.md): S1, D3, V6.
  */
 import { assert } from '../base/assert.ts';
 import {
@@ -63,7 +63,6 @@ export class BackendWriter {
     return this.#delivered.size > 0 || this.#isRetaining;
   }
 
-  /** Whether a backend write is in flight. */
   get writing(): boolean {
     return this.#writing;
   }

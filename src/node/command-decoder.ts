@@ -1,7 +1,7 @@
 /**
  * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are opaque. Large messages
  * are decoded over several iterations (turns) of the node loop, and later ones wait in order. The commands of an entry are cached until it
- * is applied. Invariants: D1, D4.
+ * is applied. Invariants (docs/internals/invariants.md): D1, D4.
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';
@@ -21,7 +21,6 @@ interface CachedEntry {
 
 const stepsPerTurnMax = 2;
 
-/** A message whose commands have been decoded. */
 export type DecodedMessage =
   | { readonly message: Append }
   /** `commands` parallels `message.commands`, with undefined for each malformed one. */

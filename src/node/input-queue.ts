@@ -1,7 +1,7 @@
 /**
  * Queues the node's inputs in order. Each turn (iteration of the node loop) takes a bounded amount of work. While a *long command*, one
  * that takes several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their responses
- * have a separate queue, which every turn serves (L19).
+ * have a separate queue, which every turn serves. Invariants (docs/internals/invariants.md): L19.
  */
 import { inputsPerTurnMax } from '../base/limits.ts';
 import type { Input } from './input.ts';
@@ -15,7 +15,6 @@ const operationWork = 6;
  * while.
  */
 const blockedWeight = 5;
-/** A write is large from this size on. */
 export const largeBytesMin = 16 * 1024;
 
 export class InputQueue {
@@ -103,7 +102,7 @@ export class InputQueue {
   }
 }
 
-/** Returns the size of a large write, and otherwise 0. Only large transactions have a measured `growth`. */
+/** Returns the size of a large write, and otherwise 0. `growth`, the data that a transaction adds, is set only on large ones. */
 function largeWriteBytes(input: Input): number {
   if (input.type !== 'propose') return 0;
   const { command } = input;

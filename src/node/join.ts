@@ -1,6 +1,7 @@
 /**
  * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
- * single member may not know yet that the joining member has become a voter, and a voter must not start empty. Invariant: R16.
+ * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
+ * Invariants (docs/internals/invariants.md): R16.
  */
 import type { StateMachine } from '../state/state-machine.ts';
 import type { MemberId } from '../storage/format/entry.ts';
@@ -13,7 +14,7 @@ interface MembershipSource {
   enqueue(input: Input): void;
 }
 
-/** Calls `reply` with the payload of the latest applied member list, after a quorum round; undefined if none completes in time. */
+/** Calls `reply` with the payload of the latest applied member list, read linearizably; undefined if none completes in time. */
 export function readMembership(
   node: MembershipSource,
   timeoutMs: number,

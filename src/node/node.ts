@@ -57,7 +57,7 @@ import { ClientRequests } from './requests/client-requests.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
 import { getNodeStatus, type NodeStatus } from './status.ts';
 
-/** The interval between slices of deferred key hashing (decision 0046). */
+/** The interval between batches of insertions into the key hash table, which is filled after startup (docs/decisions/0046). */
 const hashIntervalMs = 20;
 
 export class Node {

@@ -13,7 +13,7 @@ export interface NodeOptions {
   readonly member: MemberId;
   /** The boot number, which increases at every start of this member. Together with `member`, it identifies the origin of commands. */
   readonly boot: number;
-  /** Whether this boot bootstrapped the cluster. */
+  /** Whether this is the first start of a founding member of the cluster. */
   readonly isNew?: boolean;
   /** The interval between `tick` inputs. */
   readonly tickMs: number;

@@ -1,6 +1,6 @@
 /**
  * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the tests each implement
- * them. No call blocks: its result arrives later as an `Input`.
+ * them. No call blocks: its result arrives later as an `Input`. Invariants (docs/internals/invariants.md): D6.
  */
 
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -30,9 +30,9 @@ export interface Ports {
 
 /** An event concerning state corruption (D6) or this member's latency. */
 export type Diagnostic =
-  /** The digest of `member` differs from the majority's. The leader reports `peerMismatch`, and the member itself `localMismatch`. */
+  /** The state checksum (digest) of `member` differs from the majority's. `peerMismatch` is reported by the leader. */
   | ({ readonly type: 'peerMismatch' | 'localMismatch' } & Mismatch)
-  /** The memory check failed. The state is discarded only if another member can replace it. */
+  /** The state in memory does not match its checksums. It is discarded only if another member can replace it. */
   | { readonly type: 'memoryCorrupt'; readonly stateDiscarded: boolean }
   /** A snapshot replaced the corrupt state, and this member serves again. */
   | { readonly type: 'repaired' }

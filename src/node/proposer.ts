@@ -1,6 +1,6 @@
 /**
  * Batches the waiting requests once per turn (iteration of the node loop). The leader packs commands into log entries and proposes them. A
- * follower forwards commands and lease queries to the leader.
+ * follower forwards commands and lease queries to the leader. Invariants (docs/internals/invariants.md): L19.
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -89,7 +89,6 @@ export class Proposer {
     if (seq !== 0) this.#appliedCommands++;
   }
 
-  /** Reports the turn's applied commands to `GroupCommit`. */
   finishTurn(forwards: ForwardQueue, proposals: Proposals, nowMs: number): void {
     if (this.#appliedCommands === 0) return;
     this.#groupCommit.onResponded(this.#appliedCommands, forwards.queued().length + proposals.unsent().length, nowMs);
@@ -146,7 +145,7 @@ export class Proposer {
     return consumed;
   }
 
-  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that needs a format check. */
+  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older member may not decode. */
   #nextBatch<T extends { readonly command: Command; readonly encoded: Uint8Array }>(
     items: readonly T[],
     start: number,

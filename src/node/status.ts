@@ -20,7 +20,6 @@ export interface NodeStatus {
   readonly sizeBytes: number;
   /** Requests of this member's clients that wait for an outcome. */
   readonly waiting: number;
-  /** Whether this member is the primary lessor. */
   readonly isPrimary: boolean;
   readonly primary: ReturnType<Primary<QueryKey>['stats']>;
   /** The total duration of this process's stalls. */
@@ -30,7 +29,6 @@ export interface NodeStatus {
   readonly frozenLeftMs: number;
 }
 
-/** The parts of a node that the status describes. */
 export interface StatusSource {
   readonly raft: Raft;
   readonly machine: StateMachine;

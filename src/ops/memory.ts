@@ -1,12 +1,12 @@
 /**
  * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
- * host or container. The node decides which writes to reject. Invariant: S5.
+ * host or container. The node decides which writes to reject. Invariants (docs/internals/invariants.md): S5.
  */
 import { getHeapStatistics } from 'node:v8';
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
 
 const mebibyte = 1024 * 1024;
-/** Fraction of memory for the state. The rest covers incremental freeing, incoming snapshots and responses in flight. */
+/** Fraction of memory for the state. The rest covers compacted key versions not yet freed, incoming snapshots and pending responses. */
 const quotaRatio = 0.6;
 /** Fraction of memory to keep free, within the bounds below. */
 const reserveRatio = 0.05;

@@ -1,6 +1,6 @@
 /**
  * The state of one Raft member (`raft` in etcd-io/raft) and the operations that all roles share: queueing messages, stepping down,
- * appending entries and tracking the WAL write in flight. Invariants: R1, R6, R7.
+ * appending entries and tracking the WAL write in flight. Invariants (docs/internals/invariants.md): R1, R6, R7.
  */
 import { assert } from '../base/assert.ts';
 import {
@@ -81,7 +81,6 @@ export class Core {
   writeTicks = 0;
 
   #outbox: PendingMessage[] = [];
-  /** The number of invalid messages that were dropped. */
   invalidMessages = 0;
   lastInvalidReason = '';
 
@@ -215,7 +214,7 @@ export class Core {
     if (!wasFollower || leader !== NO_MEMBER) this.resetElectionTimer();
   }
 
-  /** Sets the known leader. A change invalidates all outstanding read tickets. */
+  /** Sets the known leader. A change invalidates all outstanding ReadIndex requests (tickets). */
   setLeader(leader: MemberId): void {
     if (leader === this.leader) return;
     this.leader = leader;
@@ -263,7 +262,7 @@ export class Core {
     const hardState: HardState | undefined =
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
-    // A large entry goes into a new segment, which is zero-filled first, so twice its size is written.
+    // A large entry goes into a new WAL segment file, which is zero-filled first, so twice its size is written.
     const writesMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
     this.#writing = { hardVersion: this.#hardVersion, ticksMax: writesMax * this.electionTicks };

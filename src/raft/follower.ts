@@ -1,7 +1,7 @@
 /**
  * Handles appends and heartbeats on a follower (Raft thesis §3.5). The log is truncated only at a conflict, and an acknowledgement is held
- * back until its entries are durable. A message that conflicts with committed entries is counted and dropped. Invariants: R3, R5, R6, R7,
- * R9.
+ * back until its entries are durable. A message that conflicts with committed entries is counted and dropped.
+ * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9.
  */
 import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';

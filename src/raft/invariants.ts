@@ -1,6 +1,6 @@
 /**
  * Checks the Raft state at every `takeReady`, also in production. A failure indicates a bug: the process exits and recovers from its log.
- * Covers R1, R6, R7, R8, R9, R14 and R15 as far as a single member can observe them.
+ * Only what a single member can observe is checked. Invariants (docs/internals/invariants.md): R1, R6, R7, R8, R9, R14, R15.
  */
 import { assert } from '../base/assert.ts';
 import type { Core } from './core.ts';

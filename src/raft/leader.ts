@@ -1,7 +1,8 @@
 /**
  * Accepts proposals, handles followers' responses and advances the commit index on the leader. Appends are sent in parallel with the
  * leader's own fsync, so it counts itself only up to its last durable entry. Only entries of the current term are committed by counting
- * replicas; older ones are committed with them (Raft thesis §3.6.2, Figure 8). Invariants: R2, R7, R8, R9, R10, R14, R15, V2.
+ * replicas; older ones are committed with them (Raft thesis §3.6.2, Figure 8). Invariants (docs/internals/invariants.md): R2, R7, R8, R9,
+ * R10, R14, R15, V2.
  */
 import { assert } from '../base/assert.ts';
 import { uncommittedBytesMax } from '../base/limits.ts';

@@ -4,6 +4,8 @@
  * - `probe`: one append at a time is sent until the logs match.
  * - `replicate`: appends are pipelined, up to a window.
  * - `snapshot`: the follower needs entries that have been compacted.
+ *
+ * Invariants (docs/internals/invariants.md): R9.
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesInFlightMax, appendsInFlightMax } from '../base/limits.ts';
@@ -53,7 +55,7 @@ export class Progress {
    */
   missedCommitQuorum = false;
   missedRoundQuorum = false;
-  /** The remaining ticks for which the follower counts as having active clients. */
+  /** The remaining ticks for which the follower counts as having active clients, so that messages to it are not delayed. */
   activeClientTicks = 0;
   stream: SnapshotStreamState = 'none';
   /** Remaining ticks in `settling`. */
@@ -81,11 +83,9 @@ export class Progress {
   get inFlight(): number {
     return this.#inFlight.length;
   }
-  /** Whether the window of in-flight appends is full. */
   get isFull(): boolean {
     return this.#inFlight.length >= appendsInFlightMax || this.#inFlightBytes >= appendBytesInFlightMax;
   }
-  /** Whether an append is unacknowledged. */
   get hasUnacknowledged(): boolean {
     return this.#state === 'probe' ? this.paused : this.#state === 'replicate' && this.#match < this.#next - 1;
   }

@@ -1,11 +1,12 @@
-/** Computes vote results and the commit index for a configuration. Learners never count. Invariants: R7, R10. */
+/**
+ * Computes vote results and the commit index for a configuration. Learners never count. Invariants (docs/internals/invariants.md): R7, R10.
+ */
 import type { Index, MemberId } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';
 
 /** The state of an election. It is `lost` once the outstanding votes cannot complete a quorum. */
 export type VoteResult = 'won' | 'open' | 'lost';
 
-/** Whether the voters for which `has` holds form a quorum. */
 export function hasQuorum(configuration: Configuration, has: (voter: MemberId) => boolean): boolean {
   let count = 0;
   for (const voter of configuration.voters) if (has(voter)) count++;
@@ -30,13 +31,11 @@ export function countVoterChanges(a: Configuration, b: Configuration): number {
   return removed + b.voters.filter((voter) => !isVoter(a, voter)).length;
 }
 
-/** Whether `member` is a voter of this configuration. */
 export function isVoter(configuration: Configuration, member: MemberId): boolean {
   // `includes` calls into V8's runtime for each bigint.
   return configuration.voters.some((voter) => voter === member);
 }
 
-/** Whether `member` belongs to this configuration, as voter or learner. */
 export function isMember(configuration: Configuration, member: MemberId): boolean {
   return isVoter(configuration, member) || configuration.learners.includes(member);
 }

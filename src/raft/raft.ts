@@ -147,7 +147,6 @@ export class Raft {
     return this.#core.leadership?.rejoinCount ?? 0;
   }
 
-  /** Advances time by one Raft tick. */
   tick(): void {
     const core = this.#core;
     if (core.writeOutstanding) core.writeTicks++;

@@ -8,7 +8,8 @@
  * 3. A response counts only if it echoes the round's number or a later one. Others were sent before the round began (etcd-raft #397).
  *
  * A follower sends a `roundRequest` with its boot number, which counts its starts, and a unique context, so it can discard responses meant
- * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round. Invariant: R12.
+ * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
+ * Invariants (docs/internals/invariants.md): R12.
  */
 import { assert } from '../base/assert.ts';
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';

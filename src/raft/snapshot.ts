@@ -1,7 +1,7 @@
 /**
  * Restores a member from a snapshot. This file decides whether the snapshot is new enough and which entries are kept; the node does the
- * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariant: R11 (the commit and applied indexes
- * never decrease, and a matching log suffix is kept).
+ * I/O. Nothing is written, appended or applied between `beginInstall` and `finishInstall`. Invariants (docs/internals/invariants.md): R11
+ * (the commit and applied indexes never decrease, and a matching log suffix is kept).
  */
 import { assert } from '../base/assert.ts';
 import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';

@@ -1,7 +1,7 @@
 /**
- * Identifies *spare* followers, whose messages a busy leader may delay and batch (decision 0039). A follower is spare if the last quorum
- * formed without it and it has forwarded no client request recently. It stops being spare when it responds in time for a quorum. Entries
- * and ReadIndex rounds are tracked separately, because a follower with a hung disk still responds to heartbeats.
+ * Identifies *spare* followers, whose messages a busy leader may delay and batch (docs/decisions/0039). A follower is spare if the last
+ * quorum formed without it and it has forwarded no client request recently. It stops being spare when it responds in time for a quorum.
+ * Entries and ReadIndex rounds are tracked separately, because a follower with a hung disk still responds to heartbeats.
  */
 import { type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';

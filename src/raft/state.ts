@@ -1,7 +1,7 @@
 /**
  * The types of the state in `Core`: campaign, leadership, read tickets, snapshot installation and pending messages.
  *
- * `read-index.ts` explains rounds and tickets.
+ * `read-index.ts` explains rounds and tickets. Invariants (docs/internals/invariants.md): R12, R14, R15.
  */
 import type { Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { Message, SnapshotHeader } from './message.ts';
@@ -40,7 +40,7 @@ export interface Leadership {
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
   ticks: number;
-  /** The last log index, sampled at the two most recent election timeouts. A follower that has reached the older one is in sync. */
+  /** The last log index, recorded every `electionTicks`: the two latest values. A follower that has reached the older one is in sync. */
   syncGoals: readonly [Index, Index];
   heartbeatElapsed: number;
   uncommittedBytes: number;
@@ -66,7 +66,7 @@ export interface ReadTickets {
   inFlight: number;
   confirmed: ReadState | undefined;
   lost: boolean;
-  /** The last context that this member sent as a follower. Responses from `firstContext` to `context` belong to the request in flight. */
+  /** The last request number that this follower sent. Responses from `firstContext` to `context` belong to the request in flight. */
   context: number;
   firstContext: number;
   requestElapsed: number;
@@ -97,7 +97,7 @@ export interface PendingMessage {
   readonly message: Message;
   /** The sender's term; the message is dropped once that term is over. */
   readonly term: Term;
-  /** The version of the hard state that must be durable first. */
+  /** The number of changes of term or vote that must be durable first. */
   readonly hardVersion: number;
   /** The highest log index that must be on disk first; 0 for none. */
   readonly requiredIndex: Index;

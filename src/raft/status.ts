@@ -1,4 +1,4 @@
-/** A read-only copy of the Raft state, for status, metrics and traces. */
+/** A read-only copy of the Raft state, for status, metrics and traces. Invariants (docs/internals/invariants.md): R15. */
 import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
 import type { Configuration, Membership } from '../storage/format/membership.ts';
 import type { Core } from './core.ts';

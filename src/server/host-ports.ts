@@ -1,6 +1,6 @@
 /**
  * The production implementation of `Ports`, the node's I/O interface, with real files, LevelDB and sockets. Results return to the node as
- * an `Input`. The first disk error exits the process before anything more is acknowledged (S4).
+ * an `Input`. The first disk error exits the process before anything more is acknowledged. Invariants (docs/internals/invariants.md): S4.
  */
 import { snapshotRetryMs } from '../base/limits.ts';
 import type { Input } from '../node/input.ts';
@@ -82,7 +82,7 @@ export function createHostPorts(options: HostPortsOptions): Ports {
   };
 }
 
-/** Never rejects: reports a failed stream after a delay, and the node retries if the snapshot is still needed. */
+/** Never rejects: reports a failed transfer after a delay, and the node retries if the snapshot is still needed. */
 async function sendSnapshot(options: HostPortsOptions, to: MemberId, term: number): Promise<void> {
   const { log, enqueue } = options;
   try {

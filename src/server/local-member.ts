@@ -44,7 +44,6 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   /** See `Member` for both. By default they return nothing. */
   readonly fetchReport?: Member['fetchReport'];
   readonly recentLines?: Member['recentLines'];
-  /** Defaults to the host's clock. */
   readonly clock?: HostClock;
   /** Initial 48-bit counter for generated lease IDs. Random by default. */
   readonly firstLeaseNumber?: bigint;
@@ -145,7 +144,7 @@ export class LocalMember implements Member {
     while (!this.#node.machine.isBetweenEntries) await new Promise<void>((resolve) => this.clock.after(1, resolve));
   }
 
-  /** The configuration lists the members; their publications add names and client URLs. */
+  /** The configuration lists the members; their `publish` commands add names and client URLs. */
   members(): readonly MemberEntry[] {
     const { machine } = this.#node;
     const published = new Map(machine.memberAttributes.list().map((record) => [record.id, record]));

@@ -22,7 +22,6 @@ export class MembershipTracker {
     this.#log = log;
   }
 
-  /** All members, as far as this one knows. */
   get members(): readonly MemberDescriptor[] {
     return this.#latest.members;
   }

@@ -3,7 +3,8 @@
  * unrenewed lease. Safety does not depend on them. A lease that is renewed on time is never checkpointed. 10,000 unrenewed one-minute
  * leases cost 0.9 MB of log and 0.25 s of CPU.
  *
- * Invariants: L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays scheduled, exactly once).
+ * Invariants (docs/internals/invariants.md): L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays
+ * scheduled, exactly once).
  *
  * `../lessor.ts` explains slots and stamps. A turn is one iteration of the node loop.
  */
@@ -19,8 +20,8 @@ import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
 /**
- * The interval between two checkpoints of a lease. Members count down from a checkpoint themselves (`RemainingTtls`), so later ones matter
- * only after an absence or a restart.
+ * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint (`RemainingTtls`), so later
+ * ones help only a member that applied it late or has restarted.
  */
 export function checkpointIntervalMs(grantedMs: number): number {
   return Math.max(5_000, grantedMs / 20);
@@ -91,7 +92,7 @@ export class CheckpointScheduler {
     this.#schedule(slot, isKnown ? Math.max(nowMs, deadlineMs - firstCheckpointDelayMs(grantedMs)) : soonMs);
   }
 
-  /** Repeats all existing checkpoints, for a member that may have restarted and lost its countdowns. Each `decide` handles one slice. */
+  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them. Each `decide` handles a batch of slots. */
   repeatAll(nowMs: number): void {
     this.#repeatFrom = 0;
     this.#repeatTo = this.#table.slotCount;
@@ -156,7 +157,7 @@ export class CheckpointScheduler {
     else this.#wheel.set(slot, dueMs);
   }
 
-  /** Allows a tenth of the rate at once and the rest evenly, so that no second exceeds the limit. */
+  /** The bucket holds 10% of the per-second limit and refills at 90% of it, so that no second exceeds the limit. */
   #refill(nowMs: number, limits: PrimaryLimits): void {
     const perSecond = limits.checkpointLeasesPerSecondMax;
     const burst = Math.max(1, perSecond / 10);

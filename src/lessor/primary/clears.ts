@@ -1,7 +1,8 @@
 /**
  * Batches `clear` commands, which remove the checkpoint of a lease so that its renewal can be acknowledged. Renewals are not logged, so a
- * new leader would otherwise continue from the old checkpoint and expire the renewed lease early. A clear counts as soon as it is
- * committed, because every later leader applies it before setting deadlines. Invariants: L6, L8, L19.
+ * new leader would otherwise continue from the old checkpoint and expire the renewed lease early. The renewal may be acknowledged as soon
+ * as the clear is committed, because every later leader applies the clear before setting deadlines.
+ * Invariants (docs/internals/invariants.md): L6, L8, L19.
  *
  * `../lessor.ts` explains slots and stamps.
  */
@@ -29,7 +30,7 @@ export class ClearBatcher {
     this.#decisions = decisions;
   }
 
-  /** Commands decided and not yet applied. */
+  /** Commands returned by `decide` and not yet applied. */
   get commandsInFlight(): number {
     return this.#inFlight;
   }
@@ -77,7 +78,7 @@ export class ClearBatcher {
     this.#inFlight--;
   }
 
-  /** Returns the clear commands to propose, in request order. Skips leases for which no query is blocked any more. */
+  /** Returns the clear commands to propose, in request order. Skips leases for which no renewal waits any more. */
   decide(term: Term, limits: PrimaryLimits, isBlocked: (slot: number) => boolean): Clear[] {
     const commands: Clear[] = [];
     let leases: Clear['leases'][number][] = [];

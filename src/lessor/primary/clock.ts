@@ -8,11 +8,11 @@
  *
  * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze, in which an
  * operator suspends expiry, stops both, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a
- * lease early (L1).
+ * lease early (L1). Invariants (docs/internals/invariants.md): L1, L4, L12.
  */
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 
-/** With this factor, a host that is stalled three quarters of the time still keeps up. */
+/** With this factor, `dueMs` keeps up with `leaseMs` even if the process is stalled three quarters of the time. */
 const catchUpFactor = 5;
 
 /** One per node; advanced once at the beginning of every turn, before any input is handled. */
@@ -28,8 +28,8 @@ export class LessorClock {
   #frozenAtMs = 0;
 
   /**
-   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `holdExpiry` pauses `dueMs` while a long
-   * command delays some renewals. `frozenMs` is the remaining duration of a freeze according to the state.
+   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `holdExpiry` pauses `dueMs` while
+   * renewals wait for a command that takes several turns to apply. `frozenMs` is the remaining duration of a freeze according to the state.
    */
   advance(monoMs: number, holdExpiry = false, frozenMs = 0): number {
     // A clock that goes back (it must not) only delays deadlines.

@@ -4,6 +4,7 @@
  * (L7), except that a clear may follow a checkpoint.
  *
  * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp identifies one incarnation of it (see `../lessor.ts`).
+ * Invariants (docs/internals/invariants.md): L2, L7.
  */
 import { assert } from '../../base/assert.ts';
 import { Float64Column, Uint8Column } from '../../base/collections/columns.ts';
@@ -22,7 +23,6 @@ export class PendingDecisions {
   readonly #codes = new Uint8Column();
   readonly #stamps = new Float64Column();
 
-  /** Whether a decision about the lease in this slot is pending. */
   has(slot: number): boolean {
     return this.#codes.get(slot) !== NONE;
   }

@@ -1,7 +1,7 @@
 /**
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
- * promotion, only ever extended, and discarded at demotion (L3). Invariants: L1 (no lease expires early), L4, L14 (deadline order, bounded
- * batches).
+ * promotion, only ever extended, and discarded at demotion (L3). Invariants (docs/internals/invariants.md): L1 (no lease expires early),
+ * L4, L14 (deadline order, bounded batches).
  *
  * `../lessor.ts` explains slots and stamps. A *decision* is a command for a lease that the primary has issued but not yet applied.
  */
@@ -14,7 +14,7 @@ import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
-/** How late a lease may expire if too many renewed leases precede it in the wheel to search them all. */
+/** A renewed lease keeps its old position in the wheel. If `nextDueMs` finds too many to scan, its result may be this late. */
 const lateMsMax = 20;
 
 /** The deadlines of one term. */
@@ -34,7 +34,7 @@ export class Expiry {
     this.#wheel = new TimingWheel(nowMs);
   }
 
-  /** Whether more leases may be due than the last `findExpiredLeases` examined, so that the next turn should follow immediately. */
+  /** Whether more leases may be due than the last `findExpiredLeases` examined, so that it should be called again without delay. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
@@ -119,7 +119,7 @@ export class Expiry {
     if (!this.#wheel.has(slot)) this.#requeued.push(slot);
   }
 
-  /** Returns slots to the head of the due list, the earliest deadline last, so that it comes first. */
+  /** `putBack` prepends to the wheel's list of due slots, so the latest deadline is put back first. */
   #restoreRequeued(): void {
     if (this.#requeued.length === 0) return;
     const slots = this.#requeued.sort((a, b) => this.#wheel.dueAt(b) - this.#wheel.dueAt(a));
@@ -138,7 +138,7 @@ export class Expiry {
       const slot = this.#wheel.peekDue(nowMs);
       if (slot < 0) break;
       if (this.#decisions.has(slot)) {
-        // A checkpoint or clear is pending: the slot returns when that is applied.
+        // A checkpoint or clear is pending: `requeue` puts the slot back when that is applied.
         this.#wheel.take(slot);
         continue;
       }

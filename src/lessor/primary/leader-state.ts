@@ -1,7 +1,7 @@
 /**
  * The primary's state for one term: deadlines, the checkpoint schedule and pending decisions (commands issued but not yet applied). It is
- * created at promotion and discarded at demotion, so nothing carries over to another term (L3). Promotion assigns deadlines in slices, over
- * several iterations (turns) of the node loop. `../lessor.ts` explains slots and stamps.
+ * created at promotion and discarded at demotion, so nothing carries over to another term. Promotion assigns deadlines in slices, over
+ * several iterations (turns) of the node loop. `../lessor.ts` explains slots and stamps. Invariants (docs/internals/invariants.md): L3.
  */
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
 import type { Checkpoint, Clear, Expire } from '../../state/commands/command.ts';
@@ -73,7 +73,7 @@ export class LeaderState {
     return true;
   }
 
-  /** Sets the lease's deadline if its slice has not come yet. */
+  /** Sets the lease's deadline if `continuePromotion` has not reached its slot yet. */
   ensureDeadline(slot: number, nowMs: number): void {
     if (slot >= this.#sliceStart && slot < this.#slicesEnd) this.#initDeadline(slot, nowMs);
   }

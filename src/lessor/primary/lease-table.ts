@@ -1,8 +1,8 @@
-/** The primary's read-only view of the replicated leases. `Lessor` implements it. */
+/** The primary's read-only view of the replicated leases. `Lessor` implements it. Invariants (docs/internals/invariants.md): L8, L18. */
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { Keyed } from '../list.ts';
 
-/** Leases are addressed by slot, a small integer that is reused after a revoke. The stamp distinguishes incarnations (L8). */
+/** Leases are addressed by slot, a small integer that is reused after a revoke. A stamp is a lease's version number (L8). */
 export interface LeaseTable {
   /** Every live slot is below this. */
   readonly slotCount: number;

@@ -1,6 +1,7 @@
 /**
  * Tracks the keys that this leader's unapplied entries may put or delete. A key-bound lease is revoked with its last key (L18), so those
  * entries could revoke it. If one of its keys is untouched, it survives, and its renewal need not wait for them (L2, L19).
+ * Invariants (docs/internals/invariants.md): L2, L18, L19.
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import { valueCost } from '../../base/steps.ts';

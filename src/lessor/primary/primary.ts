@@ -4,7 +4,8 @@
  * It only reads the replicated lease table, and its own state is discarded at demotion. The node supplies the time, confirmed quorum rounds
  * and applied entries, and proposes the commands that `decide` returns.
  *
- * Invariants: L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query delays no other lease), L19.
+ * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query
+ * delays no other lease), L19.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
  * is one iteration of the node loop. `../lessor.ts` explains slots, stamps and key-bound leases.
@@ -56,7 +57,6 @@ export type LeaseResponse =
   | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
   | { readonly type: 'gone' };
 
-/** A response and its recipient. */
 export interface AddressedResponse<Key> {
   readonly key: Key;
   readonly response: LeaseResponse;
@@ -146,7 +146,7 @@ export class Primary<Key> {
     return this.#leaderState?.expiry.deadlineMsOf(slot) ?? 0;
   }
 
-  /** Starts counting down from an applied checkpoint. Call it on every member, promoted or not. */
+  /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member, promoted or not. */
   onCheckpointed(slot: number, nowMs: number): void {
     this.remainingTtls.onCheckpointed(slot, nowMs);
     const remainingMs = this.#table.remainingMsAt(slot);
@@ -158,7 +158,7 @@ export class Primary<Key> {
     assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');
   }
 
-  /** Completes an applied command, whether or not it had an effect. Call it after the lease observer. Ignores commands of other terms. */
+  /** Completes an applied command, whether or not it had an effect. Call it after `onRevoked` etc. Ignores commands of other terms. */
   onCommandApplied(command: PrimaryCommand): void {
     const leaderState = this.#leaderState;
     if (leaderState === undefined || command.term !== leaderState.term) return;
@@ -207,7 +207,7 @@ export class Primary<Key> {
     return this.#leaderState?.exportTtls(nowMs) ?? [];
   }
 
-  /** Repeats all checkpoints, for a member that may have restarted and lost its countdowns. */
+  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the time since. */
   repeatCheckpoints(dueMs: number): void {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
@@ -247,8 +247,9 @@ export class Primary<Key> {
   }
 
   /**
-   * Applies the acknowledgement rule of docs/internals/lease-protocol.md. A quorum has already confirmed a round that began after the query
-   * arrived. Returns undefined if the query must wait, in which case all conditions are checked again later.
+   * Responds to a query unless an unapplied command or a checkpoint could contradict the response (docs/internals/lease-protocol.md). A
+   * quorum has already confirmed a round that began after the query arrived. Returns undefined if the query must wait, in which case all
+   * conditions are checked again later.
    */
   #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, nowMs: number): LeaseResponse | undefined {
     const { id, kind, receiptMs } = query;

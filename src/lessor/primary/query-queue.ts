@@ -1,7 +1,8 @@
 /**
  * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round, the ReadIndex heartbeat exchange that
  * confirms the leader. `Primary` may then *defer* it until the round's read index is applied, or *block* it while a command for its lease
- * is pending. A waiting query delays no other lease (L14), and the renewals of one lease keep their order.
+ * is pending. A waiting query delays no other lease, and the renewals of one lease keep their order.
+ * Invariants (docs/internals/invariants.md): L14.
  */
 import { assert } from '../../base/assert.ts';
 import { inputsPerTurnMax } from '../../base/limits.ts';
@@ -47,12 +48,10 @@ export class QueryQueue<Key> {
     return this.#queue.length - this.#start + this.#deferred.length;
   }
 
-  /** The ticket of the newest query. */
   get lastTicket(): number {
     return this.#lastTicket;
   }
 
-  /** The number of leases with blocked queries. */
   get blockedLeases(): number {
     return this.#blocked.size;
   }
@@ -95,7 +94,7 @@ export class QueryQueue<Key> {
     return this.#deferred.splice(0, count);
   }
 
-  /** Whether `takeReady` has left queries for the next turn. */
+  /** Whether `takeReady` has left queries for its next call. */
   hasReady(applied: Index): boolean {
     const first = this.#deferred[0];
     return this.#start < this.#confirmedEnd || (first !== undefined && isCaughtUp(first, applied));

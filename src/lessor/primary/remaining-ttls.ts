@@ -8,7 +8,7 @@
  * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
  * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
  *
- * Invariants: L1, L7. `test/model` checks both rules in every order of events.
+ * Invariants (docs/internals/invariants.md): L1, L7. `test/model` checks both rules in every order of events.
  *
  * `../lessor.ts` explains slots and stamps.
  */
@@ -26,7 +26,7 @@ export interface LogEnd {
 export interface RemainingTtl {
   readonly slot: number;
   readonly stamp: number;
-  /** Rounded as by `checkpointRemainingMs`. */
+  /** Rounded up; between 1 and the granted TTL. */
   readonly remainingMs: number;
 }
 

@@ -1,4 +1,4 @@
-/** Measures the latency of a sequence of writes, including the write that has not finished. */
+/** Measures the latency of a sequence of writes, including the unfinished one. `Health` calls `sample` for each health report. */
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
 const recentWrites = 3;

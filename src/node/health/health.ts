@@ -1,9 +1,10 @@
 /**
- * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and slow or hung disks.
- * All members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (decision 0049).
+ * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and slow or hung disks. All
+ * members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (docs/decisions/0049).
  *
- * The reports lead to three actions, which together keep V13. A member that is cut off sends its clients elsewhere. A slow leader gives up
- * leadership. Followers replace a leader that does not respond to them. Safety depends on none of them.
+ * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off sends its
+ * clients elsewhere. A slow leader gives up leadership. Followers replace a leader that does not respond to them. Safety depends on none of
+ * them. Invariants (docs/internals/invariants.md): V13.
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
@@ -44,7 +45,7 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** How much of a late interval's delay is taken off the next one. */
+  /** If the interval between two reports ends late, the next one is shortened by up to this much. */
   readonly #carryMsMax: number;
   readonly #diskSlowness: SlownessDetector;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
@@ -78,8 +79,8 @@ export class Health {
   }
 
   /**
-   * Call on every tick. `isApplying` means that a long command is being applied. A transfer would not help then, because the new leader
-   * must apply it too.
+   * Call on every tick. `isApplying` means that a long command is being applied. A leadership transfer would not help then, because the new
+   * leader must apply it too.
    */
   tick(isApplying: boolean): void {
     const { hostMs } = this.#clock;

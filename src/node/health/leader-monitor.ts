@@ -1,7 +1,7 @@
 /**
- * Replaces a leader that a majority cannot use (V13). Raft waits for heartbeats to stop, but they keep arriving from a leader that receives
+ * Replaces a leader that a majority cannot use. Raft waits for heartbeats to stop, but they keep arriving from a leader that receives
  * nothing, or whose links delay every message. Such a leader cannot announce a transfer in time either, so its followers decide: they
- * ignore it and start a pre-vote, which still needs a majority.
+ * ignore it and start a pre-vote, which still needs a majority. Invariants (docs/internals/invariants.md): V13.
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -9,7 +9,7 @@ import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
-/** Unless an election succeeds within this many intervals, a follower accepts the leader again, before its clients' requests fail. */
+/** Without a new leader after this many calls of `check`, a follower accepts the old one again, before its clients' requests fail. */
 const ignoreIntervals = 3;
 const retryIntervals = reportsPerTimeout;
 
@@ -41,7 +41,7 @@ export class LeaderMonitor {
     if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
   }
 
-  /** Call once per report interval. */
+  /** Call whenever this member sends its periodic health reports. */
   check(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     const mayRetry =
       ++this.#attempt.intervals >= ignoreIntervals + retryIntervals || this.#raft.term !== this.#attempt.term;

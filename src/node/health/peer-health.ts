@@ -30,7 +30,6 @@ export class PeerHealth {
   #wasLastEchoFast = true;
   #lastRoundTripMs = 0;
   #longestRoundTripMs = 0;
-  /** The peer's latest report. */
   report: HealthReport | undefined;
   /** The highest round-trip time of the last interval. An overdue echo counts too. */
   roundTripMs = 0;
@@ -88,7 +87,7 @@ export class PeerHealth {
     this.#longestRoundTripMs = Math.max(this.#longestRoundTripMs, this.#lastRoundTripMs);
     if (report.echoMs > 0 && report.echoMs !== this.report?.echoMs) {
       this.#intervalsWithoutEcho = 0;
-      // A slow link still counts if neither end has much faster ones, because there is no alternative.
+      // If both members are slow to reach a majority, the whole network is slow, so the thresholds are raised.
       const baselineMs = slownessRatio * Math.min(ownLinkMs, report.linkMs);
       if (this.#lastRoundTripMs < Math.max(baselineMs, this.#timeoutMs)) this.#intervalsWithoutUsableEcho = 0;
       if (this.#lastRoundTripMs < Math.max(baselineMs, this.#timeoutMs / 3)) this.#intervalsWithoutTimelyEcho = 0;

@@ -1,6 +1,7 @@
 /**
- * Makes a leader give up leadership when it stays much slower than a majority of the members (V13). A member's latency is that of its disk
- * plus its round trip to a majority, which together bound how fast it could commit as the leader.
+ * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is that of its disk plus
+ * its round trip to a majority, which together bound how fast it could commit as the leader.
+ * Invariants (docs/internals/invariants.md): V13.
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -41,7 +42,7 @@ export class SlowLeaderDetector {
     return this.#cooldown > 0;
   }
 
-  /** Call once per report interval. */
+  /** Call whenever this member sends its periodic health reports. */
   check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>): void {
     const raft = this.#raft;
     if (this.#cooldown > 0) this.#cooldown--;

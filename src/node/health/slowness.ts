@@ -14,7 +14,7 @@ export class SlownessDetector {
     this.#timeoutMs = electionTimeoutMs;
   }
 
-  /** Adds the sample of one report interval. */
+  /** Adds a latency sample. Called five times per election timeout. */
   add(latencyMs: number, thresholdMs = slowThresholdMs(this.#timeoutMs)): void {
     const limitMs = 3 * this.#timeoutMs;
     const excessMs = Math.min(latencyMs, this.#timeoutMs) - thresholdMs;

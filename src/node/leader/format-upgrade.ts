@@ -1,6 +1,6 @@
 /**
  * Upgrades a new cluster to this release's data format once all members are connected and support it. An existing cluster is upgraded only
- * by the first command that needs the format, so that its members can be downgraded until then (decision 0037).
+ * by the first command that needs the format, so that its members can be downgraded until then (docs/decisions/0037).
  *
  * The data format is a version number that determines which commands and records may be stored.
  */

@@ -1,14 +1,15 @@
 /**
- * Delays proposals briefly so that they share a log entry (decision 0026). Clients that get responses in the same turn (iteration of the
- * node loop) send their next commands microseconds apart, and each separate entry costs every member an fsync and a wake-up.
+ * Delays proposals briefly so that they share a log entry (docs/decisions/0026). Clients that get responses in the same turn (iteration of
+ * the node loop) send their next commands microseconds apart, and each separate entry costs every member an fsync and a wake-up.
  *
  * After responding, the leader therefore waits up to 1 ms for as many commands as it just completed or had queued, up to a limit. It does
- * so only if most recent waits succeeded. A single client never waits, and neither do the leader's own commands.
+ * so only if those commands arrived in time in most of the recent waits. A single client never waits, and neither do the leader's own
+ * commands.
  */
 import { gatherCommandsMax, gatherFreshMsMax, gatherMsMax, gatherTurnsMax } from '../../base/limits.ts';
 import type { Ports } from '../ports.ts';
 
-/** Weight of the latest wait in the average. */
+/** Weight of the latest wait in `#successRate`, a moving average. */
 const smoothingFactor = 0.1;
 /** While most waits fail, only one batch of responses in this many starts a wait. */
 const probeInterval = 32;

@@ -1,6 +1,7 @@
 /**
  * Connects the primary lessor to Raft, and collects the commands that the leader proposes on its own. The primary is promoted once the
- * first entry of the leader's term is applied, and demoted as soon as the role or term changes. Invariants: L3, L13.
+ * first entry of the leader's term is applied, and demoted as soon as the role or term changes.
+ * Invariants (docs/internals/invariants.md): L3, L13.
  *
  * Besides the primary's, those commands are compaction steps (`SweepScheduler`), format upgrades (`FormatUpgrade`) and checkpoints of a
  * freeze, during which no lease expires (`FreezeCheckpointer`). `../node.ts` explains turns, rounds and boots.
@@ -63,8 +64,8 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 /** The minimum interval between repeats of all checkpoints, however often followers rejoin. */
 const repeatIntervalMs = 1_000;
 /**
- * The interval between turns while the expiry clock catches up. The time between the last turn and the next stall counts as stalled, so
- * with rare turns an often stalled host would never catch up (L4).
+ * The interval between turns while the expiry clock (`LessorClock.dueMs`), which pauses in a process stall, catches up. The time between
+ * the last turn and the next stall counts as stalled, so with rare turns an often stalled host would never catch up (L4).
  */
 const catchUpIntervalMs = 20;
 /** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
@@ -135,12 +136,10 @@ export class LeaderTasks {
     );
   }
 
-  /** The observer of an entry's effects on leases. */
   get applyObserver(): LeaseObserver {
     return this.primary.term === undefined ? this.#followerObserver : this.observer;
   }
 
-  /** The term this member leads, or undefined. */
   get leaderTerm(): Term | undefined {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
@@ -200,7 +199,7 @@ export class LeaderTasks {
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
-    // Followers count down from each lease checkpoint in memory, and may have lost that in a restart. Repeat the checkpoints once.
+    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the time since. Repeat them once.
     this.#rejoinCount = -1;
     this.#nextRepeatMs = dueMs;
   }

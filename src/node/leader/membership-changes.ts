@@ -1,7 +1,8 @@
 /**
- * Handles membership changes. Requests reach the leader as commands (K3). It queues them, validates each against the latest membership, and
- * proposes one configuration entry at a time. It promotes learners that were added as voters, and transfers leadership before its own
- * removal. On every member, this also keeps the transport's peer list current. Invariants: K3, R15, D5, V12.
+ * Handles membership changes. Requests reach the leader as commands, each at most once. It queues them, validates each against the latest
+ * membership, and proposes one configuration entry at a time. A member added as a voter starts as a learner. The leader promotes it once it
+ * has caught up, and transfers leadership before its own removal. On every member, this also keeps the transport's peer list current.
+ * Invariants (docs/internals/invariants.md): K3, R15, D5, V12.
  *
  * It also rejects commands that need a newer data format than some member's release supports.
  */

@@ -1,5 +1,6 @@
 /**
- * Delays the leader's messages that no client waits for, because a message and its response cost as much as many commands.
+ * Delays the leader's messages that no client waits for, because a message and its response take as much CPU time as applying many
+ * commands.
  *
  * A new commit index waits up to 1 ms for an append to carry it, unless the follower's clients wait for it or a quorum round (ReadIndex)
  * begins. Under steady load, spare followers, which the quorum does not need, receive entries and rounds at intervals. A short burst is
@@ -10,7 +11,7 @@ import type { Raft } from '../../raft/raft.ts';
 import type { Ready } from '../../raft/ready.ts';
 import type { Ports } from '../ports.ts';
 
-/** The interval between sends to spare followers. After an idle period, `spareBurstMax` extra sends are allowed (decision 0039). */
+/** The interval between sends to spare followers. After an idle period, `spareBurstMax` extra sends are allowed (docs/decisions/0039). */
 export const spareWaitMsMax = 10;
 export const spareBurstMax = 16;
 

@@ -1,6 +1,6 @@
 /**
  * Admits the requests of this member's clients and passes each to its queue: proposals, read barriers, lease queries or compaction waits.
- * Every request gets a response (V3).
+ * Every request gets a response. Invariants (docs/internals/invariants.md): V3.
  */
 import type { Raft } from '../../raft/raft.ts';
 import type { Command } from '../../state/commands/command.ts';
@@ -17,7 +17,6 @@ import { measureRewrittenBytes, Quota } from './quota.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import type { RejectReason } from './response.ts';
 
-/** A client's request. */
 export type ClientInput = Extract<
   Input,
   { readonly type: 'propose' | 'barrier' | 'leaseQuery' | 'leaseQueries' | 'awaitCompaction' }
@@ -125,7 +124,7 @@ export class ClientRequests {
     this.compactionWaits.expire(nowMs);
   }
 
-  /** Fails the requests that clients can safely retry on another member, because this one has been cut off for `cutOffMs`. */
+  /** Fails the requests that clients can safely retry on another member, because this one has been unable to serve for `cutOffMs`. */
   failWhileCutOff(cutOffMs: number, nowMs: number): void {
     this.reads.failWhileCutOff(nowMs);
     this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);
@@ -148,7 +147,6 @@ export class ClientRequests {
     this.compactionWaits.failAll(reason);
   }
 
-  /** Accepts clients again. */
   resume(): void {
     if (this.#rejectReason !== 'stopped') this.#rejectReason = undefined;
   }

@@ -9,7 +9,7 @@ import type { PeerQuery } from '../peer-message.ts';
 import type { ClientLeaseResponse } from './response.ts';
 
 export interface QuerySource {
-  /** Called once per query, during a turn. It may only store the response for later processing. */
+  /** Called once per query, from inside the node loop. It may only store the response for later processing. */
   onResponse(query: ClientLeaseQuery, response: ClientLeaseResponse): void;
 }
 
@@ -43,7 +43,7 @@ export class LeaseQueryBatch {
     this.timeoutMs = timeoutMs;
   }
 
-  /** Whether a turn has taken the batch, so that later queries need a new one. */
+  /** Whether the node has taken the batch, so that later queries need a new one. */
   get taken(): boolean {
     return this.#taken;
   }

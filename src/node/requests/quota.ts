@@ -1,7 +1,8 @@
 /**
- * Rejects commands that grow the state, and raises this member's NOSPACE alarm, when the quota is reached, the disk is down to its reserve
- * or memory is nearly full (S5). The check precedes the proposal, so that the replicated state does not depend on local settings. Deletes,
- * revokes and expiry always pass. Alarms are never disarmed automatically.
+ * Rejects commands that grow the state, and raises this member's NOSPACE alarm, when the quota is reached, free disk space is below a
+ * reserved minimum or memory is nearly full. The check precedes the proposal, so that the replicated state does not depend on local
+ * settings. Deletes, revokes and expiry always pass. Alarms are never disarmed automatically.
+ * Invariants (docs/internals/invariants.md): S5.
  */
 import { diskLowMsMax } from '../../base/limits.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
@@ -34,7 +35,6 @@ export class Quota {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Whether the disk is down to its reserve. */
   get diskLow(): boolean {
     return this.#diskLow;
   }

@@ -1,6 +1,7 @@
 /**
  * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
- * round of heartbeats that began after the request, *and* this member has applied the round's read index. Invariants: R12, K1.
+ * round of heartbeats that began after the request, *and* this member has applied the round's read index.
+ * Invariants (docs/internals/invariants.md): R12, K1.
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
 import type { Index } from '../../storage/format/entry.ts';
@@ -22,7 +23,7 @@ interface ConfirmedBarriers {
 
 export class ReadBarriers {
   readonly #electionTimeoutMs: number;
-  /** Barriers that have no ticket from `Raft.readIndex` yet. */
+  /** Barriers that have no ticket yet. A ticket is an increasing number from `Raft.readIndex`, which a later round confirms. */
   #queued: Barrier[] = [];
   /** Barriers with a ticket, ascending. */
   #inFlight: TicketedBarriers[] = [];
@@ -34,7 +35,6 @@ export class ReadBarriers {
     this.#electionTimeoutMs = electionTimeoutMs;
   }
 
-  /** Number of waiting barriers. */
   get count(): number {
     return this.#count;
   }
@@ -48,12 +48,10 @@ export class ReadBarriers {
     this.#queued.push({ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs });
   }
 
-  /** Whether a ticket is needed this turn. */
   get needsTicket(): boolean {
     return this.#queued.length > 0;
   }
 
-  /** Assigns the ticket to all barriers that have none. */
   assignTicket(ticket: number): void {
     this.#inFlight.push({ ticket, barriers: this.#queued });
     this.#queued = [];

@@ -23,7 +23,6 @@ export interface Addresses {
   readonly listenMetricsUrls: readonly ListenUrl[];
   /** Empty if a client URL has port 0. The member then advertises the port that the system assigns. */
   readonly advertiseClientUrls: readonly string[];
-  /** TLS of the client ports. */
   readonly clientTls: TlsSettings | undefined;
   readonly peerTls: TlsSettings | undefined;
 }

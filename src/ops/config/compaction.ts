@@ -2,13 +2,12 @@
 import { parseDurationMs } from '../../base/argv.ts';
 import { ConfigError } from './error.ts';
 
-/** The policy that the auto-compactor applies. */
 export type AutoCompactionFlags =
   | { readonly mode: 'periodic'; readonly periodMs: number }
   | { readonly mode: 'revision'; readonly revisions: number };
 
 const hourMs = 3_600_000;
-/** Shorter periods are raised to this. The revision is sampled ten times per period. */
+/** Shorter periods are raised to this, because the auto-compactor polls the current revision ten times per period. */
 const periodMsMin = 1_000;
 const periodMsMax = 10 * 365 * 24 * hourMs;
 

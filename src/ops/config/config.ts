@@ -20,7 +20,6 @@ import { memberFlags, memberHelp } from './flags/flags.ts';
 import { IntegerFlags } from './integers.ts';
 import { FlagValues } from './values.ts';
 
-/** All settings of a member. */
 export interface MemberConfig extends Addresses {
   readonly name: string;
   readonly dataDir: string;
@@ -236,7 +235,6 @@ function readLogLevel(values: FlagValues): LogLevel {
   return logLevels.find((one) => one === level) ?? readChoice(values, 'log-level', logLevels);
 }
 
-/** The items of a comma-separated list, trimmed. */
 function splitList(text: string): readonly string[] {
   const parts = text.split(',').map((part) => part.trim());
   return parts.filter((part) => part !== '');

@@ -212,7 +212,7 @@ class ConfigFileReader {
   }
 }
 
-/** False for an empty or negative value. */
+/** False for an empty value, and for null, false, no and off. */
 function isSet(node: Node | null | undefined): boolean {
   if (isSeq(node) || isMap(node)) return node.items.length > 0;
   return isScalar(node) && !/^(|~|null|false|no?|off)$/i.test(String(node.value));

@@ -19,7 +19,6 @@ export class IntegerFlags {
     this.#warnings = warnings;
   }
 
-  /** Throws if the value is outside `min` to `max`. */
   inRange(flag: string, min: number, max: number): number {
     const number = parseInteger(this.#values.text(flag));
     if (number !== undefined && number >= min && number <= max) return number;

@@ -50,7 +50,6 @@ export function isLocal({ host, path }: Pick<ListenUrl, 'host' | 'path'>): boole
   return path !== undefined || host === 'localhost' || host === '::1' || /^127\./.test(host);
 }
 
-/** 0.0.0.0 and ::. */
 export function isWildcard(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }

@@ -25,7 +25,6 @@ export interface Logger {
   flush(): void;
 }
 
-/** A destination for lines. */
 export interface LogSink {
   write(line: string): void;
   flushSync(): void;

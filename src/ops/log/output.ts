@@ -1,6 +1,6 @@
 /**
  * Writes log lines to a file descriptor asynchronously, one batch at a time, and never throws. Lines that cannot be written (full disk,
- * closed pipe, stalled reader) are dropped and counted. The next successful write reports the gap.
+ * closed pipe, stalled reader) are dropped and counted. The next successful write reports how many (the gap).
  */
 import { write, writeSync } from 'node:fs';
 
@@ -17,7 +17,6 @@ const hangingMs = 1_000;
 /** Formats the line that reports a gap. */
 export type GapFormatter = (lines: number, reason: string) => string;
 
-/** Output to this process's stderr or stdout. */
 export function standardOutput(name: 'stderr' | 'stdout', formatGap: GapFormatter): LogOutput {
   // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The listener keeps errors of
   // other writers from ending the process.
@@ -138,7 +137,6 @@ export class LogOutput {
     this.#drop(errorCode(error));
   }
 
-  /** Drops all buffered lines. */
   #drop(reason: string): void {
     this.#droppedLines += this.#buffered.length;
     this.#dropReason = reason;

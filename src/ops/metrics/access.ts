@@ -31,7 +31,6 @@ export class AccessMetrics {
     this.#rejected.get(reason)?.add(1);
   }
 
-  /** Counts an anonymous request from `address`. */
   countAnonymous(address: string): void {
     (this.#byAddress.get(address) ?? this.#addAddress(address)).add(1);
   }

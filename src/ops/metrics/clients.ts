@@ -57,7 +57,7 @@ export class ClientMetrics {
     for (const measure of measures) this.#observeHeaviest(registry, measure);
   }
 
-  /** The heaviest clients in the last sample, in descending order. */
+  /** The clients with the highest load, in descending order. `Admission` measures it every five seconds and calls `recordSample`. */
   get heaviest(): readonly ClientLoad[] {
     return this.#heaviest;
   }

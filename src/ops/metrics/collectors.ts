@@ -20,7 +20,6 @@ export function register(registry: Registry, metric: { readonly name: string; ge
   registry.registerMetric(metric as unknown as Metric);
 }
 
-/** One series of a counter. */
 export class CounterSeries {
   readonly labels: Labels;
   #count = 0;
@@ -68,7 +67,6 @@ export function createCounter(registry: Registry, name: string, help: string): C
   return new CounterVec(registry, name, help).series({});
 }
 
-/** One series of a histogram. */
 export class HistogramSeries {
   readonly labels: Labels;
   readonly #bounds: readonly number[];

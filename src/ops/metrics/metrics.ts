@@ -37,7 +37,7 @@ export interface NodeStats {
   readonly compactRevision: number;
   readonly keys: number;
   readonly watchers: number;
-  /** `laggingWatchers` have unsent events; `eventsSent` counts since the start. */
+  /** Watchers with unsent events. */
   readonly laggingWatchers: number;
   readonly eventsSent: number;
   readonly leases: number;

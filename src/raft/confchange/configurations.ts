@@ -1,6 +1,6 @@
 /**
  * Tracks the active configuration, which is that of the latest *appended* configuration entry, committed or not (Raft thesis §4.1).
- * Truncating the log also discards the configurations in the removed suffix. Invariant: R10.
+ * Truncating the log also discards the configurations in the removed suffix. Invariants (docs/internals/invariants.md): R10.
  */
 import { assert } from '../../base/assert.ts';
 import type { Entry, Index } from '../../storage/format/entry.ts';
@@ -9,7 +9,7 @@ import { type Configuration, decodeMembership, type Membership } from '../../sto
 interface IndexedConfiguration {
   readonly from: Index;
   readonly configuration: Configuration;
-  /** Absent at the base, because a snapshot header contains only the configuration. */
+  /** Absent at the log's base (its last compacted entry), because a snapshot header contains only the configuration. */
   readonly membership?: Membership;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Discovery through a running etcd or leasehold. It uses etcd's keys, so members of either kind can use either service:
- * `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds its line below `…/TOKEN/members/`. The first ones to
- * register form the cluster.
+ * `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds `name=peerURL` below `…/TOKEN/members/`. The first
+ * ones to register form the cluster.
  */
 import { posix } from 'node:path';
 import type { Client } from '../../client/client.ts';

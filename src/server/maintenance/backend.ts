@@ -1,7 +1,7 @@
 /**
  * Defragments the backend and creates snapshot files. Both first flush the applied state to the backend, without blocking the node. If the
- * backend is damaged, the snapshot comes from memory and a repair replaces defragmentation. A snapshot includes every write acknowledged
- * before the request, even while the WAL is still being replayed after a restart.
+ * backend is damaged, the snapshot comes from memory and the backend is rewritten from memory (a repair) instead of being defragmented. A
+ * snapshot includes every write acknowledged before the request, even while the WAL is still being replayed after a restart.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +15,6 @@ import type { Index } from '../../storage/format/entry.ts';
 import type { Scrubber } from './scrubber.ts';
 import type { SelfRepair } from './self-repair.ts';
 
-/** Interval between checks of the applied index. */
 const pollIntervalMs = 20;
 
 interface MaintenanceDeps extends Pick<BootResources, 'storage' | 'repair'> {

@@ -1,4 +1,7 @@
-/** Schedules passes that verify the data directory, and limits their rate. `DiskRepair` does the reading. Invariant: S11. */
+/**
+ * Schedules passes that verify the data directory, and limits their rate. `DiskRepair` does the reading.
+ * Invariants (docs/internals/invariants.md): S11.
+ */
 import type { Logger } from '../../ops/log/logger.ts';
 
 const mebibyte = 1024 * 1024;

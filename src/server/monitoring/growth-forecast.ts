@@ -1,13 +1,13 @@
 /**
  * Forecasts when the quota will be full. Compaction makes the size fluctuate, so the growth rate is the difference between the minimum
- * sizes of the last two quarters of the history. The horizon is limited to a multiple of the observed time.
+ * sizes of the last two quarters of the recorded sizes (the history). A forecast reaches at most `horizonFactor` times as far ahead as the
+ * history reaches back.
  */
 
 const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
 const dayMs = 24 * hourMs;
 
-/** Number of time buckets to keep. */
 const bucketsMax = 48;
 /** When there are too many buckets, pairs are merged and the bucket length doubles, until it reaches `bucketMsMax`. */
 const bucketMsMin = minuteMs;
@@ -31,12 +31,11 @@ export class GrowthForecast {
   #bucketMs = bucketMsMin;
   #sizeBytes = 0;
   readonly #historyMsMin: number;
-  /** Threshold of the last warning. */
   #warnedThresholdMs = Number.POSITIVE_INFINITY;
 
   /**
-   * `retentionMs` is the minimum age at which history is compacted, or 0 if unknown. The size grows until the first compaction even under a
-   * steady load, so forecasts wait for several such periods.
+   * `retentionMs` is the minimum age at which revisions are compacted, or 0 if unknown. The size grows until the first compaction even
+   * under a steady load, so forecasts wait for several such periods.
    */
   constructor(retentionMs = 0) {
     this.#historyMsMin = Math.max(historyMsMin, 5 * retentionMs);

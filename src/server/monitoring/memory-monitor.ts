@@ -40,7 +40,7 @@ export class MemoryMonitor {
     return this.#availableBytes;
   }
 
-  /** Whether the state had reached its maximum size at the last check. More memory does not help then. */
+  /** Whether the state had nearly run out of its 32-bit addresses or key slots at the last check. More memory does not help then. */
   get isAtLimit(): boolean {
     return this.#isAtLimit;
   }

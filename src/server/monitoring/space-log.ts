@@ -1,6 +1,6 @@
 /**
  * Produces the log messages about lack of space: when writes are first rejected, when only the alarm remains, and when writes are accepted
- * again. The node decides which writes to reject.
+ * again. `SpaceMonitor` supplies a sample about once per second. The node decides which writes to reject.
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 

@@ -1,6 +1,6 @@
 /**
  * Measures free disk space and memory every second, after each backend write, and when the WAL runs out of space. Reports the results to
- * the log, the metrics and the node, which decides which writes to reject. Invariant: S5.
+ * the log, the metrics and the node, which decides which writes to reject. Invariants (docs/internals/invariants.md): S5.
  */
 
 import type { Node } from '../../node/node.ts';
@@ -23,7 +23,6 @@ export interface SpaceMonitorDeps {
   readonly clock?: () => number;
 }
 
-/** Values for the metrics. */
 export interface SpaceStats {
   readonly heapUsedBytes: number;
   readonly heapLimitBytes: number;
@@ -32,7 +31,6 @@ export interface SpaceStats {
 }
 
 export class SpaceMonitor {
-  /** Interval of regular measurements. */
   readonly intervalMs = 1_000;
   readonly #deps: SpaceMonitorDeps;
   readonly #memory: MemoryMonitor;

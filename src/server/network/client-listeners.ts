@@ -13,7 +13,6 @@ import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
 const clientFlag = 'listen-client-urls';
 
-/** A listener with its flag and URL. */
 export interface ConfiguredListener {
   readonly flag: string;
   readonly url: ListenUrl;

@@ -1,6 +1,6 @@
 /**
  * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
- * that watchers of the old cluster resynchronize. Invariants: K2, K6, D1, S8.
+ * that watchers of the old cluster resynchronize. Invariants (docs/internals/invariants.md): K2, K6, D1, S8.
  */
 
 import { Lessor } from '../../lessor/lessor.ts';

@@ -19,9 +19,7 @@ export interface RestoredLease {
   readonly withKeys: boolean;
 }
 
-/** Implemented by `MachineContents` and `EtcdState`. */
 export interface Contents {
-  /** The store's newest revision. */
   readonly revision: number;
   /** Ascending by id. */
   leases(): Iterable<RestoredLease>;

@@ -1,6 +1,6 @@
 /**
- * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0 (formats.md). The source is never
- * modified: booting repairs the WAL and the backend, so it is done on a copy.
+ * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0 (docs/internals/formats.md). The source
+ * is never modified: booting repairs the WAL and the backend, so it is done on a copy.
  */
 import { cp } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -27,7 +27,6 @@ import { RestoreError } from './error.ts';
 /** Bytes before each record: the lengths of its key and value. */
 const frameBytes = 8;
 
-/** The state, with the index and term of its last entry. */
 export interface MemberState {
   readonly machine: StateMachine;
   readonly index: number;

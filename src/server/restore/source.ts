@@ -27,7 +27,6 @@ export interface Source {
 export interface SourceOptions {
   /** Accepts an etcd database without a trailing hash. */
   readonly skipHashCheck: boolean;
-  /** Omits users and roles. */
   readonly withoutUsers: boolean;
   /** A directory on the target disk for a temporary copy of the source member. */
   readonly scratch: string;

@@ -55,7 +55,6 @@ const gates: readonly Gate[] = [
   { name: 'AllBeta', harmless: [false], text: 'name each gate separately' },
 ];
 
-/** The switches that became gates. */
 export const gateFlags: readonly MemberFlag[] = gates.flatMap(({ flag, harmless, text }) =>
   flag === undefined ? [] : unused('silent', text, flag, { kind: 'switch', harmless: harmless.map(String) }),
 );

@@ -128,7 +128,6 @@ const usedFlags: readonly MemberFlag[] = [
   used('log-outputs', 'default', 'Comma-separated log destinations: stderr, stdout or file paths'),
 ];
 
-/** All tables together. */
 export const memberFlags: readonly MemberFlag[] = [...usedFlags, ...gateFlags, ...unsupportedFlags, ...securityFlags];
 
 const byName = new Map(memberFlags.flatMap((flag) => namesAndAliases(flag).map((name) => [name, flag] as const)));
@@ -141,7 +140,6 @@ export function findFlag(name: string): MemberFlag | undefined {
 /** Includes aliases. */
 export const flagNames: readonly string[] = [...byName.keys()];
 
-/** The output of `--help`. */
 export function memberHelp(): string {
   const secure = securityFlags.filter(({ support }) => support === 'used');
   const lines = [...usedFlags, ...secure].map((flag) => {
