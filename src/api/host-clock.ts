@@ -1,6 +1,6 @@
 /**
- * Time and randomness for the services, behind an interface that tests replace. The node does not use it: each iteration of its loop is
- * passed the time.
+ * Time and randomness for the services, behind an interface that tests replace. The node (Raft and the state machine) does not use it: each
+ * iteration of its loop is passed the time.
  */
 
 export interface HostTimer {
@@ -20,7 +20,6 @@ export interface HostClock {
   random(): number;
 }
 
-/** The real clock. */
 export const hostClock: HostClock = {
   nowMs: () => performance.now(),
   busyMs: () => performance.eventLoopUtilization().active,

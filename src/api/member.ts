@@ -2,6 +2,7 @@
  * The interface between the API services and the rest of a member, comparable to etcd's EtcdServer. `LocalMember` (server/local-member.ts)
  * implements it on top of the node, which runs Raft and the state machine. The member knows no wire format; it decides whether an operation
  * needs the log, a quorum round (a majority confirms the leader, as in ReadIndex) or only local state.
+ * Invariants (docs/internals/invariants.md): D1, D6.
  *
  * A turn is one iteration of the node's loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */
@@ -130,7 +131,7 @@ export interface StateDigest {
   readonly revision: number;
 }
 
-/** A snapshot file (formats.md) for one reader. Always close it. */
+/** A snapshot file (docs/internals/formats.md) for one reader. Always close it. */
 export interface MemberSnapshot {
   /** Size without the hash at the end. */
   readonly totalBytes: number;
@@ -196,7 +197,8 @@ export interface Member {
   problems(): readonly Problem[];
   readonly state: MemberState;
   /**
-   * Diagnostics for Lease/Explain: recent revocations and incidents, the clients of each lease, and probes of clients whose leases expired.
+   * Diagnostics for Lease/Explain: recent revocations, leader changes and stalls; the clients of each lease; and the results of pinging
+   * clients whose leases expired.
    */
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers: LeaseCallers;

@@ -51,7 +51,7 @@ export function callbackUnary<Request>(
   };
 }
 
-/** Charges a response to the read scheduler's budget. For a `LargeResponse`, computes its length first. */
+/** Charges a response to the byte limit per event loop iteration (`ReadScheduler`). A `LargeResponse` is measured first. */
 export function accountResponse(response: UnaryResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
   if (!(response instanceof Uint8Array))
     return measureResponse(response, ctx.peer).then((sized) =>
@@ -96,8 +96,8 @@ export function writeFor<Type extends Result['type'], Response>(
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
   const onApplied = (outcome: Outcome): MaybePromise<Response> => {
     const written = unwrapOutcome(outcome, type);
-    // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. Large
-    // responses go through the scheduler.
+    // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. A large
+    // response only waits for `ReadScheduler`, which limits the bytes encoded per event loop iteration.
     return mayBeLarge(written.result) ? readScheduler.submit(ctx.peer, () => next(written, ctx)) : next(written, ctx);
   };
   member.proposeFor(new ChainedWaiter(waiter, onApplied), command, ctx);

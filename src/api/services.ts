@@ -4,8 +4,6 @@
  * A request passes through metrics (`instrument`), authentication (`guardAuth`), the client and leader guards, admission control
  * (`admitCalls`) and, for keys and leases, the state guard. Its handler then decodes it and calls the `Member`. For example, LeaseGrant in
  * `leaseService` proposes a command with `writeFor` and encodes the result once the command is applied.
- *
- * Ids such as V6 refer to docs/internals/invariants.md, and numbered decisions to docs/decisions/.
  */
 import type { Metrics } from '../ops/metrics/metrics.ts';
 import { Admission } from './admission/admission.ts';

@@ -1,4 +1,7 @@
-/** A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (decision 0050). */
+/**
+ * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (docs/decisions/0050).
+ * Every `sampleIntervalMs` a sample reports the heaviest clients to the metrics and resets all activity counters.
+ */
 import { lockWaitersMax, pendingRequestBytesMax, watchersMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import type { ClientMetrics } from '../../ops/metrics/clients.ts';

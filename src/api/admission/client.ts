@@ -4,7 +4,7 @@ import { Flow } from './fair-queue.ts';
 
 export type Resource = 'request_bytes' | 'watchers' | 'lock_waiters';
 
-/** Counters since the last sample. */
+/** Counters for the metric of the heaviest clients. `Admission` reads and resets them every few seconds. */
 interface Activity {
   requests: number;
   bytes: number;
@@ -29,7 +29,7 @@ export class Client {
   streams = 0;
   activity: Activity = { requests: 0, bytes: 0, costUs: 0, refused: 0 };
 
-  /** Clients of one `owner` get one share of each queue together. */
+  /** `owner` identifies the user, whose connections together get one share of each queue. It is undefined without authentication. */
   constructor(user: string, address: string, limits: Readonly<Record<Resource, SharedLimit>>, owner?: object) {
     this.user = user;
     this.address = address;

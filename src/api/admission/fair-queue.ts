@@ -1,14 +1,14 @@
 /**
- * Bounds the work in flight and shares it fairly (V6, decision 0050). Tasks beyond that bound (the window) wait in one FIFO queue per
+ * Bounds the work in flight and shares it fairly (docs/decisions/0050). Tasks beyond that bound (the window) wait in one FIFO queue per
  * connection, and the queues are served by deficit round robin. A connection with little in flight bypasses the window, so it never waits
- * for a heavy one.
+ * for a heavy one. Invariants (docs/internals/invariants.md): V3, V6.
  */
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
 import type { HostClock, HostTimer } from '../host-clock.ts';
 import { UnavailableError } from '../wire/errors.ts';
 import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
-/** Credit per user and round. */
+/** The credit that each `Flow.owner` gets per round. */
 const quantumUs = 500;
 /** Limits on work that bypasses the window. Active connections share the total, and each may always run one small task. */
 const bypassTotalUs = 1_000;
@@ -37,13 +37,13 @@ export interface FairQueueOptions {
 export class Flow implements Linked<Flow> {
   prevInQueue: Flow | undefined;
   nextInQueue: Flow | undefined;
-  /** Flows of one owner get one share together. */
+  /** Identifies the authenticated user, whose flows together get one share. Without a user, each flow has its own owner. */
   readonly owner: object;
   readonly waiting = new LinkedQueue<Ticket>();
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
-  /** A statistic that is reset at each sample. */
+  /** For the client metrics. `Admission` reads and resets it every few seconds. */
   longestWaitMs = 0;
 
   constructor(owner: object = {}) {
@@ -226,8 +226,8 @@ export class FairQueue {
   }
 
   /**
-   * Times out queued tasks when nothing succeeds (V3). Without a quorum, each windowful of tasks would otherwise have to start and time out
-   * before the next could.
+   * Times out queued tasks when nothing succeeds (V3). Without a quorum, the tasks in the window would otherwise have to time out before
+   * the next ones could even start.
    */
   #checkStall(): void {
     const { clock, stallTimeoutMs, isApplying } = this.#options;

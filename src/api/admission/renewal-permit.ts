@@ -24,7 +24,7 @@ export class RenewalPermit {
     return this.#finished > 0 ? 1 : Math.min(2 * this.#used, permitSizeMax);
   }
 
-  /** A permit expires with its first response, so that it is held for about one round trip. */
+  /** A permit covers no further renewals once one has finished, so that its ticket is held for about one round trip. */
   covers(count: number): boolean {
     return this.#used > 0 && this.#finished === 0 && this.#used + count <= this.#size;
   }

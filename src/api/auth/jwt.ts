@@ -34,7 +34,6 @@ interface VerifiedClaims {
   readonly toMs: number;
 }
 
-/** Capacity of the cache of verified tokens. */
 const verifiedMax = 10_000;
 const signInThread = promisify(sign);
 
@@ -47,7 +46,6 @@ export class Jwt {
   readonly #issued = new Map<string, Promise<string>>();
   #exp = 0;
   #lastSigning = Promise.resolve('');
-  /** The cluster's token key and its fingerprint. */
   #tokenKey: Uint8Array | undefined;
   #keyFingerprint = '';
 

@@ -34,7 +34,7 @@ export class Logins {
   readonly #tokens: Tokens;
   /** Addresses from which a login was attempted. */
   readonly #loginAddresses = new Set<string>();
-  /** Caches the address for the `host:port` of recent callers. A new substring for each RPC would have to be hashed each time. */
+  /** Maps `host:port` to the host for recent callers. Otherwise each RPC would create a substring, which set lookups must hash again. */
   readonly #addresses = new Map<string, string>();
   /** Undefined if this member issues simple tokens. */
   readonly #jwt: Jwt | undefined;
@@ -100,7 +100,7 @@ export class Logins {
     return () => this.#tokens.refresh(this.#member.state.users.settings, token);
   }
 
-  /** Encodes the token activity for this member's report to its peers. */
+  /** Encodes when each simple token was last used on a stream. Other members fetch it in `syncTokenActivity`. */
   tokenActivity(): Uint8Array {
     return this.#tokens.activity.encode();
   }
@@ -129,7 +129,6 @@ export class Logins {
     await this.#member.barrier(ctx);
   }
 
-  /** Checks the password and returns a token. */
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
     const address = clientHost(ctx);
     if (this.#loginAddresses.size < addressesMax) this.#loginAddresses.add(address);
@@ -152,7 +151,8 @@ export class Logins {
 
 /**
  * Clients log in without a deadline when they resume a watch, often during an election. jetcd abandons the watch if that login fails, and
- * clientv3 does if the error has one of etcd's exact texts. So this waits for a leader, and extends the text if none comes.
+ * clientv3 abandons it if the error text exactly matches one of etcd's. This therefore waits for a leader. If none is elected, it appends a
+ * suffix to the error text so that it does not match.
  */
 async function barrierThroughElection(member: Member, ctx: CallContext): Promise<void> {
   for (let attempt = 1; ; attempt++) {

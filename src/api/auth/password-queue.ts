@@ -15,7 +15,6 @@ const guessesMax = 8;
 const failedUsersMax = 32;
 const failingAddressesMax = 10_000;
 
-/** Where a password comes from. */
 export interface PasswordSource {
   readonly address: string;
   readonly user: string;

@@ -31,7 +31,6 @@ export class Passwords {
     this.#cost = cost;
   }
 
-  /** The bcrypt hash of a new password. */
   async hash(password: string, source: PasswordSource): Promise<Uint8Array> {
     if (!isValidPassword(password)) throw rpcError('badPassword');
     return Buffer.from(String(await this.#queue.run(source, () => this.#threads.run({ password, cost: this.#cost }))));

@@ -1,6 +1,6 @@
 /**
  * When simple tokens were last used on a stream, on any member. Members exchange this table so that a client can move its keep-alive stream
- * to another member without logging in again (decision 0048). It holds token ids, from which no token can be derived.
+ * to another member without logging in again (docs/decisions/0048). It holds token ids, from which no token can be derived.
  *
  *     encoded, for each token:   id, 12 bytes · time since the last use, ms u48
  */

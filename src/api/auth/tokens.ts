@@ -14,7 +14,6 @@ import { TokenActivity, tokenIdBytes } from './token-activity.ts';
 const idOffset = 12;
 const headerBytes = idOffset + tokenIdBytes;
 const nameOffset = headerBytes + 32;
-/** Capacity of the cache of verified tokens. */
 const verifiedMax = 10_000;
 
 interface VerifiedToken {
@@ -33,7 +32,7 @@ export class Tokens {
   readonly #nowMs: () => number;
   /** By token, least recently used first. */
   readonly #verified = new Map<string, VerifiedToken>();
-  /** The key that signed them. */
+  /** The key that signed the tokens in `#verified`. */
   #key: Uint8Array = emptyBytes;
 
   constructor(clusterId: bigint, ttlMs: number, nowMs: () => number = () => Date.now()) {

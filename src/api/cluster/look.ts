@@ -159,7 +159,7 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
 
 function longestPauseMs({ leaseHistory }: Member): number {
   const recent = leaseHistory.incidents.filter(({ atMs }) => leaseHistory.nowMs - atMs <= pauseWindowMs);
-  // When the process pauses, the lessor's clock still advances by `lessorClockStepMsMax`. The incident records only the remainder.
+  // When the process pauses, only `lessorClockStepMsMax` of the pause counts against leases. The incident records the remainder.
   const pauses = recent.map((incident) => (incident.type === 'stalled' ? incident.ms + lessorClockStepMsMax : 0));
   return Math.round(Math.max(0, ...pauses));
 }

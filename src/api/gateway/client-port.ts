@@ -66,7 +66,6 @@ export function createClientListener(options: ClientPortOptions): ClientListener
   });
 }
 
-/** The servers behind a client port's listener. */
 export function createProtocolServers(options: ClientPortOptions): ListenerOptions['servers'] {
   const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, admission } = options;
   const logins = options.logins ?? new Logins(member);
@@ -140,8 +139,8 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
 }
 
 /**
- * Partially received requests count against `SendBudget`. This scales its limits so that two maximum-size requests can arrive on one
- * connection concurrently.
+ * Partially received requests count against `SendBudget`, the limit on memory buffered for clients. This scales its limits so that two
+ * maximum-size requests can arrive on one connection concurrently.
  */
 function scaleBufferLimits(
   messageBytesMax: number,

@@ -27,7 +27,6 @@ export interface GatewayOptions {
   readonly logins: Logins;
   /** Enables the JSON gateway. */
   readonly api?: Omit<JsonApiOptions, 'onBug'>;
-  /** Whether to serve the web console. */
   readonly console?: boolean;
   readonly guard?: HttpAccessRules;
 }
@@ -36,7 +35,6 @@ interface Page {
   readonly status: number;
   readonly type: string;
   readonly body: string | Uint8Array;
-  /** Compression of the body. */
   readonly encoding?: 'gzip';
   /** Value of the `Allow` header. */
   readonly allow?: string;
@@ -48,7 +46,7 @@ const neverAborted = new AbortController().signal;
 const textType = 'text/plain; charset=utf-8';
 const jsonType = 'application/json';
 
-/** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and body budget. */
+/** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and limit on buffered request bodies. */
 export function createHttpHandler(options: GatewayOptions): HttpHandler {
   const { onBug, guard } = options;
   const api = options.api === undefined ? undefined : new JsonApi({ ...options.api, onBug });

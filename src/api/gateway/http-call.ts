@@ -139,7 +139,6 @@ export class HttpCall implements CallContext, Outgoing {
     this.#isMidMessage = false;
   }
 
-  /** Responds with an error. */
   reject(error: RpcError): void {
     if (this.#finished) return;
     const json = errorJson(error);

@@ -1,6 +1,6 @@
 /**
  * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares this path in `proto/`.
- * The body must arrive before the connection's deadline, which is suspended while the method runs.
+ * The body must arrive before the HTTP request timeout, which is suspended while the method runs.
  */
 
 import type { Socket } from 'node:net';
@@ -29,7 +29,6 @@ export interface JsonApiOptions {
   readonly onBug: (error: unknown) => void;
 }
 
-/** Result of looking up a path and method. */
 export type RouteMatch = Route | 'notFound' | 'notAllowed';
 
 /** RPCs that may wait indefinitely for a lock, and then block others by holding it. */
@@ -190,7 +189,6 @@ export class JsonApi {
     });
   }
 
-  /** Converts a JSON value to a protobuf message, or returns the error. */
   #toProtobuf(route: Route, next: NextValue, badJson: (reason: string) => RpcError): Uint8Array | RpcError {
     switch (next.type) {
       case 'bad':

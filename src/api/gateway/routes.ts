@@ -12,7 +12,6 @@ export interface Route {
   readonly response: JsonMessage;
 }
 
-/** All routes by path. */
 export function buildRoutes(table: ServiceTable): ReadonlyMap<string, Route> {
   const types = new JsonTypes();
   const routes = new Map<string, Route>();

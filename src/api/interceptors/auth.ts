@@ -1,7 +1,7 @@
 /**
  * Authenticates each RPC by its token or, without one, by its client certificate, and checks the method's `AccessLevel`. Key permissions
  * are checked where the keys are read or written. Errors have the form that etcd gives them for each service, because clients log in again
- * only when they recognize that form.
+ * only when they recognize that form. Invariants (docs/internals/invariants.md): A1.
  */
 import { assert } from '../../base/assert.ts';
 import type { AccessMetrics } from '../../ops/metrics/access.ts';
@@ -159,7 +159,6 @@ export function toAuthError(denial: Denial): AuthError {
   return denial === 'authOldRevision' ? 'badAuthToken' : denial;
 }
 
-/** Throws the error for a denied read or write. */
 export function throwIfDenied(denial: Denial | undefined): void {
   if (denial !== undefined) throw rpcError(toAuthError(denial));
 }

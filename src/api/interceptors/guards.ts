@@ -1,6 +1,7 @@
 /**
  * Guards that reject an RPC before it reaches its method, or end an open stream: for an unsupported client or a learner (`guardClients`), a
  * missing leader (`guardLeader`), and a state that must not be served (`guardState`). etcd's counterpart is v3rpc/interceptor.go.
+ * Invariants (docs/internals/invariants.md): D6, V13.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -186,7 +187,9 @@ function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
 }
 
-/** The error of a keep-alive stream on a member that is cut off. "No leader" would end the sessions of Go clients that require one. */
+/**
+ * The error of a keep-alive stream on a member that is cut off. "No leader" would end the keep-alives of Go clients that set `hasleader`.
+ */
 export function cutOffError(ctx: CallContext): RpcError {
   return rpcError(requiresLeader(ctx) ? 'timedOut' : 'noLeader');
 }
@@ -199,8 +202,9 @@ function requiresLeader(ctx: CallContext): boolean {
 const credentialCheckIntervalMs = 1_000;
 
 /**
- * Guards the services that access keys and leases. If this member's state has diverged (D6), RPCs fail with etcd's `corrupt cluster`, and
- * so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds with `no leader`.
+ * Guards the services that access keys and leases. If this member's state differs from that of the other members (D6), RPCs fail with
+ * etcd's `corrupt cluster`, and so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds
+ * with `no leader`.
  *
  * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
  * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.

@@ -38,7 +38,6 @@ const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
 ]);
 
 interface Meter extends RpcMeter {
-  /** Records an RPC that failed. */
   failed(error: RpcError, startedMs: number): void;
 }
 
@@ -53,7 +52,9 @@ export function instrument(table: ServiceTable, metrics: Metrics, onBug: (error:
   return counted;
 }
 
-/** Creates the metric series ahead of time, one method per step. Otherwise the first call of `instrument` creates them all at once. */
+/**
+ * Creates the metric series ahead of time, yielding after each method. Otherwise the first call of `instrument` creates them all at once.
+ */
 export function* registerRpcSeries(metrics: Metrics): Generator<undefined, void> {
   for (const [name, type] of declaredMethods()) {
     createMeter(name, type, metrics);
@@ -178,7 +179,7 @@ class CountedOutgoing implements Outgoing {
     this.#outgoing = outgoing;
     this.#meter = meter;
     meter.started(ctx.metadata.get(clientVersionKey));
-    // The call failed below the service, for example at its deadline.
+    // The transport may end the call before the service does, for example at its deadline.
     onCallEnd(ctx, (reason) => this.#recordEnd(reason instanceof RpcError ? reason : 'Canceled'));
   }
 

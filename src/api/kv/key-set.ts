@@ -23,7 +23,6 @@ export class KeySet {
     return this.#runs[0] ?? [];
   }
 
-  /** Number of ranges. */
   get size(): number {
     return this.#runs.reduce((sum, run) => sum + run.length, 0);
   }

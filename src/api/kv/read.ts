@@ -14,7 +14,7 @@ import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
 import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
 
-/** A read that takes more steps must be admitted as a large read. */
+/** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
 const smallReadStepsMax = 4;
 
 /** Resolves when the read may run. */

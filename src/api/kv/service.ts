@@ -1,6 +1,7 @@
 /**
  * etcd's KV service. Writes go through the Raft log. Reads, including read-only txns, wait for a read barrier and then read the applied
  * state (K4, K6). Serializable reads skip the barrier and return this member's state (K5).
+ * Invariants (docs/internals/invariants.md): K4, K5, K6.
  */
 
 import { extrasDataFormat } from '../../base/data-format.ts';
@@ -43,7 +44,7 @@ import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSim
 
 /**
  * The request of leasehold.v1.KV/Txn, which also grants leases; its txn is left encoded. `shortcut` means that the client only wants to
- * save a LeaseGrant round trip, and falls back to it if the request is rejected.
+ * save a LeaseGrant round trip, and calls LeaseGrant instead if the request is rejected.
  */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
@@ -183,7 +184,7 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
 
 /**
  * Whether a txn would create these leases exactly as `LeaseGrant` does: with the same TTLs, and without upgrading the data format. The
- * first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat` (decision 0037).
+ * first use of a feature that etcd lacks, such as these leases, upgrades it to `extrasDataFormat` (docs/decisions/0037).
  */
 function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLease[]): boolean {
   const isUpgraded = state.scalars.get('format') >= extrasDataFormat;

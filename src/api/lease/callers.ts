@@ -71,7 +71,6 @@ export class LeaseCallers {
     return this.#revokers[this.#revoked.indexOf(id)];
   }
 
-  /** Allocates the table on first use. */
   #allocate(): void {
     this.#idHighs = new Int32Array(renewalsMax);
     this.#idLows = new Int32Array(renewalsMax);

@@ -1,6 +1,6 @@
 /**
- * The two message formats of a keep-alive stream (L2, L3). etcd's LeaseKeepAlive has one lease per message and TTLs in whole seconds.
- * leasehold.v1.Lease/KeepAlive has many leases per message and TTLs in milliseconds.
+ * The two message formats of a keep-alive stream. etcd's LeaseKeepAlive has one lease per message and TTLs in whole seconds.
+ * leasehold.v1.Lease/KeepAlive has many leases per message and TTLs in milliseconds. Invariants (docs/internals/invariants.md): L2, L3.
  */
 
 import { leasesPerKeepAliveMax } from '../../base/limits.ts';

@@ -1,8 +1,9 @@
 /**
- * Serves a keep-alive stream in either `KeepAliveFormat` (L2, L3). `RenewalBatcher` passes the renewals of all streams to the node in
- * batches. A renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a
- * proposed expiry. It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration
- * of the node's loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
+ * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the node in batches. A
+ * renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a proposed expiry.
+ * It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration of the node's
+ * loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
+ * Invariants (docs/internals/invariants.md): L2, L3.
  */
 import { int64From } from '../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../base/limits.ts';
@@ -130,7 +131,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   #completedCount = 0;
   #unavailableReason: UnavailableReason | undefined;
   #previous: PreviousRenewal | undefined;
-  /** The renewal that waits in `RenewalDelay`. */
+  /** The renewal that `RenewalDelay` holds for a few milliseconds, to batch it with those of other streams. */
   #delayed: Renewal | undefined;
   #flushScheduled = false;
   #halfClosed = false;

@@ -86,7 +86,8 @@ export class LostLeases {
   }
 
   /**
-   * Returns up to `countMax` renewed leases whose probes have finished or timed out, and the number omitted. Each lease is reported once.
+   * Returns up to `countMax` expired leases that had been renewed at least once and whose probes have finished or timed out, and the number
+   * omitted. Each lease is reported once.
    */
   takeDiagnosed(countMax: number): { readonly leases: readonly LostLease[]; readonly omitted: number } {
     const nowMs = this.#clock.nowMs();

@@ -1,6 +1,6 @@
 /**
  * Delays periodic renewals briefly, so that those of many clients share one quorum round, in which a majority confirms the leader before it
- * responds (decision 0054). A renewal is delayed before the node sees it, which is equivalent to network latency.
+ * responds (docs/decisions/0054). A renewal is delayed before the node sees it, which is equivalent to network latency.
  */
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { HostClock } from '../host-clock.ts';
@@ -36,7 +36,7 @@ export class RenewalDelay {
     this.#clock = clock;
   }
 
-  /** Calls `submit` at once after a quiet period, and otherwise at the end of the current interval. */
+  /** Calls `submit` at once if nothing was submitted in the last `renewalDelayMs`, and otherwise when that time has passed. */
   add(submit: () => void): void {
     if (this.#delayed !== undefined) this.#delayed.push(submit);
     else this.#release([submit]);

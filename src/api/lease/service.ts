@@ -1,7 +1,7 @@
 /**
- * etcd's Lease service, and leasehold's own Grant. A grant is raised to the minimum TTL, given an id if it has none, and proposed to the
- * Raft log, as a revoke is. The response is sent once this member has applied the entry. Keep-alives and TTL queries go to the primary
- * lessor on the leader instead. TTLs are whole seconds in etcd's messages and milliseconds internally.
+ * etcd's Lease service, and leasehold's own Grant. Grants and revokes are proposed to the Raft log. A grant first gets an id if it has
+ * none, and at least the minimum TTL. The response is sent once this member has applied the entry. Keep-alives and TTL queries go to the
+ * primary lessor on the leader instead. TTLs are whole seconds in etcd's messages and milliseconds internally.
  */
 
 import type { ServiceMethods } from '../access-levels.ts';

@@ -1,6 +1,7 @@
 /**
- * etcd's Election service, built on `LockQueues`. The oldest key is the leader and holds the proclaimed value. A former leader cannot
- * change it (F5). Every error has code Unknown, as in etcd.
+ * etcd's Election service, built on `LockQueues`. "Leader" here means the client that won the election, not the Raft leader. Its key is the
+ * oldest and holds the proclaimed value, which a former leader cannot change (F5). Every error has code Unknown, as in etcd.
+ * Invariants (docs/internals/invariants.md): F5.
  */
 
 import { type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
@@ -43,7 +44,7 @@ export function electionService(member: Member, admission: Admission, queues: Lo
       (message, ctx, bytes) =>
         withUnknownCode(async () => {
           const { key, createRevision, ...leader } = parseLeaderKey(message.leader);
-          // etcd's server opens a session for a leader without a lease, and attaches the key to it.
+          // etcd's server grants a lease if the request names none, and attaches the key to it.
           const lease = leader.lease === NO_LEASE ? await queues.grant(ctx) : leader.lease;
           const revision = await proclaim(
             member,

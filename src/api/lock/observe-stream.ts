@@ -1,6 +1,7 @@
 /**
- * Serves Election.Observe, which reports an election's leaders in order (F5). They are read through a cursor only as fast as the client
- * consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
+ * Serves Election.Observe, which reports the successive winners of a client election in order (F5). They are read through a cursor only as
+ * fast as the client consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
+ * Invariants (docs/internals/invariants.md): F5, W12.
  */
 import { watchPullBytesMax, watchPullsPerTurnMax } from '../../base/limits.ts';
 import type { Range } from '../../state/commands/command.ts';

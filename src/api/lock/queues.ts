@@ -19,7 +19,7 @@ import type { CallContext } from '../wire/transport.ts';
 import { AcquireCall, type AcquireRequest, type Acquisition, type QueueHost } from './acquire-call.ts';
 import { LockKeyOrder } from './key-order.ts';
 
-/** TTL of a session that the server grants, as in etcd. It is never renewed. */
+/** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
 const sessionTtlSeconds = 60;
 
 const internalContext: RequestContext = {

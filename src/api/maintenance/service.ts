@@ -1,4 +1,7 @@
-/** etcd's Maintenance service: status, hashes, defragmentation, leadership transfer, alarms, snapshots and downgrade. */
+/**
+ * etcd's Maintenance service: status, hashes, defragmentation, leadership transfer, alarms, snapshots and downgrade.
+ * Invariants (docs/internals/invariants.md): D1.
+ */
 
 import { etcdClusterVersion, etcdVersion } from '../../ops/version.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
@@ -14,7 +17,7 @@ import { alarmMethod, alarmText } from './alarm.ts';
 import { downgradeMethod } from './downgrade.ts';
 import { snapshotMethod } from './snapshot.ts';
 
-/** Size of an empty store. etcd's is never 0, and its tools divide by it. */
+/** The minimum reported size. etcd never reports 0, and its tools divide by the size. */
 const emptyStoreBytes = 4_096;
 
 export function maintenanceService(member: Member, onBug: (error: unknown) => void): ServiceMethods {

@@ -1,9 +1,10 @@
 /**
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
  * from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per watcher and one bounded buffer (W12).
+ * Invariants (docs/internals/invariants.md): A1, W4, W6, W9, W12.
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
- * an undelivered event (W6), so a watcher that starts in the past is created with the revision before its start.
+ * an undelivered event (W6), so for a watcher that starts in the past, the `created` response carries the revision before its start.
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
@@ -55,7 +56,6 @@ class StreamWatchers {
   readonly compacted = new Set<bigint>();
   #nextId = 0n;
 
-  /** The number of ids in use. */
   get count(): number {
     return this.live.size + this.compacted.size;
   }
@@ -92,7 +92,8 @@ const noWatchId = -1;
 const flushBytesMin = 16 * 1024;
 
 /**
- * Scheduling costs: encoding `eventsPerPull` events counts as one extra pull, and a long scan or a large revision as `longPullCost` pulls.
+ * Scheduling costs: encoding `eventsPerPull` events counts as one extra pull, and a pull counts as `longPullCost` if it scans history
+ * without finding an event or catching up, or returns a revision too large to encode at once.
  */
 const [eventsPerPull, longPullCost] = [16, 32];
 

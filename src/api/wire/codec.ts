@@ -168,7 +168,6 @@ export function fieldNames(typeName: string): readonly string[] {
   return Object.keys(lookupType(typeName).fields);
 }
 
-/** Returns the names of a method's request and response types. */
 export function methodTypes(fullName: string): { readonly request: string; readonly response: string } {
   const { request, response } = lookupMethod(fullName);
   return { request, response };

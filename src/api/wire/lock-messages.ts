@@ -33,7 +33,6 @@ export interface LeaderResponse extends BaseResponse {
   readonly kv: KeyValueMessage | null;
 }
 
-/** Codecs of messages, by name. */
 export const lockWire = {
   LockRequest: wireType<LockRequest>('v3lockpb.LockRequest'),
   LockResponse: wireType<LockResponse>('v3lockpb.LockResponse'),

@@ -14,7 +14,7 @@ interface Oneofs {
   target: 'targetUnion';
 }
 
-/** The oneof's name holds the name of the field that was sent last. */
+/** Adds a property, named after the oneof, that holds the name of the field that is set. */
 type OneofCase<T> = { readonly [Field in keyof T & keyof Oneofs as Oneofs[Field]]: keyof T | undefined };
 
 /** A type of the client library as the server reads it: 64-bit fields are `Int`, and unset messages are null. */
@@ -88,7 +88,6 @@ function etcd<Name extends keyof Messages>(name: Name): WireType<Message<Name>> 
   return wireType(`etcdserverpb.${name}`);
 }
 
-/** Codecs of messages, by name. */
 export const wire = {
   RangeRequest: etcd('RangeRequest'),
   RangeResponse: etcd('RangeResponse'),

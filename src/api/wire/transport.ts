@@ -28,7 +28,6 @@ interface CallConnection {
   addBacklog?(bytes: number): void;
 }
 
-/** The context of one RPC. */
 export interface CallContext {
   /** The client's address, `host:port`. */
   readonly peer: string;
@@ -44,7 +43,7 @@ export interface CallContext {
   /** Optional alternatives to `signal`, which costs as much to create as a short RPC. Use them through `hasCallEnded` and `onCallEnd`. */
   readonly hasEnded?: boolean;
   onEnd?(listener: (reason: unknown) => void): void;
-  /** Milliseconds allowed by the caller when the call was admitted; undefined without a deadline. */
+  /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
   /** The place of a write or large read in admission control (`FairQueue`), which the method may release early. */
   ticket?: { release(succeeded: boolean): void };
@@ -113,7 +112,6 @@ export type Method =
 /** Methods by full name, e.g. `/etcdserverpb.Lease/LeaseGrant`. All others are Unimplemented. */
 export type ServiceTable = Readonly<Record<string, Method>>;
 
-/** Calls a unary handler and returns its response as a promise. */
 export function callUnary(call: Unary, request: Uint8Array, ctx: CallContext): Promise<UnaryResponse> {
   return toPromise((reply) => call(request, ctx, reply));
 }

@@ -34,7 +34,6 @@ export type CreateRejection =
   | WatchRejection
   | { readonly type: 'tooMany' }
   | { readonly type: 'duplicateId' | 'negativeStart' }
-  /** The caller lacks permission. */
   | { readonly type: 'denied'; readonly reason: string };
 
 /** The `cancel_reason`; undefined for `compacted`, where the watcher is created and then canceled. */

@@ -52,8 +52,8 @@ export interface CallConnection {
   /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
   addPartialBytes(bytes: number): void;
   /**
-   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after a redirect, because a client that returns so
-   * soon probably has no other endpoint.
+   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after such a refusal, because a client that
+   * returns so soon probably has no other endpoint.
    */
   mayRedirect(): boolean;
   /** Adjusts the number of request bytes that wait for the member to admit them (`Admission`). `bytes` may be negative. */

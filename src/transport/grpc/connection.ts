@@ -35,7 +35,6 @@ export interface GrpcHost {
   readonly streamLimit: SharedLimit;
   /** Calls `send` at the end of this event loop iteration. A connection requests this at most once until then. */
   scheduleSend(connection: GrpcConnection): void;
-  /** Records that a socket has received bytes. */
   recordRead(bytes: number, nowMs: number): void;
   /** Whether connections that deliver large chunks should wait for the next event loop iteration. */
   readonly isReadBudgetSpent: boolean;
@@ -91,7 +90,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     );
   }
 
-  /** Starts reading. */
   listen(): void {
     const onData = (chunk: Buffer): void => {
       this.nowMs = performance.now();
@@ -226,7 +224,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       return;
     }
     this.#pinned = writer.detach() - socket.writableLength;
-    // The result is ignored, because the output itself was already admitted.
+    // The result is ignored, because the output itself was already charged to the send budget.
     this.accepted.tryReserve(this.#pinned);
   }
 

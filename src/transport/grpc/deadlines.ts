@@ -40,7 +40,6 @@ export class Deadlines {
     this.#count--;
   }
 
-  /** Stops the timer. */
   close(): void {
     clearInterval(this.#timer);
     this.#timer = undefined;

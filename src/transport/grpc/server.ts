@@ -1,6 +1,6 @@
 /**
- * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2 implementation (decision
- * 0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
+ * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2 implementation
+ * (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
  */
 
 import { RpcError } from '../../api/wire/errors.ts';
@@ -30,13 +30,12 @@ export interface GrpcServerOptions extends CallOptions {
   /** The stream limit across all connections. */
   readonly streamsMax?: number;
   readonly onStreamRefused?: (host: string) => void;
-  /** The keepalive interval and timeout. */
   readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
   /** How long a connection may stay open without an RPC. */
   readonly idleMs?: number;
 }
 
-/** Keepalive and idle checks per shortest timeout. */
+/** How many times connections are checked within the shortest of the ping interval, the ping timeout and the idle timeout. */
 const sweepsPerPeriod = 10;
 const sweepMsMin = 5;
 
@@ -92,7 +91,6 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     for (const connection of this.#connections) connection.shutdown();
   }
 
-  /** Destroys all connections. */
   close(): void {
     clearInterval(this.#sweeper);
     this.deadlines.close();

@@ -1,12 +1,12 @@
 /**
  * grpc-go estimates the bandwidth-delay product (BDP) with a PING that it sends on receiving data, unless one is outstanding. For small
- * responses this doubles the packets and wake-ups. So the acknowledgement is deferred until enough data has been sent for the estimate
- * to matter (decision 0055). grpc-go has no timeout for this PING, and checks liveness with another one.
+ * responses this doubles the packets and wake-ups. So the acknowledgement is deferred until enough data has been sent for the estimate to
+ * matter (docs/decisions/0055). grpc-go has no timeout for this PING, and checks liveness with another one.
  */
 import type { ControlFrames } from './control-frames.ts';
 
 const bdpPayload = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
-/** A quarter of the initial flow-control window. grpc-go enlarges a window only after a sample of two thirds of it. */
+/** A quarter of the initial flow-control window. grpc-go enlarges a window only if two thirds of it arrive during one PING. */
 const sampleBytesMin = 16 * 1024;
 
 export class BdpPings {

@@ -56,7 +56,6 @@ export class Connection implements FrameSink, StreamsHost {
     host.scheduleSend();
   }
 
-  /** Open streams. */
   get streamCount(): number {
     return this.#streams.count;
   }

@@ -48,7 +48,6 @@ export class FrameWriter {
     return this.#bytes.subarray(0, this.length);
   }
 
-  /** Starts again in the same buffer. */
   clear(): void {
     this.length = 0;
   }
@@ -98,7 +97,6 @@ export class FrameWriter {
     this.length += count;
   }
 
-  /** Copies the first `count` bytes of a view. */
   copyView(source: DataView, count: number): void {
     this.length = copyWords(source, 0, count, this.#view, this.length);
   }

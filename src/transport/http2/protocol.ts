@@ -42,7 +42,6 @@ export const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 export const frameHeaderBytes = 9;
 /** The default SETTINGS_MAX_FRAME_SIZE. The server neither accepts nor sends larger payloads. */
 export const framePayloadBytesMax = 16_384;
-/** The default flow-control window. */
 export const windowBytesDefault = 65_535;
 /** The largest window, and the largest stream id. */
 export const int31Max = 2 ** 31 - 1;

@@ -207,7 +207,7 @@ export class Stream {
     return this.unsentBytes > 0 ? this.sendWindow > 0 : this.ending && !this.localEnded;
   }
 
-  /** Writes at most one quantum of frames. */
+  /** Writes at most `framesPerQuantum` DATA frames. */
   write(out: FrameWriter, encoder: HpackEncoder): StopReason {
     const reason = this.#http === undefined ? this.#writeGrpc(out, encoder) : this.#writeHttp(out, encoder, this.#http);
     if (this.bufferedBytes <= this.#drainThreshold) {
@@ -310,7 +310,6 @@ export class Stream {
     this.#owner.addBuffered(-released);
   }
 
-  /** Removes the first message. */
   #shift(): void {
     this.#written = 0;
     if (--this.unsentMessages === 0 || this.#backlog === undefined) {

@@ -217,7 +217,6 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /** Resets an open stream. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, true);
     this.#sendReset(stream.id, code);

@@ -1,10 +1,10 @@
 /**
  * Accepts connections on the peer port. It performs the accepting side of the handshake, limits unauthenticated connections, and reads one
  * message connection per member. A new connection replaces the old one, whose remaining bytes are discarded. A message with the wrong
- * sender or recipient closes its connection. Invariants: S6.
+ * sender or recipient closes its connection. Invariants (docs/internals/invariants.md): S6, S9.
  *
  * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
- * bootstrap probe, `look` a status request, `refusal` a rejection, and `marks` the peer secrets.
+ * bootstrap probe, `look` a status request, `refusal` a rejection, and `marks` the secrets with which members authenticate each other.
  */
 import { createServer, type ListenOptions, type Server } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -37,7 +37,7 @@ export interface AcceptorEvents {
   getHosts(member: MemberId): readonly string[] | undefined;
   /** The hello that the member sent on our outgoing connection, if that is open. */
   getRemoteHello(member: MemberId): Hello | undefined;
-  /** See `PeersOptions` for these two. */
+  /** The encoded member list for a joining member, and this member's encoded status (see `PeersOptions`). */
   membersForJoiner(): Promise<Uint8Array | undefined>;
   report(): Promise<Uint8Array>;
   onDiskDamage(member: MemberId): void;
@@ -90,7 +90,6 @@ export class Acceptor {
     );
   }
 
-  /** Open connections. */
   get connections(): number {
     return this.#channels.size;
   }
@@ -259,7 +258,7 @@ export class Acceptor {
     channel.finish('answered', this.#dialer.timings.closeMs);
   }
 
-  /** Responds to `requestJoin`. */
+  /** Sends the cluster id and member list to a newly added member (`requestJoin`). */
   async #serveJoin(channel: Channel): Promise<void> {
     const members = await this.#events.membersForJoiner();
     if (members === undefined) {

@@ -12,7 +12,6 @@ import type { PeerTimings } from './timings.ts';
 import { Reassembler } from './wire/fragments.ts';
 import { type Frame, type FrameBytes, FrameParser, type FrameType, FrameWriter } from './wire/frame.ts';
 
-/** Bytes in and out of one channel. */
 export interface ChannelBytes {
   received: number;
   sent: number;
@@ -83,7 +82,6 @@ export class Channel {
     return this.#closeReason;
   }
 
-  /** Time since the last activity. */
   get idleMs(): number {
     return performance.now() - this.#lastActivityMs;
   }
@@ -138,7 +136,6 @@ export class Channel {
     this.#onDrain = callback;
   }
 
-  /** Sends one frame. */
   write(type: FrameType, fill: Parameters<FrameWriter['frame']>[1]): void {
     const frame = this.#writer.frame(type, fill);
     assert(frame !== undefined, `channel: ${type} fits a frame`);

@@ -1,8 +1,10 @@
 /**
  * Dials a member and performs the dialing side of the handshake; `Acceptor` is the other side. If the handshake fails at one URL, the next
  * is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
+ * Invariants (docs/internals/invariants.md): S6.
  *
- * On the wire, `ask` is a bootstrap probe, `refusal` a rejection, and `marks` the peer secrets.
+ * On the wire, `ask` is a bootstrap probe (a member without data asks whether it has run before), `refusal` a rejection, and `marks` the
+ * secrets with which members authenticate each other.
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../storage/format/entry.ts';
@@ -51,8 +53,8 @@ export interface Dialer extends DialOptions {
 
 /**
  * A rejection at one of a member's URLs. `by` is the rejecting side. `isAuthenticated` means that it provably came from the dialed member
- * during the handshake, and only such a rejection can stop this member. A later one need not count, because a lasting cause recurs in the
- * next handshake.
+ * during the handshake, and only such a rejection can stop this member. A rejection after the handshake is never authenticated; if its
+ * cause persists, the next handshake reports it again.
  */
 export interface DialRejection {
   readonly url: string;

@@ -1,6 +1,7 @@
 /**
  * The outgoing message connection to one member, which reconnects whenever it breaks. The peer's own link carries the other direction.
- * Messages are delivered at most once, in order within each `Outbox` lane. Any message may be lost, which Raft tolerates.
+ * Messages are delivered at most once, and in order except that urgent ones may overtake (see `Outbox`). Any message may be lost, which
+ * Raft tolerates.
  *
  * While disconnected, up to `peerConnectingBytesMax` of messages wait for the next attempt. They are dropped if it fails, because stale
  * messages are of no use to a returning peer.
@@ -91,7 +92,6 @@ export class Link {
     return this.#channel === undefined ? 0 : performance.now() - this.#connectedAtMs;
   }
 
-  /** The connected member's hello. */
   get remoteHello(): Hello | undefined {
     return this.#remoteHello;
   }

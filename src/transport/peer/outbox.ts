@@ -11,7 +11,6 @@ import { Fragmenter } from './wire/fragments.ts';
 import { type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
 import { estimateMessageBytes, writePeerMessage } from './wire/message-codec.ts';
 
-/** The result of queueing a message. */
 export type EnqueueResult = 'queued' | 'queueFull' | 'tooLarge';
 
 /** One or more complete frames that are dequeued together. */
@@ -96,12 +95,10 @@ export class Outbox {
   #bytes = 0;
   #messages = 0;
 
-  /** Queued bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Queued messages. */
   get messages(): number {
     return this.#messages;
   }

@@ -1,10 +1,10 @@
 /**
  * The peer transport, the counterpart of etcd's rafthttp. It manages the list of peers, an outgoing `Link` to each, the `Acceptor` for
  * incoming connections, and snapshot streams. Call `listen`, then `probe` if the data directory is empty, then `start`, and finally
- * `close`.
+ * `close`. Invariants (docs/internals/invariants.md): S6.
  *
  * A boot is one start of a member, identified by a counter and a random boot token. Members remember each other's boots to detect a stale
- * or emptied data directory. IDs such as S6 refer to docs/internals/invariants.md.
+ * or emptied data directory.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -32,7 +32,7 @@ import { fetchPeerStatus } from './status.ts';
 import { defaultTimings, type PeerTimings } from './timings.ts';
 
 export interface PeerEvents {
-  /** Called synchronously on arrival, in order per sender; only elections and heartbeats may overtake. */
+  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox`). */
   onMessage(message: PeerMessage): void;
   /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
   onLinkLost(member: MemberId): void;

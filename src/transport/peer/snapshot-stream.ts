@@ -1,7 +1,7 @@
 /**
  * Sends and receives snapshots on a dedicated connection: a header, chunks, an end frame, and the receiver's confirmation that the snapshot
- * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded.
- * Invariants: R11 (all or nothing).
+ * is verified and installed. Backpressure keeps a snapshot from filling memory or delaying heartbeats. An interrupted stream is discarded,
+ * so a snapshot is installed completely or not at all. Invariants (docs/internals/invariants.md): R11.
  *
  * A snapshot consists of the backend's records. A pack (`RecordPack`) holds many key versions in one buffer. Error texts on the wire call a
  * snapshot an "image".
@@ -47,7 +47,6 @@ export interface SnapshotReceiver {
   abort(): void | Promise<void>;
 }
 
-/** The result of a stream for its sender. */
 export interface SnapshotSendResult {
   readonly ok: boolean;
   /** Reason for the log. */

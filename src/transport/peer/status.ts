@@ -53,7 +53,6 @@ async function requestStatus(
   return frame?.type === 'report' ? Uint8Array.from(frame.body) : undefined;
 }
 
-/** Responds to a status request. */
 export async function sendStatus(channel: Channel, status: Promise<Uint8Array>, { timings }: Dialer): Promise<void> {
   const content = await status;
   channel.write('report', (writer) => writer.raw(content));

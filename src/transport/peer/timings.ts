@@ -12,7 +12,7 @@ export interface PeerTimings {
   readonly pingMs: number;
   /** A connection without any traffic for this long is dead. */
   readonly idleTimeoutMs: number;
-  /** Delays between attempts: doubling, jittered by half. */
+  /** Delays between attempts: they double each time, and are randomly reduced by up to half. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   /** Minimum interval between log lines about the same rejection. */

@@ -1,11 +1,13 @@
 /**
  * Records that a turn (one iteration of the node loop, which runs Raft and applies entries) was slow. Sockets and timers each have their
- * own time budget, and these would add up, so bulk work is kept to a minimum until the node has run again.
+ * own time budget, and these would add up, so bulk work, such as large socket reads and writes, is kept to a minimum until the node has run
+ * again.
  */
 import { stepsMsMax } from '../../base/steps.ts';
 
 /**
- * A large command is applied in steps, for `stepsMsMax` per turn. This is longer, so that such a command alone does not throttle bulk work.
+ * A large command is applied in steps, for `stepsMsMax` per turn. The threshold is higher, so that such a command alone does not throttle
+ * bulk work.
  */
 export const longTurnMsMin = 2 * stepsMsMax;
 
@@ -13,8 +15,8 @@ export const longTurnMsMin = 2 * stepsMsMax;
 let longTurnCount = 0;
 
 /**
- * Call this in the event loop's check phase, after work that began at `startMs` (`performance.now()`). It applies until the next check
- * phase.
+ * Call this in the event loop's check phase, after work that began at `startMs` (`performance.now()`). If the work was slow, `isLongTurn`
+ * is true until the next check phase.
  */
 export function recordWork(startMs: number): void {
   if (performance.now() - startMs < longTurnMsMin) return;

@@ -7,7 +7,9 @@ import type { Socket } from 'node:net';
 /** Limits on the handshakes started in one event loop iteration: their number and their total time. */
 const batchSizeMax = 8;
 const batchMsMax = 2;
-/** Concurrent handshakes per address. The clients' replies may arrive together, and cost as much again. */
+/**
+ * Concurrent handshakes per address. The clients' replies may arrive together, and processing one costs as much as starting a handshake.
+ */
 const perAddressMax = 16;
 
 interface PendingHandshake {

@@ -33,7 +33,7 @@ interface OwnCertificate extends Identity {
   readonly context: SecureContext;
 }
 
-/** See `fileLoader`. `strict`: a certificate that no other member can accept is an error instead of a warning. */
+/** Returns a function that reloads changed files. If `strict`, a certificate that no member can accept is an error, not a warning. */
 export function materialLoader(settings: TlsSettings, strict: boolean): () => Promise<TlsMaterial> {
   const { prefix, certFile } = settings;
   const paths = {

@@ -20,7 +20,6 @@ export interface JsonField {
   readonly oneof: readonly string[] | undefined;
   readonly enumNumbers: ReadonlyMap<string, number>;
   readonly enumNames: ReadonlyMap<number, string>;
-  /** Type of the message it holds. */
   readonly message: () => JsonMessage;
 }
 

@@ -71,7 +71,7 @@ function opPieces(header: Uint8Array, result: RangeResult | PutResult | DeleteRa
   }
 }
 
-/** Inner headers follow the same rules as in `txnResponse`. */
+/** As in etcd, inner headers carry the previous revision until the txn's first write, and `revision` from then on. */
 function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): Steps<readonly Piece[]> {
   const pauses = new PauseCounter(responsesPerStep);
   let innerHeader = encodeRevisionHeader(hasWrites(result) ? revision - 1 : revision);

@@ -76,7 +76,7 @@ export function encodeTxnResponse(header: Uint8Array, result: TxnResult, revisio
   return bytes;
 }
 
-/** The fast path for a txn result that satisfies `isPlainPut`. */
+/** The fast path for a txn whose only result is a put without a previous value. */
 function encodeSinglePutTxn(header: Uint8Array, succeeded: boolean, revision: number): Uint8Array {
   const headerSize = numberFieldSize(revision);
   const putSize = lengthFieldSize(headerSize);

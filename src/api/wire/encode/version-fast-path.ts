@@ -13,7 +13,7 @@ import {
 } from '../../../state/mvcc/memory/block.ts';
 import { bytesType, halvesSize, putHalves, varintType } from './fields.ts';
 
-/** The bits of a version's third word that rule out the fast path: some flags, and the high part of the revision. */
+/** The bits of a version's third word that rule out the fast path: the flags of uncommon layouts, and the high part of the revision. */
 const SLOW_PATH_MASK = ((FLAG.wide | FLAG.largeValue | FLAG.deletion) << 24) | 0xff_ffff;
 const TAG = {
   key: (1 << 3) | bytesType,
@@ -116,7 +116,7 @@ export function smallFieldSize(value: number): number {
   return 2 + (((31 - Math.clz32(value)) * 37) >>> 8);
 }
 
-/** Writes a tag and such a varint, and returns the end offset. */
+/** Writes a tag and a varint from 1 to 2^31 - 1, and returns the end offset. */
 function putSmallField(bytes: Uint8Array, start: number, tag: number, value: number): number {
   let offset = start + 1;
   let rest = value;

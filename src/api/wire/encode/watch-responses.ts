@@ -1,7 +1,7 @@
 /**
  * A hand-written encoder for watch responses with events. Each event is encoded once and shared by all its watchers, in a bounded cache
  * (W12). The pending responses of a stream are written together. A property test compares the output with protobufjs, which also encodes
- * the responses without events.
+ * the responses without events. Invariants (docs/internals/invariants.md): W12.
  */
 import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
 import { runToCompletion } from '../../../base/steps.ts';
@@ -21,7 +21,6 @@ export class EncodedEvents {
   readonly events: readonly EventView[];
   /** One for each event. */
   readonly pieces: readonly Uint8Array[];
-  /** Size of all events. */
   readonly bytes: number;
   /** All events in one piece, once a second watcher gets them. */
   joined: Uint8Array | undefined;

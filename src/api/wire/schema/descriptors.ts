@@ -12,7 +12,6 @@ export interface Descriptors {
   readonly files: ReadonlyMap<string, FileDescriptor>;
   /** Path of the file that declares a symbol, by the symbol's full name without a leading dot. */
   readonly symbols: ReadonlyMap<string, string>;
-  /** Full names of the message types. */
   readonly messages: ReadonlySet<string>;
 }
 

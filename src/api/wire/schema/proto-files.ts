@@ -19,7 +19,6 @@ export interface ProtoMethod {
   readonly paths: readonly string[];
 }
 
-/** Contents of the files. */
 export interface Protos {
   /** All types, in protobufjs's format. */
   readonly types: protobuf.INamespace;

@@ -129,7 +129,6 @@ export class ClientListener {
     this.#sweeper.unref();
   }
 
-  /** Open connections. */
   get count(): number {
     return this.#connections.size;
   }

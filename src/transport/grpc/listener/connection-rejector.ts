@@ -9,7 +9,7 @@ import { detectProtocol } from './detect-protocol.ts';
 /** Rejected sockets may use this fraction of the connection capacity, in addition to it. */
 const lingeringShare = 1 / 16;
 const lingeringMax = 100;
-/** gRPC clients reconnect without backoff once they receive the server's preface, so it is delayed. */
+/** gRPC clients reconnect without backoff once they receive the server's preface, so the preface and the GOAWAY are delayed. */
 const goAwayAfterMs = 1_000;
 const lingerMsMax = 2_000;
 

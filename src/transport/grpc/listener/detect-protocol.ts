@@ -32,8 +32,8 @@ export function detectProtocol(socket: Socket, onDetected: (protocol: DetectedPr
 }
 
 /**
- * Protocol of the first bytes; undefined if there are too few. HTTP/2 needs the whole preface and a SETTINGS frame, which must arrive
- * before the deadline of a first request.
+ * Protocol of the first bytes; undefined if there are too few. HTTP/2 needs the whole preface and the header of a SETTINGS frame. The
+ * caller closes a connection that does not send them in time.
  */
 function classify(bytes: Buffer): DetectedProtocol | undefined {
   if (bytes[0] === tlsHandshake) return 'tls';

@@ -1,5 +1,5 @@
 /**
- * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (decision 0017).
+ * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (docs/decisions/0017).
  *
  * `Http1Server` and `GrpcServer` implement `ProtocolServer`. The send budget (`SendBudget`) limits the memory that is buffered for clients.
  */
@@ -13,8 +13,8 @@ export interface AcceptedConnection {
    */
   readonly socket: Socket;
   /**
-   * Moves the deadline to `ms` from now. Pass Infinity if the server detects dead clients itself. The initial deadline is that for the
-   * first request.
+   * Makes the connection time out `ms` from now. Pass Infinity if the server detects dead clients itself. Until the first call, the
+   * deadline is `firstRequestMsMax` after the connection was accepted.
    */
   setTimeout(ms: number): void;
   /** Sets a callback that runs once at the deadline. Without one, the connection is destroyed. */

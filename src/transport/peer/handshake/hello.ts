@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster and its boot, and states the
- * purpose of the connection and the sender's capabilities. `validate.ts` checks the values.
+ * Encodes and decodes the hello, the first frame in each direction. It identifies the sender, its cluster and its boot (one start of a
+ * member), and states the purpose of the connection and the sender's capabilities. `validate.ts` checks the values.
  *
  *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
  *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
@@ -24,7 +24,7 @@ export const newestPeerProtocol = 2;
 /** Starts a hello. Browsers and etcd already differ in the first byte. */
 export const helloMagic = Buffer.from('LHpeer\r\n', 'latin1');
 
-/** Longer texts are neither sent nor accepted: both must fit into the first frame. */
+/** Longer texts are neither sent nor accepted, because the hello must fit into the first frame. */
 const urlBytesMax = 512;
 const releaseBytesMax = 64;
 const proofBytesMax = 64;
@@ -63,7 +63,6 @@ export const release01: PeerInfo = {
   listNumber: 1,
 };
 
-/** The first frame of each side. */
 export interface Hello extends PeerInfo {
   readonly protocol: PeerProtocol;
   readonly clusterId: bigint;
@@ -83,7 +82,6 @@ export interface Hello extends PeerInfo {
   readonly challenge?: bigint | undefined;
   /** The acceptor's response to the challenge, if it has a secret. */
   readonly proof?: string | undefined;
-  /** It serves status requests. */
   readonly servesStatus?: boolean | undefined;
   /** It reads the frame `snapshotPack`, which carries many key versions in one buffer. */
   readonly acceptsPacks?: boolean | undefined;

@@ -1,7 +1,7 @@
 /**
  * Authenticates members to each other, even without TLS. Each data directory has its own secret and stores those of the other members, in
- * the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends the secrets that it knows. Invariant:
- * S9.
+ * the file MARKS. The acceptor proves its secret with an HMAC in its hello, and the dialer then sends the secrets that it knows.
+ * Invariants (docs/internals/invariants.md): S9.
  *
  * The first secret presented for a listed member is trusted as that member's own. Members of release 0.1 have none.
  *
@@ -66,8 +66,8 @@ export function checkProof(
 /**
  * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its address is trusted. After
  * that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has lost its data). The secrets were lost with that
- * data, so the claim cannot be verified, and ignoring it could let this member vote twice. It stops a member only on its first boot
- * (`isFatal`).
+ * data, so the claim cannot be verified, and ignoring it could let this member vote twice. That rejection stops a member only on its first
+ * boot (`isFatal`).
  */
 export function isAuthenticRejection(
   dialerHello: Hello,

@@ -1,6 +1,6 @@
 /**
- * Validates the other side's hello before anything else is read, and decides which rejections are fatal. Invariants: S6 (detects data
- * directories that are stale, emptied or from another cluster).
+ * Validates the other side's hello before anything else is read, and decides which rejections are fatal. It detects data directories that
+ * are stale, emptied or from another cluster. Invariants (docs/internals/invariants.md): S6.
  *
  * A boot is one start of a member, identified by a counter and a random boot token. The counter is stored in the data directory, so an old
  * copy repeats a number that peers have already seen.
@@ -22,7 +22,7 @@ export interface ConnectedBoot {
 export interface HandshakeContext {
   readonly clusterId: bigint;
   readonly self: MemberId;
-  /** How often this member has started. It is 0 while the member has no data, and serves only bootstrap probes. */
+  /** How often this member has started. It is 0 while the member has no data, and only exchanges bootstrap probes (`ask`). */
   readonly boot: number;
   /** The random token of this boot. */
   readonly token: bigint;
@@ -32,7 +32,6 @@ export interface HandshakeContext {
   readonly dataFormat: number;
   /** The values to send in a hello. */
   readonly info: PeerInfo;
-  /** Whether the member belongs to the cluster. */
   isMember(member: MemberId): boolean;
   /** The highest boot seen of the member; 0 if none. */
   highestBoot(member: MemberId): number;
@@ -63,7 +62,6 @@ export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | 
   return checkBoot(hello, local);
 }
 
-/** Validates the acceptor's hello. */
 export function checkAcceptor(hello: Hello, localHello: Hello, local: HandshakeContext): Rejection | undefined {
   const mismatch = checkIdentity(hello, local);
   if (mismatch !== undefined) return mismatch;
@@ -115,8 +113,8 @@ export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: Hand
 export const replaceMemberAdvice = 'or remove this member and add a new one (docs/OPERATING.md#changing-members)';
 
 /**
- * Rejects a boot below the highest seen, the same boot with another token, and any descendant of such a boot. In each case the member last
- * ran from a different data directory (S6).
+ * Rejects a boot below the highest seen, the same boot with another token, and a higher boot whose `earlierTokens` contradict the token
+ * recorded for the highest seen. In each case the member last ran from a different data directory (S6).
  */
 function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined {
   const { member, boot, token } = hello;

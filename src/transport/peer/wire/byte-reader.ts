@@ -23,7 +23,6 @@ export class ByteReader {
     return this.#ok;
   }
 
-  /** Unread bytes. */
   get remaining(): number {
     return this.#bytes.byteLength - this.#offset;
   }

@@ -1,5 +1,6 @@
 /**
- * Writes and parses the checksummed frames of the peer protocol. Invariants: S2 (a damaged byte is never accepted), S3.
+ * Writes and parses the checksummed frames of the peer protocol. A damaged frame is never accepted.
+ * Invariants (docs/internals/invariants.md): S2, S3.
  *
  * `crc32 u32le · length u32le · type u8 · body`
  *

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the frames of a snapshot stream: header, chunks of records, packs of versions, and end. Decoders return undefined for
- * malformed input. The snapshot's own checksums and state hash verify the records (R11).
+ * malformed input. The snapshot's own checksums and state hash verify the records (R11). Invariants (docs/internals/invariants.md): R11.
  *
  * A pack (`RecordPack`) holds many key versions in one buffer.
  */
@@ -31,7 +31,6 @@ export function writeSnapshotHeader(writer: ByteWriter, header: SnapshotHeader):
   for (const learner of header.meta.configuration.learners) writer.u64(learner);
 }
 
-/** Undefined if the bytes are malformed. */
 export function readSnapshotHeader(body: Buffer): SnapshotHeader | undefined {
   const reader = new ByteReader(body);
   const from = reader.u64();
@@ -82,7 +81,6 @@ export function writeSnapshotEnd(writer: ByteWriter, end: SnapshotEnd): void {
   writer.varint(end.records);
 }
 
-/** Undefined if the bytes are malformed. */
 export function readSnapshotEnd(body: Buffer): SnapshotEnd | undefined {
   const reader = new ByteReader(body);
   const records = reader.varint();
