@@ -16,7 +16,6 @@ export interface ParsedArgv {
   readonly type: 'parsed';
   readonly flags: ReadonlyMap<string, string>;
   readonly args: readonly string[];
-  /** Number of `args` after `--`. */
   readonly argsAfterDashes: number;
 }
 
@@ -85,7 +84,6 @@ export function nearestName(input: string, names: readonly string[]): string | u
   return best;
 }
 
-/** Returns the Levenshtein distance. */
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {

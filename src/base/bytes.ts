@@ -6,14 +6,12 @@
 /** Convert with `byteString` and `toBytes`. */
 export type ByteString = string;
 
-/** Copies bytes into a `ByteString`. */
 export function byteString(bytes: Uint8Array): ByteString {
   const buffer: Buffer & { latin1Slice?(): string } = asBuffer(bytes);
   // `toString` calls this undocumented method, but takes twice as long because it checks its arguments.
   return buffer.latin1Slice?.() ?? buffer.toString('latin1');
 }
 
-/** Copies a `ByteString` into a byte array. */
 export function toBytes(text: ByteString): Uint8Array {
   return Buffer.from(text, 'latin1');
 }

@@ -4,7 +4,6 @@
  * support the format rejects the directory without modifying it.
  */
 
-/** This program's release. */
 export const release = '0.3.0';
 
 /** A data format: what it adds, and the first release that reads and writes it. */
@@ -39,19 +38,19 @@ export const usersDataFormat = 3;
 
 /**
  * Required for the "extras" that etcd lacks: delete causes, leases granted by txns, and freezes (suspensions of lease expiry). The state
- * records when they were enabled (decision 0037).
+ * records when they were enabled (docs/decisions/0037).
  */
 export const extrasDataFormat = 4;
 
 /**
  * Required for a backend with version files, which store key versions outside LevelDB (see `VersionFiles`). It affects only the local disk
- * (decision 0041).
+ * (docs/decisions/0041).
  */
 export const versionFilesDataFormat = 5;
 
 /**
  * Required for the `bump` command, which skips to a higher revision, and for a restored backend that awaits one. Only recovered clusters
- * use it (decision 0053).
+ * use it (docs/decisions/0053).
  */
 export const bumpDataFormat = 6;
 
@@ -63,12 +62,12 @@ export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;
 }
 
-/** Returns the format that peers must support if the local directory has `format`. */
+/** Returns the format that peers must support if the local directory has `format`. Version files do not affect peers. */
 export function sharedDataFormat(format: number): number {
   return format === versionFilesDataFormat ? extrasDataFormat : format;
 }
 
-/** The first byte of a commands entry. It is determined by the newest feature that the entry uses. */
+/** The first byte of a log entry that holds commands. It is determined by the newest feature that the entry uses. */
 export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;
 
 /** Returns the data format required to store a commands entry with this first byte. */
@@ -78,7 +77,6 @@ export function dataFormatOfEntry(entryFormat: number | undefined): number {
   return entryFormat === entryFormats.withUsers ? usersDataFormat : oldestDataFormat;
 }
 
-/** Lowest and highest format this program reads. */
 export const oldestDataFormat = 1;
 export const newestDataFormat = 6;
 

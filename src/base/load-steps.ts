@@ -3,7 +3,6 @@
  * units. One unit is the cost of loading one small record.
  */
 
-/** Items per step, and items per work unit. */
 export const itemsPerStep = 1_024;
 export const itemsPerWorkUnit = 32;
 /** Sequentially copying or testing this many numbers costs as much as one item. */

@@ -42,7 +42,6 @@ export class Prng {
     return Math.floor(this.unit() * limit);
   }
 
-  /** True with probability `p`. */
   chance(p: number): boolean {
     return this.unit() < p;
   }
@@ -61,7 +60,6 @@ export class Prng {
     return (BigInt(this.uint32()) << 32n) | BigInt(this.uint32());
   }
 
-  /** Derives a new stream from the current state and `label`. */
   fork(label: string): Prng {
     return new Prng(this.uint64(), label);
   }

@@ -1,8 +1,8 @@
 /**
  * A limit that all clients share, such as the number of watchers. Near the limit it rejects the heaviest clients and keeps the remaining
- * capacity for light ones. It never revokes what a client has acquired (V6, decision 0050).
+ * capacity for light ones. It never revokes what a client has acquired (docs/decisions/0050).
  *
- * Each connection has an account, and accounts are grouped by user or address.
+ * Each connection has an account, and accounts are grouped by user or address. Invariants (docs/internals/invariants.md): V6.
  */
 
 /** Below this fraction of the capacity, all clients are admitted. */
@@ -21,7 +21,7 @@ interface Group {
 export class Account {
   readonly #limit: SharedLimit;
   readonly groupName: string;
-  /** Maintained by the limit. */
+  /** Only `SharedLimit` may change this. */
   used = 0;
 
   constructor(limit: SharedLimit, groupName: string) {

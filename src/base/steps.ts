@@ -2,15 +2,13 @@
  * Cooperative scheduling for long computations. They are written as generators (`Steps`) that yield about once per millisecond, so that the
  * caller can do other work between steps. Short computations never yield. The caller decides when to resume.
  *
- * A turn is one iteration of the node loop, and may run several steps.
+ * A turn is one iteration of the member's main loop (`node/node.ts`), and may run several steps.
  */
 
 import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';
 
-/** Keys read per step, and comparisons per step of a sort. */
 export const keysPerStep = 256;
 const comparesPerStep = 2_048;
-/** Changes applied per step, and apply steps per turn. */
 export const changesPerStep = 48;
 export const applyStepsPerTurnMax = 8;
 /** The first steps after startup are smaller, because V8 has not yet compiled their code. */

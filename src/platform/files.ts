@@ -90,8 +90,8 @@ export function removePath(path: string): Promise<void> {
 
 /**
  * Whether a LevelDB error message blames the environment (permissions, space, limits) rather than the stored data. Windows translates its
- * messages, so they cannot be matched reliably. There, every I/O error except a recognized missing file counts as one, because intact data
- * must never be treated as corrupt.
+ * messages, so they cannot be matched reliably. There, every I/O error except a recognized missing file is attributed to the environment,
+ * because intact data must never be treated as corrupt.
  */
 export function isEnvironmentError(message: string): boolean {
   if (isWindows) return message.startsWith('IO error') && !/cannot find|not found/i.test(message);

@@ -7,7 +7,7 @@ export interface ProcessInfo {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
-  /** The session ID. `ps` on macOS does not report it, so the process group is used instead. */
+  /** The Unix session ID. `ps` on macOS does not report it, so the process group is used instead. */
   readonly session: number;
   /** Start time in an unspecified unit. It distinguishes processes that had the same PID. */
   readonly started: number;

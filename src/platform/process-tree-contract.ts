@@ -6,7 +6,7 @@ export interface TreeId {
   readonly name: string;
   /** The process that starts the command. It is not part of the tree. */
   readonly owner: number;
-  /** The leader of the session that was created for the command, if any. It is part of the tree. */
+  /** The PID of the process that leads the Unix session (`setsid`) created for the command, if any. It is part of the tree. */
   readonly leader?: number | undefined;
   /** The command's PID; undefined until it has started. */
   readonly root?: number | undefined;
@@ -16,7 +16,7 @@ export interface TreeId {
 
 export interface TreeMember {
   readonly pid: number;
-  /** Whether it has left the command's session. */
+  /** Whether it has left the command's Unix session. */
   readonly isDaemon: boolean;
 }
 

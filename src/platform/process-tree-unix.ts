@@ -1,7 +1,7 @@
 /**
  * A process tree on Unix. A process group is not enough: a command on a terminal must stay in its caller's group, and programs such as
- * `timeout` and `setsid` leave theirs. A process belongs to the tree if its parent does, if a member created its session, if its
- * environment contains the tree's name, or if an earlier scan found it.
+ * `timeout` and `setsid` leave theirs. A process is a member of the tree if its parent is, if a member created its Unix session, if its
+ * environment contains the tree's random name, or if an earlier scan found it.
  */
 import { type ProcessInfo, readProcessTable } from './process-table.ts';
 import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './process-tree-contract.ts';
@@ -82,7 +82,7 @@ export class UnixProcessTree implements ProcessTree {
     const known = this.#members.get(pid);
     if (known !== undefined && (known.started ?? started) === started) return true;
     if (this.#sessions.has(session)) return true;
-    // Reading an environment is slow, and a process that is older than the owner cannot have inherited the name.
+    // Reading an environment is slow, and a process older than the one that started the command cannot have inherited the name.
     return started >= (this.#owner?.started ?? 0) && environment().includes(this.#id.name);
   }
 }

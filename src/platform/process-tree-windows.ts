@@ -10,12 +10,12 @@ import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './pro
 /** `started` is in milliseconds since 1970. */
 type Row = Pick<ProcessInfo, 'pid' | 'parent' | 'started'>;
 
-/** The system clock that stamps processes advances in ticks. */
+/** The resolution of process start times, which can be this much too early. */
 const clockTickMs = 20;
 
 export class WindowsProcessTree implements ProcessTree {
   readonly #readTable: () => readonly Row[];
-  /** The start time of each known member, by PID. */
+  /** The start time of each known member (process of the tree), by PID. */
   #members = new Map<number, number>();
   /** The command's PID, until it exits. Its start time is only a lower bound. */
   #root: number | undefined;

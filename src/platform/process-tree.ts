@@ -6,7 +6,6 @@ import { WindowsProcessTree } from './process-tree-windows.ts';
 
 const isWindows = process.platform === 'win32';
 
-/** The signals that ask a process to stop. */
 export const stopSignals: readonly NodeJS.Signals[] = [
   'SIGINT',
   'SIGTERM',
@@ -22,7 +21,7 @@ export function treeEnvironment(name: string, env: NodeJS.ProcessEnv): NodeJS.Pr
   return isWindows ? env : { ...env, [treeVariable]: `${env[treeVariable] ?? ''} ${name}`.trim() };
 }
 
-/** Whether to run the command in a new session. That makes descendants easier to find, but it has no controlling terminal. */
+/** Whether to run the command in a new Unix session. Its descendants are then easier to find, but it loses the terminal. */
 export function needsSession(): boolean {
   return !isWindows && !hasControllingTerminal();
 }

@@ -1,7 +1,7 @@
 /**
  * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
- * every member rejects the same commands at apply time. An alarm stays active until it is disarmed, even if its cause is gone. Invariants:
- * S5, D1.
+ * every member rejects the same commands at apply time. An alarm stays active until it is disarmed, even if its cause is gone.
+ * Invariants (docs/internals/invariants.md): S5, D1.
  */
 import { unreachable } from '../base/assert.ts';
 import { alarmsMax } from '../base/limits.ts';
@@ -29,12 +29,10 @@ export class Alarms {
     return this.#raised;
   }
 
-  /** Whether any member has raised an alarm of this kind. */
   has(kind: AlarmKind): boolean {
     return this.#raised.some((alarm) => alarm.kind === kind);
   }
 
-  /** Whether this member has raised an alarm of this kind. */
   hasForMember(member: MemberId, kind: AlarmKind): boolean {
     return this.#raised.some((alarm) => alarm.member === member && alarm.kind === kind);
   }
@@ -49,7 +47,6 @@ export class Alarms {
     return { type: 'done', touched: 1 };
   }
 
-  /** Disarms the alarms of members that are not in `memberIds`. */
   retain(memberIds: ReadonlySet<MemberId>): void {
     const remaining = this.#raised.filter(({ member }) => memberIds.has(member));
     if (remaining.length < this.#raised.length) this.#set(remaining);
@@ -72,7 +69,6 @@ export class Alarms {
     return this.#hasRecord ? [alarmsRecord(this.#raised)] : [];
   }
 
-  /** Restores the alarms from the backend. */
   restore(raised: readonly RaisedAlarm[]): void {
     this.#raised = raised;
     this.#hasRecord = true;
@@ -87,7 +83,6 @@ export class Alarms {
   }
 }
 
-/** The order of the record: by member, then by kind. */
 function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
   if (a.member !== b.member) return a.member < b.member ? -1 : 1;
   return a.kind === b.kind ? 0 : a.kind === 'noSpace' ? -1 : 1;

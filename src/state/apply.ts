@@ -1,7 +1,7 @@
 /**
  * Dispatches each command to the part of the state that applies it, and defines error precedence: permissions, then alarms, then the
  * command's own checks. Commands that may touch many keys return `Steps`, a generator that the caller can pause. `commands/command.ts`
- * describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`.
+ * describes the commands that etcd lacks, such as `sweep`, `bump` and `freeze`. Invariants (docs/internals/invariants.md): A2.
  */
 
 import { unreachable } from '../base/assert.ts';
@@ -45,7 +45,6 @@ export interface StateParts {
   readonly openReads: ReadonlySet<OpenRead<unknown>>;
 }
 
-/** Executes the commands of an entry, in order. */
 export function* applyCommands(
   parts: StateParts,
   commands: readonly OriginatedCommand[],

@@ -24,7 +24,6 @@ export class MemberAttributes {
     this.records.putRecord(memberRecord(record));
   }
 
-  /** Drops the attributes of all members that are not in `memberIds`. */
   retain(memberIds: ReadonlySet<MemberId>): void {
     for (const record of this.list()) {
       if (memberIds.has(record.id)) continue;
@@ -42,7 +41,6 @@ export class MemberAttributes {
     return this.list().map(memberRecord);
   }
 
-  /** Restores a record from the backend. */
   restore(record: MemberRecord): void {
     this.#byId.set(record.id, record);
     this.records.addToSum(memberRecord(record));

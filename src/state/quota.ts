@@ -1,4 +1,7 @@
-/** Quota accounting (S5): the size of stored data, and an estimate of how much a command adds (etcd: etcdserver/quota.go). */
+/**
+ * Quota accounting: the size of stored data, and an estimate of how much a command adds (etcd: etcdserver/quota.go).
+ * Invariants (docs/internals/invariants.md): S5.
+ */
 import { unreachable } from '../base/assert.ts';
 import { PauseCounter, type Steps } from '../base/steps.ts';
 import { authGrowthBytes } from './auth/change.ts';
@@ -12,14 +15,12 @@ export const versionQuotaBytes = 64;
  * apply time, so members with different values would diverge.
  */
 export const chargedVersionBytes = 256;
-/** Quota bytes of a lease. */
 export const leaseQuotaBytes = 64;
 
 /** Txns of at least this size are encoded and measured in steps (see `base/steps.ts`), whether local or forwarded. */
 export const largeTxnBytes = 16 * 1024;
 const opsPerStep = 256;
 
-/** Whether the command may add anything. */
 export function mayGrowState(command: Command): boolean {
   if (command.type !== 'txn') return growthBytes(command) > 0;
   const adds = (op: TxnOp): boolean => op.type === 'put' || (op.type === 'txn' && mayGrowState(op));

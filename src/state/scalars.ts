@@ -1,7 +1,7 @@
 /**
  * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest (state
- * hash) as in older releases (D1). Those releases never see such a record, because the commands that create one require a newer data
- * format.
+ * hash) as in older releases. Those releases never see such a record, because the commands that create one require a newer data format.
+ * Invariants (docs/internals/invariants.md): D1.
  */
 
 import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
@@ -33,7 +33,6 @@ export class Scalars {
   /** Pending backend writes. */
   readonly records = new WriteQueue();
 
-  /** 0 if it was never set. */
   get(name: keyof typeof ids): number {
     return this.#values.get(ids[name]) ?? 0;
   }
@@ -61,7 +60,6 @@ export class Scalars {
     return Array.from(this.#values, ([id, value]) => scalarRecord(id, value));
   }
 
-  /** Restores a record from the backend. */
   restore({ id, value }: { readonly id: number; readonly value: number }): void {
     this.#values.set(id, value);
     this.records.addToSum(scalarRecord(id, value));

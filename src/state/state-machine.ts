@@ -11,7 +11,7 @@
  *
  * Long operations are generators (`Steps`), so that a large txn or range does not block heartbeats.
  *
- * Invariants: L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5. Such ids refer to docs/internals/invariants.md.
+ * Invariants (docs/internals/invariants.md): L2, L5, L6, L8, L10, L13, K2, K6, D1, D3, S2, S5.
  */
 
 import { assert } from '../base/assert.ts';
@@ -126,7 +126,6 @@ export class StateMachine {
     return this.#configuration;
   }
 
-  /** Number of live keys. */
   get keyCount(): number {
     return this.#kv.index.liveCount;
   }
@@ -172,7 +171,6 @@ export class StateMachine {
   /** Reads a single key without copying it. */
   readonly findKey = (range: Range) => findKey(this.#kv, range);
 
-  /** Executes a read-only txn on the current state. */
   readTxn(txn: Txn): TxnResult | Rejection {
     return runToCompletion(this.#readTxnInSteps(txn));
   }
@@ -191,7 +189,6 @@ export class StateMachine {
     return executeReadOnlyTxn(this.#kv, txn);
   }
 
-  /** Returns the length of a key's value, or 0 if the key does not exist. */
   readonly valueBytes = (key: Uint8Array): number => this.#kv.valueBytes(key);
 
   set changesPerStep(count: number) {
@@ -278,12 +275,10 @@ export class StateMachine {
   /** Runs one step of filling the key hash table after loading (see `KeyLookup`). Returns whether more steps are needed. */
   readonly hashMoreKeys = (): boolean => this.#kv.index.hashMore(this.#kv.keysPerStep);
 
-  /** See `KvStore.restore`. */
   readonly restoreKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restore(loaded, sum);
 
   // ── apply ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Runs `applyInSteps` to completion. */
   apply(entry: Entry, observer?: LeaseObserver, commands?: readonly OriginatedCommand[]): readonly AppliedCommand[] {
     return runToCompletion(this.applyInSteps(entry, observer, commands));
   }

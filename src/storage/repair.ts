@@ -1,7 +1,8 @@
 /**
- * Finds damage in an open data directory and repairs it from memory (decision 0052). Small files are replaced one by one. Any damage to log
- * or backend is repaired by writing the next generation (a new directory with both), which takes effect with the rename of IDENTITY; until
- * then the old one stays in use. `server/maintenance/self-repair.ts` decides when this happens. Invariants: S7, S10, S11.
+ * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). Small files are replaced one by one. Any damage
+ * to log or backend is repaired by writing the next generation (a new directory with both), which takes effect with the rename of IDENTITY;
+ * until then the old one stays in use. `server/maintenance/self-repair.ts` decides when this happens.
+ * Invariants (docs/internals/invariants.md): S7, S10, S11.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { walSegmentBytes } from '../base/limits.ts';
@@ -86,7 +87,7 @@ export class DiskRepair {
     this.#storage.smallFileDamage = undefined;
     if (this.#storage.current.damage === undefined) return;
     const machine = this.#state();
-    // The quota size of a state is at least its size on disk.
+    // `sizeBytes`, the size counted against the quota, is an upper bound on the size on disk.
     await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
     const release = await this.#storage.stage.reserve();
     if (release === undefined) throw new Error('a snapshot is arriving, which will replace the damaged files');

@@ -1,6 +1,7 @@
 /**
  * The durable state of a member. Requests are served from memory; storage exists so that the member can rebuild that memory after a
- * restart, and so that it keeps its promises to Raft. IDs such as S1 refer to docs/internals/invariants.md.
+ * restart, and so that it keeps its promises to Raft.
+ * Invariants (docs/internals/invariants.md): D3, D5, R10, R11, R13, S1, S2, S4, S7, S10.
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
@@ -148,7 +149,7 @@ export class MemberStorage {
     );
   }
 
-  /** See `Ownership.assertOwned`. */
+  /** Rejects if another process has taken over the data directory. */
   assertOwned(): Promise<void> {
     return this.#ownership.assertOwned();
   }
@@ -158,7 +159,6 @@ export class MemberStorage {
     return this.#identity;
   }
 
-  /** Returns the identity of the next generation. */
   #nextIdentity(): Identity {
     return { ...this.#identity, clusterId: this.#clusterId, generation: this.#identity.generation + 1 };
   }
@@ -297,7 +297,7 @@ export class MemberStorage {
     return openSnapshot(this.#current.backend);
   }
 
-  /** See `DiskBackend.compact`. Rejects if a table is damaged. */
+  /** Reclaims disk space, like etcd's defragmentation. Returns false if that was not completed. Rejects if a table is damaged. */
   async compactBackend(): Promise<boolean> {
     const { backend } = this.#current;
     await checkReadable(backend, readFile);

@@ -223,7 +223,6 @@ export class IdTable {
   }
 }
 
-/** Inserts a slot by linear probing. */
 function insertCell(cells: Int32Array, hash: number, slot: number): void {
   const mask = cells.length - 1;
   let at = hash & mask;

@@ -36,7 +36,6 @@ export class LinkedQueue<T extends Linked<T>> {
     this.#last = item;
   }
 
-  /** Removes and returns the first item. */
   take(): T | undefined {
     const first = this.#first;
     if (first !== undefined) this.remove(first);

@@ -113,7 +113,6 @@ export class NumberQueue {
     return this.#lastSlice.slice;
   }
 
-  /** Drops the numbers before `index`. */
   dropBelow(index: number): void {
     this.#start = Math.max(this.#start, Math.min(index, this.#end));
     const unused = Math.floor((this.#start - this.#origin) / CHUNK_LENGTH);

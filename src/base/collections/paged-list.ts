@@ -14,7 +14,6 @@ export interface GrowingList<T> extends Sequence<T> {
   push(item: T): void;
   /** Replaces an existing item, or appends one if `index` equals the length. */
   put(index: number, item: T): void;
-  /** Drops the items from `length` on. */
   truncate(length: number): void;
 }
 

@@ -2,7 +2,6 @@
 export class RecentIds {
   readonly #max: number;
   #ids = new BigInt64Array(0);
-  /** Ids added so far. */
   count = 0;
 
   constructor(max: number) {

@@ -4,6 +4,7 @@
  * avoids long rehashing pauses.
  *
  * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable`, which implements `KeyMatcher`.
+ * Invariants (docs/internals/invariants.md): S5.
  */
 import { assert } from '../assert.ts';
 import { hashKey } from '../binary/key-hash.ts';
@@ -76,7 +77,6 @@ export class SlotHashTable {
     if (segment.size * 4 > segment.cells.length * 3) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
   }
 
-  /** Adds the first `count` slots. */
   addAll(slots: Int32Array, hashes: Int32Array, count: number): void {
     for (let i = 0; i < count; i++) this.#prefetch(hashes[i] as number);
     for (let i = 0; i < count; i++) this.add(slots[i] as number, hashes[i] as number);

@@ -2,7 +2,6 @@
 import type { ByteString } from '../bytes.ts';
 import type { Int32ArrayPool } from './int32-array-pool.ts';
 
-/** Capacity of a leaf. */
 export const LEAF_MAX = 256;
 /** Beyond this distance from the last insertion, binary search reads fewer keys than exponential search. */
 const nearMax = 16;
@@ -79,7 +78,6 @@ export class Leaf {
     this.size++;
   }
 
-  /** Appends the slots in [from, to). */
   append(from: number, to: number): void {
     const { size } = this;
     if (size === 0) this.#first = from;

@@ -8,7 +8,6 @@ import type { ByteString } from '../bytes.ts';
 import { Int32ArrayPool } from './int32-array-pool.ts';
 import { LEAF_MAX, Leaf, lowerBound, type SlotKeys, searchLeaf } from './slot-tree-leaf.ts';
 
-/** Maximum number of children of a branch. */
 const BRANCH_MAX = 64;
 /** A smaller node is merged with a sibling if both fit into one. */
 const LEAF_MIN = 64;
@@ -64,7 +63,6 @@ export class SlotTree {
     this.#grow(this.#insert(this.#root, key, slot));
   }
 
-  /** Adds a new root if the old one has split. */
   #grow(split: Split | undefined): void {
     if (split === undefined) return;
     const root = new Branch();

@@ -78,7 +78,6 @@ export class TimingWheel {
     this.#link(slot, DUE, DUE_HEAD, this.#next.get(DUE_HEAD));
   }
 
-  /** Forgets the slot and its due time. */
   remove(slot: number): void {
     this.#unlink(slot);
     if (this.#dueMs.get(slot) !== 0) this.#dueMs.set(slot, 0);

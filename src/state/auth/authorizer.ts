@@ -1,6 +1,7 @@
 /**
  * Checks a caller's permissions. Both branches of a txn are checked, including nested txns. Commands are checked at apply time, so all
- * members agree, and reads are checked when they execute. The `check` methods return undefined if access is allowed. Invariants: A1, A2.
+ * members agree, and reads are checked when they execute. The `check` methods return undefined if access is allowed.
+ * Invariants (docs/internals/invariants.md): A1, A2.
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString } from '../../base/bytes.ts';
@@ -18,7 +19,6 @@ import { type AuthStore, root } from './store.ts';
 const cachedLeasesMax = 10_000;
 const cachedLeaseKeysMin = 64;
 
-/** A range of keys in a request. */
 type RequestRange = Pick<Range, 'key' | 'rangeEnd'>;
 
 export class Authorizer {
@@ -32,7 +32,6 @@ export class Authorizer {
     this.#lessor = lessor;
   }
 
-  /** Whether authentication is enabled. */
   get enabled(): boolean {
     return this.#users.enabled;
   }
@@ -70,7 +69,6 @@ export class Authorizer {
     return this.#check(caller, (user) => runToCompletion(this.#allowsOp(user, txn, new PauseCounter(keysPerStep))));
   }
 
-  /** Checks that the caller has the root role. */
   checkRoot(caller: Caller | undefined): Denial | undefined {
     return this.#check(caller, () => false);
   }
@@ -90,7 +88,6 @@ export class Authorizer {
       : 'permissionDenied';
   }
 
-  /** Checks read access to all the given keys. */
   *checkKeys(caller: Caller | undefined, keys: Iterable<Keyed>): Steps<Denial | undefined> {
     const user = this.resolveUser(caller);
     if (typeof user === 'string') return user;

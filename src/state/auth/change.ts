@@ -42,7 +42,6 @@ export interface AuthChange {
   readonly access: Access;
 }
 
-/** Builds a change, with defaults for the omitted fields. */
 export function authChange(action: AuthAction, fields: Partial<Omit<AuthChange, 'type' | 'action'>> = {}): AuthChange {
   const defaults = {
     user: '',

@@ -25,7 +25,7 @@ import { isValidPermissionRange, permittedRanges, type Ranges } from './ranges.t
 /** The name of the superuser and of its role. The role can be granted without being created. */
 export const root = 'root';
 
-/** `roleBytesMax` is in quota bytes. It is needed because a role is stored as one record. */
+/** `roleBytesMax` limits `roleQuotaBytes`. It is needed because a role is stored as one record. */
 export const authLimits = {
   usersMax: 100_000,
   rolesMax: 10_000,
@@ -55,12 +55,11 @@ export class AuthStore {
     return this.#settings;
   }
 
-  /** Whether authentication is enabled. */
   get enabled(): boolean {
     return this.#settings.enabled;
   }
 
-  /** Quota bytes. */
+  /** The bytes that users and roles count against the storage quota. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
@@ -133,7 +132,6 @@ export class AuthStore {
     return [...settings, ...[...this.#users.values()].map(userRecord), ...[...this.#roles.values()].map(roleRecord)];
   }
 
-  /** Restores a record from the backend. */
   restore(record: AuthRecord): void {
     if ('settings' in record) {
       this.#settings = record.settings;
@@ -247,7 +245,6 @@ export class AuthStore {
     }
   }
 
-  /** Increments the auth revision and returns it. */
   #nextRevision(): number {
     const revision = this.#settings.revision + 1;
     this.#putSettings({ ...this.#settings, revision });

@@ -1,6 +1,6 @@
 /**
  * The commands of the state machine. Applying them depends on no clock or configuration: the proposer enforces its own settings (minimum
- * TTL, limits, quota) and puts the resulting values into the command.
+ * TTL, limits, quota) and puts the resulting values into the command. Invariants (docs/internals/invariants.md): L6, L8, L13.
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 import type { MemberChange } from '../../storage/format/member-change.ts';
@@ -113,12 +113,12 @@ export interface Growth {
   readonly rewrittenBytes: number;
 }
 /**
- * Expires leases, as decided by the primary (the leader's lessor). Leases whose stamp has changed are skipped (L8). Each lease's keys are
- * deleted in their own revision.
+ * Expires leases, as decided by the Raft leader. Leases whose stamp has changed are skipped (L8). Each lease's keys are deleted in their
+ * own revision.
  */
 export interface Expire {
   readonly type: 'expire';
-  /** The term of the decision; must equal the entry's term (L13). */
+  /** The Raft term in which the leader found the leases expired. The command is rejected in an entry of any other term (L13). */
   readonly term: number;
   readonly leases: readonly StampedLease[];
 }
@@ -147,7 +147,6 @@ export interface Publish {
 
 /** etcd's AlarmType: a member is out of space, or its data differs from the other members'. */
 export type AlarmKind = 'noSpace' | 'corrupt';
-/** Raises a member's alarm, or disarms it. */
 export interface Alarm {
   readonly type: 'alarm';
   readonly action: 'activate' | 'deactivate';
@@ -170,21 +169,21 @@ export interface Sweep {
   readonly sub: number;
 }
 
-/** Changes the membership. The leader converts it to a configuration entry. In a commands entry it has no effect. */
+/** Changes the membership. The leader converts it to a Raft configuration entry. In an ordinary log entry it has no effect. */
 export interface ChangeMember extends MemberChange {
   readonly type: 'changeMember';
 }
 
 /**
  * Raises the state's data format, after which deletions record their cause. The leader of a new cluster proposes it. In an upgraded
- * cluster, the first command that needs the format has the same effect (decision 0037).
+ * cluster, the first command that needs the format has the same effect (docs/decisions/0037).
  */
 export interface RaiseFormat {
   readonly type: 'raise';
   readonly format: number;
 }
 
-/** A user's request to suspend lease expiry for `forMs`. 0 resumes it. */
+/** An operator's request to suspend lease expiry for `forMs`. 0 resumes it. */
 export interface Freeze {
   readonly type: 'freeze';
   readonly forMs: number;

@@ -1,6 +1,6 @@
 /**
  * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
- * format. Invariants: D4, D5.
+ * format. Invariants (docs/internals/invariants.md): D4, D5.
  *
  * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
  */
@@ -38,7 +38,7 @@ export const KIND = {
 export const CALLER_TAG = 16;
 export const CALLER_TAG_EXTRAS = 17;
 
-/** Returns the entry format that a command requires, given the first tag after its origin. */
+/** Returns the entry format that a command requires, given the first tag after the fields that identify its proposer. */
 export function requiredEntryFormat(firstTag: number): number {
   // Only members propose a bump, so it has no caller tag and its kind is always the first tag.
   if (firstTag >= KIND.bump) return entryFormats.withBump;

@@ -110,7 +110,6 @@ export type Outcome =
   | { readonly ok: true; readonly revision: number; readonly result: Result }
   | { readonly ok: false; readonly revision: number; readonly reason: RejectionReason };
 
-/** The outcome of one command of an entry. */
 export interface AppliedCommand {
   readonly origin: Origin;
   readonly command: Command;

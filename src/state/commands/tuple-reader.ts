@@ -54,7 +54,6 @@ export class Cursor extends BufferView {
     return this.#key;
   }
 
-  /** Checks that everything was read. */
   finish(): void {
     if (this.at !== this.end) throw new MalformedCommand('trailing bytes after the last field');
   }
@@ -65,7 +64,6 @@ export class TupleReader {
   readonly #cursor: Cursor;
   #remaining: number;
 
-  /** Opens the tuple at the cursor. */
   constructor(cursor: Cursor) {
     this.#cursor = cursor;
     this.#remaining = readTupleLength(cursor);
@@ -77,7 +75,6 @@ export class TupleReader {
     return new TupleReader(this.#cursor);
   }
 
-  /** Checks that all values were read. */
   end(): void {
     if (this.#remaining > 0) throw new MalformedCommand('too many fields');
   }
@@ -86,7 +83,6 @@ export class TupleReader {
     return this.#remaining === 0;
   }
 
-  /** Reads groups of values until none is left. */
   rest<T>(read: (fields: TupleReader) => T): T[] {
     const items: T[] = [];
     while (this.#remaining > 0) items.push(read(this));
@@ -101,7 +97,6 @@ export class TupleReader {
     return first < 0x80 ? first : readLongNumber(cursor, first);
   }
 
-  /** Reads a non-negative safe integer. */
   count(): number {
     const value = this.int();
     if (value < 0) throw new MalformedCommand('a count is expected');
@@ -168,7 +163,6 @@ export class TupleReader {
     return cursor.bytes.toString('utf8', start, start + length);
   }
 
-  /** Reads a number, a bigint or a binary value. */
   scalar(): number | bigint | Uint8Array {
     const { bytes, at, end } = this.#cursor;
     const first = at < end ? (bytes[at] as number) : 0;
@@ -176,7 +170,6 @@ export class TupleReader {
     return first >= 0xc4 && first <= 0xc6 ? this.bytes() : this.int();
   }
 
-  /** Reads an index and returns that element of `choices`. */
   choice<T>(choices: readonly T[]): T {
     const chosen = choices[this.count()];
     if (chosen === undefined) throw new MalformedCommand('an unknown choice');

@@ -90,7 +90,6 @@ function* readTxnCommand(
   return expectEnd(cursor, fields, { origin, command, caller });
 }
 
-/** Checks that no data follows the command, and returns it. */
 function expectEnd(cursor: Cursor, fields: TupleReader, command: OriginatedCommand): OriginatedCommand {
   fields.end();
   cursor.finish();

@@ -20,7 +20,7 @@ export class KeyBatch {
     this.newest = new Int32Array(keysMax);
   }
 
-  /** Marks the last key, if any, as finished. */
+  /** Marks the last key, if any, as finished: all of its versions have been read. */
   endKey(): void {
     const slot = this.first + this.count - 1;
     if ((this.lastFlags & FLAG.deletion) !== 0) this.dead.push(slot);

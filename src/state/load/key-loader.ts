@@ -1,9 +1,10 @@
 /**
- * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency (S2, K2, L9). It processes
- * versions in key order, so it needs no lookups and fills every leaf of the index. Steps yield work units (see `visitInSteps`).
+ * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It processes versions in
+ * key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost in work units (one per small record).
  *
  * The versions are already in memory (`Blocks`), and are referred to by address. They arrive in runs: batches of consecutive versions, each
  * also sorted by key. Merging the runs gives the key order, and each new key gets the next slot (index in `KeyTable`).
+ * Invariants (docs/internals/invariants.md): K2, L9, S2.
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -196,7 +197,6 @@ export class KeyLoader {
     this.#prefetchedTo = to;
   }
 
-  /** Returns `previous` if both versions have the same key, or else 0. */
   #ifSameKey(previous: VersionAddress, address: VersionAddress): VersionAddress {
     const { blocks } = this.#loaded;
     return haveSameKey(blocks.blockAt(previous), wordOffset(previous), blocks.blockAt(address), wordOffset(address))

@@ -1,6 +1,7 @@
 /**
  * A stable k-way merge of version lists that are sorted by key. It returns a range of one list at a time, so sequential keys are rarely
- * compared. Otherwise the lists' next keys are compared by rank (see `KeyRanks`), with a pivot that advances with the merge.
+ * compared. Otherwise the lists' next keys are compared by rank, a number that encodes how a key differs from a recently merged key, the
+ * pivot (see `KeyRanks`).
  *
  * A list holds the addresses of versions in `Blocks`, the in-memory version storage. The caller merges in short steps between other work,
  * so no call may take long.
@@ -24,7 +25,6 @@ const rankedListsMax = 1_024;
 /** The lists are re-ranked only after this many ties per list, because some keys tie for every pivot. */
 const tiesPerList = 4;
 
-/** A read position in one list. */
 class ListCursor implements SortedAddresses {
   readonly list: SortedAddresses;
   readonly sorted: Uint32Array;

@@ -52,7 +52,7 @@ export class KeySort {
     this.#pairs = new PairSort({ keys: this.#digits, values: new Int32Array(buffer, byteOffset, length) }, spare);
   }
 
-  /** Yields work units (see `visitInSteps`). */
+  /** Yields the cost of each step (see `visitInSteps`), so that the caller can pause. */
   *sort(): Generator<number, void> {
     yield this.#sortOrQueue(0, this.#addresses.length, 0) / itemsPerWorkUnit;
     for (let group = this.#groups.pop(); group !== undefined; group = this.#groups.pop()) yield* this.#partition(group);

@@ -3,6 +3,7 @@
  * assigns them to keys.
  *
  * The versions are divided into runs, batches of consecutive versions that are sorted by key separately and merged later.
+ * Invariants (docs/internals/invariants.md): D3.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -63,7 +64,7 @@ export class LoadedVersions {
     return true;
   }
 
-  /** Sorts each run by key, and returns the runs in revision order. Nothing may be added afterwards. Yields work units. */
+  /** Sorts each run by key, and returns the runs in revision order. Nothing may be added afterwards. Yields each step's cost. */
   *sortRuns(): Generator<number, VersionRun[]> {
     const sorted: VersionRun[] = [];
     const scratch = allocSortScratch(Math.min(this.count, this.#runVersionsMax));

@@ -52,7 +52,7 @@ export class RunBuilder {
     return sub === 0 ? modRevision === this.#revision + 1 : modRevision === this.#revision && sub === this.#sub + 1;
   }
 
-  /** Sorts and returns the run. `scratch` is passed to `KeySort`. Yields work units. */
+  /** Sorts and returns the run. `scratch` is passed to `KeySort`. Yields each step's cost. */
   *build(blocks: Blocks, scratch: SharedArrayBuffer): Generator<number, VersionRun> {
     const count = this.#count;
     const addresses = this.#addresses.subarray(0, count);
@@ -90,7 +90,6 @@ export function createRun(
   return { addresses, startsRevision, contiguousFrom, sorted, base: base | 0 };
 }
 
-/** Returns the memory used by a run's arrays. */
 export function runBytes({ addresses, startsRevision, sorted }: VersionRun): number {
   return addresses.byteLength + startsRevision.byteLength + sorted.byteLength;
 }

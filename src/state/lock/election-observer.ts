@@ -1,7 +1,8 @@
 /**
- * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader and then every value of every leader, in
- * revision order. It watches the leader's key. When that key is deleted, it finds the oldest key as of that revision, so a slow reader
- * misses no leader (F5). If that revision has been compacted, it skips to the current leader.
+ * Observes an election, like etcd's concurrency.Election.Observe. It reports the current leader (the winning candidate, not the Raft
+ * leader) and then every value of every leader, in revision order. It watches the leader's key. When that key is deleted, it finds the
+ * oldest key as of that revision, so a slow reader misses no leader. If that revision has been compacted, it skips to the current leader.
+ * Invariants (docs/internals/invariants.md): F5.
  */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { runToCompletion } from '../../base/steps.ts';
@@ -53,7 +54,7 @@ export class ElectionObserver {
   #search: Search | undefined;
   #lastSeen: KeyValue | undefined;
 
-  /** `wake` is called from within the node loop, so it may only set a flag. */
+  /** `wake` is called while entries are applied, so it may only set a flag. */
   constructor(hub: WatchHub, prefix: Uint8Array, wake: () => void) {
     this.#hub = hub;
     this.#prefix = prefix;
@@ -75,7 +76,6 @@ export class ElectionObserver {
     return { updates, more: !this.#hub.isSynced(this.#watcher) };
   }
 
-  /** Cancels the watcher and the search. Idempotent. */
   close(): void {
     if (this.#watcher !== undefined) this.#hub.cancel(this.#watcher);
     this.#watcher = undefined;
@@ -83,7 +83,6 @@ export class ElectionObserver {
     this.#search = undefined;
   }
 
-  /** Finds the leader again, as of `from`. */
   #restart(from: number, updates: readonly LeaderUpdate[]): ObserveResult {
     this.close();
     this.#searchRevision = from;

@@ -3,10 +3,9 @@
  * its create revision is the fencing token. This file builds the commands that join and leave a queue, and implements waiting. The API and
  * the simulator propose those commands.
  *
- * F1: a later owner has a greater token, because keys join only at the end.
- * F3: a wait succeeds only if the key exists and no older key exists in the same state.
- * F5: proclaiming and resigning require the token.
- * F2 and F4 follow from F1 when writes are conditional on the key.
+ * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a txn that compares its
+ * token and at a resource that has seen a greater one. A wait succeeds only if one state has the waiter's key and no older key. Proclaiming
+ * and resigning require the token. Invariants (docs/internals/invariants.md): F1, F2, F3, F4, F5.
  */
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
@@ -41,7 +40,6 @@ export interface JoinResult {
   readonly first: boolean;
 }
 
-/** A candidate's position in the queue. */
 export type QueuePosition =
   | 'first'
   /** An older key exists; `wake` is called when the position may have changed. */
@@ -116,7 +114,7 @@ export class QueueWaiter {
   readonly #wake: () => void;
   #watchers: Watcher[] = [];
 
-  /** `wake` is called from within the node loop, at most once after each `check`, and may only set a flag. */
+  /** `wake` is called while entries are applied, at most once after each `check`, and may only set a flag. */
   constructor(hub: WatchHub, candidate: Candidate, wake: () => void) {
     this.#hub = hub;
     this.#candidate = candidate;
@@ -145,7 +143,6 @@ export class QueueWaiter {
     return 'waiting';
   }
 
-  /** Cancels the watchers. Idempotent. */
   close(): void {
     for (const watcher of this.#watchers) this.#hub.cancel(watcher);
     this.#watchers = [];

@@ -1,6 +1,6 @@
 /**
  * Applies the `bump` command, which moves the store to a higher revision and compacts everything below it. It corresponds to etcdutl's
- * --bump-revision with --mark-compacted (decision 0053). Invariants: K2, K6, D1, S8.
+ * --bump-revision with --mark-compacted (docs/decisions/0053). Invariants (docs/internals/invariants.md): K2, K6, D1, S8.
  *
  * Revisions serve as fencing tokens, so a cluster restored from a backup must skip those issued after the backup. Compacting has two parts
  * here: `compact` hides the old revisions, and a sweep removes their versions (see `compaction.ts`).
@@ -15,8 +15,8 @@ import type { VersionContent } from './memory/key-version.ts';
 import type { Position } from './revision.ts';
 
 /**
- * The proposer normally takes the Unix time in microseconds as the new revision. This increment is used where the clock cannot be. It
- * exceeds the revisions that a cluster is expected to write between backups.
+ * The proposer normally takes the Unix time in microseconds as the new revision. If its clock is behind the revision or far in the future,
+ * it adds this increment instead, which exceeds the revisions that a cluster is expected to write between backups.
  */
 export const fixedBump = 1_000_000_000;
 /** Leaves 10^15 revisions below 2^53. */

@@ -1,10 +1,10 @@
 /**
  * Decides which versions a compaction removes, and when. The `compact` command only advances the compacted revision. `sweep` commands then
  * walk the history in small batches and remove obsolete versions. Because sweeps go through the log, all members have the same state after
- * every entry, and no entry takes long (decision 0013).
+ * every entry, and no entry takes long (docs/decisions/0013).
  *
  * As in etcd, each key retains its value at the compacted revision and all later versions. The compacted revision also retains its
- * tombstones, so a watch that starts there misses nothing. Invariants: K6, D1, W3, W9.
+ * tombstones, so a watch that starts there misses nothing. Invariants (docs/internals/invariants.md): K6, D1, W3, W9.
  *
  * A change is one put or delete, at a position (revision, sub). A slot is a key's index in `KeyTable`.
  */

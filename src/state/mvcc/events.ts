@@ -30,7 +30,6 @@ export interface EventView {
   readonly deleteInfo?: DeleteInfo;
 }
 
-/** The changes of one revision. */
 export interface RevisionChanges {
   readonly count: number;
   /** `version` is 0 for a deletion. */
@@ -42,7 +41,6 @@ export interface RevisionChanges {
   newList(): GrowingList<KeyVersion | undefined>;
 }
 
-/** The data needed to look up previous values. */
 interface VersionSource {
   readonly keys: KeyTable;
   readonly revisions: Revisions;

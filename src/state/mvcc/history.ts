@@ -1,7 +1,7 @@
 /**
  * Indexes changes by revision, for watchers and historical hashes. Watchers are cursors over this index, so nothing is queued per watcher.
  * Changes below the compacted revision are hidden, but remain until a sweep, the batched cleanup after a compaction, removes them.
- * Invariants: W3, W9.
+ * Invariants (docs/internals/invariants.md): W3, W9.
  */
 import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';
@@ -14,7 +14,6 @@ import type { KeyVersion, VersionContent } from './memory/key-version.ts';
 import { VersionSlice } from './memory/version-list.ts';
 import { isBefore, type Position, type Revisions } from './revision.ts';
 
-/** Size limit of the event cache. */
 const EVENT_CACHE_BYTES_MAX = 4 * 1024 * 1024;
 /** Overhead charged per cached event, which limits the cache to about 2,000 events. */
 const eventWeightBytes = 2_048;
@@ -53,7 +52,6 @@ export class History {
     this.#firstSub = start.sub;
   }
 
-  /** The newest revision. */
   get revision(): number {
     return this.revisions.current;
   }
@@ -100,7 +98,6 @@ export class History {
     this.#addresses.pushAll(addresses, from, to, base);
   }
 
-  /** Updates the address of a version that has been moved. */
   onMoved({ modRevision: revision, sub }: KeyVersion, address: VersionAddress): void {
     if (!isBefore({ revision, sub }, this.#start()))
       this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);

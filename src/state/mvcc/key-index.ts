@@ -3,6 +3,7 @@
  * dead keys are in separate trees, so reads at the current revision never scan deleted keys.
  *
  * The trees hold slots. A slot is a key's index in `KeyTable`, which stores the key's versions.
+ * Invariants (docs/internals/invariants.md): K2, K6.
  */
 import { assert } from '../../base/assert.ts';
 import { type ByteString, byteString } from '../../base/bytes.ts';
@@ -75,7 +76,6 @@ export class KeyIndex {
     return newest === undefined || newest.version === 0 ? undefined : newest;
   }
 
-  /** The newest version of a key, if it has any. */
   newest(key: Uint8Array): KeyVersion | undefined {
     return this.seek(key).newest;
   }
@@ -127,7 +127,7 @@ export class KeyIndex {
     this.#lookup.finishRestore();
   }
 
-  /** See `KeyLookup.hashMore`. */
+  /** Adds up to `keysMax` loaded keys to the hash table, which is filled in the background. Returns whether any remain. */
   hashMore(keysMax: number): boolean {
     return this.#lookup.hashMore(keysMax);
   }

@@ -11,7 +11,8 @@
  * - `Compaction` decides which old versions to remove.
  *
  * All writes go through `KvStore`, which updates these structures, attaches keys to leases and queues the backend records. Callers must
- * validate a request first. An invalid one fails an assertion before anything changes. Invariants: K2, K6, L5, L9.
+ * validate a request first. An invalid one fails an assertion before anything changes.
+ * Invariants (docs/internals/invariants.md): K2, K6, L5, L9.
  */
 import { assert } from '../../base/assert.ts';
 import { byteString, emptyBytes } from '../../base/bytes.ts';
@@ -63,7 +64,7 @@ export class KvStore {
   /** The digest sum of all versions removed by sweeps, the batched cleanup after a compaction. HashKV includes them. */
   readonly swept = new RecordSum();
   readonly compaction: Compaction;
-  /** The current or most recent memory check. */
+  /** The current or most recent scan for versions that were corrupted in memory. */
   memoryCheck: MemoryCheck | undefined;
   /** Step sizes for reads and writes. Tests lower them. */
   keysPerStep = keysPerStep;
@@ -92,14 +93,12 @@ export class KvStore {
     return this.#contentBytes + this.#versionCount * chargedVersionBytes;
   }
 
-  /** Returns the length of a key's value, or 0 if the key does not exist. */
   valueBytes(key: Uint8Array): number {
     return this.index.live(key)?.valueLength ?? 0;
   }
 
   // ── checks ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** Whether the put refers to a lease that does not exist. */
   isLeaseMissing(put: Put): boolean {
     return put.lease !== NO_LEASE && this.#lessor.slotOf(put.lease) === NO_SLOT;
   }
@@ -109,7 +108,6 @@ export class KvStore {
     return put.ignoreValue || put.ignoreLease;
   }
 
-  /** Whether a put requires an existing key, and the key is missing. */
   isKeyMissing(put: Put): boolean {
     return this.needsKey(put) && this.index.live(put.key) === undefined;
   }
@@ -231,7 +229,7 @@ export class KvStore {
     return version;
   }
 
-  /** Adopts loaded versions and their digest sum. Returns false if they are inconsistent. Yields work units. */
+  /** Adopts loaded versions and their digest sum. Returns false if they are inconsistent. Yields each step's cost. */
   *restore(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
     const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
     if (!(yield* loader.load(this.compaction.start))) return false;

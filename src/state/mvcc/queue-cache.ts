@@ -3,6 +3,7 @@
  * predecessor, which would otherwise scan the whole prefix. The cache is not replicated and does not affect results.
  *
  * A queue is the list for one prefix. It refers to each key by its slot, the key's index in `KeyTable`.
+ * Invariants (docs/internals/invariants.md): K6.
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';
@@ -151,7 +152,6 @@ export class QueueCache {
     this.#count -= this.#forEachQueue(key, (queue) => queue.onDeleted(key, createRevision));
   }
 
-  /** Evicts the oldest queues until the cache is within its limits. */
   #trim(): void {
     while (this.#queues.size > queuesMax || this.#count > this.keysMax)
       this.#evict(this.#queues.keys().next().value ?? '');

@@ -23,7 +23,6 @@ export interface Selection {
   readonly count: number;
 }
 
-/** Builds a request with default options for one key, or for [key, rangeEnd). */
 export function defaultRange(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes): Range {
   return {
     type: 'range',
@@ -165,7 +164,6 @@ function passesFilters(range: Range, { modRevision, createRevision }: KeyVersion
 
 /** Receives the versions that pass the filters, in key order. */
 interface Collector {
-  /** Number of versions received. */
   readonly count: number;
   /** Number of further versions needed, or infinity. */
   readonly remaining: number;

@@ -1,6 +1,7 @@
 /**
- * Tracks the store's revision (K2). It increases by one with every command that changes a key, and otherwise only by a `bump` command,
- * which skips revisions during a recovery. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
+ * Tracks the store's revision. It increases by one with every command that changes a key, and otherwise only by a `bump` command, which
+ * skips revisions during a recovery. The changes of one command share a main revision and are numbered from 0 by `sub`, as in etcd.
+ * Invariants (docs/internals/invariants.md): K2, K6.
  */
 import { assert } from '../../base/assert.ts';
 
@@ -10,7 +11,6 @@ export interface Position {
   readonly sub: number;
 }
 
-/** Whether `a` comes before `b`. */
 export function isBefore(a: Position, b: Position): boolean {
   return a.revision < b.revision || (a.revision === b.revision && a.sub < b.sub);
 }
@@ -69,7 +69,6 @@ export class Revisions {
     this.#compacted = revision;
   }
 
-  /** Restores the revisions from the backend. */
   restore(current: number, compacted: number): void {
     assert(
       current >= 1 && compacted >= -1 && compacted <= current && !this.hasPendingChanges,

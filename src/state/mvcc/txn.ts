@@ -1,8 +1,8 @@
 /**
  * Transactions (etcd: server/etcdserver/txn). A txn runs in three phases: the compares choose a branch at each nesting level, the chosen
  * operations are validated, and they are applied in one revision. As in etcd, the first two phases see the state before the txn. A txn is
- * also rejected if one operation deletes a key that a later one requires. The codec limits nesting to `txnDepthMax`. Invariants: K6, L9,
- * K2.
+ * also rejected if one operation deletes a key that a later one requires. The codec limits nesting to `txnDepthMax`.
+ * Invariants (docs/internals/invariants.md): K6, L9, K2.
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes } from '../../base/bytes.ts';
@@ -81,7 +81,7 @@ function isRange(op: TxnOp): boolean {
   return op.type === 'range';
 }
 
-/** The worst-case cost of finding the oldest key of a lock queue, in changes. */
+/** The worst-case cost of finding the oldest key of a lock queue, where one small put costs 1. */
 const rangeWork = 48;
 
 class TxnExecutor {

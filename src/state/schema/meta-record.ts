@@ -1,6 +1,7 @@
 /**
  * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from before release 0.1.0,
- * is only read. An unknown format is not corruption, and such a backend must be left unmodified. Invariants: S7, D5.
+ * is only read. An unknown format is not corruption, and such a backend must be left unmodified.
+ * Invariants (docs/internals/invariants.md): S7, D5.
  *
  *     format 3   00 | format u16 · index · term · revision · compacted · stamps · digest 4×u32 ·
  *                   | sweep revision · sweep sub u32 · swept 4×u32 · configuration
@@ -54,7 +55,6 @@ export interface UnknownRecord {
   readonly message: string;
 }
 
-/** Encodes the meta record, in the current format. */
 export function metaRecord(meta: BackendMeta): RawRecord {
   const bytes = Buffer.allocUnsafe(HEADER_BYTES + meta.configuration.length + CRC_BYTES);
   bytes[0] = 0;

@@ -13,7 +13,6 @@ export interface OpsPart {
   packed(): Iterable<BackendOp | RecordPack>;
 }
 
-/** The concatenation of several parts. */
 export class PackedOps implements BackendOps {
   readonly length: number;
   readonly #parts: readonly OpsPart[];

@@ -7,7 +7,6 @@ import { ContiguousRecord } from '../../storage/format/contiguous-record.ts';
 import { CRC_BYTES } from './fields.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 
-/** A record whose checksum is valid. */
 export type VerifiedRecord = ContiguousRecord;
 
 export class RecordChecker {

@@ -1,6 +1,7 @@
 /**
- * The basis of the state digest, which members compare to detect corruption (D1): the sum of the hashes of all backend records. It is
- * updated incrementally and does not depend on order, so it is equal on all members that have applied the same entries.
+ * The basis of the state digest, which members compare to detect corruption: the sum of the hashes of all backend records. It is updated
+ * incrementally and does not depend on order, so it is equal on all members that have applied the same entries.
+ * Invariants (docs/internals/invariants.md): D1.
  */
 import { addHash, hashBytes } from '../../base/binary/hash.ts';
 
@@ -20,20 +21,17 @@ export class RecordSum {
     for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) - (this.#hash[lane] as number);
   }
 
-  /** Moves a record from this sum to `other`. */
   moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     this.subtract(bytes, start, end, view);
     for (let lane = 0; lane < 4; lane++)
       other.lanes[lane] = (other.lanes[lane] as number) + (this.#hash[lane] as number);
   }
 
-  /** Adds all records of `other`. */
   addSum(other: RecordSum): void {
     for (let lane = 0; lane < 4; lane++)
       this.lanes[lane] = (this.lanes[lane] as number) + (other.lanes[lane] as number);
   }
 
-  /** Parses the result of `hex`. */
   static fromHex(digits: string): RecordSum {
     const sum = new RecordSum();
     for (let lane = 0; lane < 4; lane++) sum.lanes[lane] = Number.parseInt(digits.slice(lane * 8, lane * 8 + 8), 16);

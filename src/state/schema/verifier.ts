@@ -1,7 +1,7 @@
 /**
- * Verifies a complete backend or snapshot (S2, D1). It checks each record's checksum, order and layout, and finally that the records'
- * hashes add up to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from
- * peers.
+ * Verifies a complete backend or snapshot. It checks each record's checksum, order and layout, and finally that the records' hashes add up
+ * to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from peers.
+ * Invariants (docs/internals/invariants.md): D1, S2, S7.
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';

@@ -1,4 +1,7 @@
-/** Parses, verifies and unpacks `RecordPack`s, which are contiguous runs of length-prefixed version records. Invariant: S2. */
+/**
+ * Parses, verifies and unpacks `RecordPack`s, which are contiguous runs of length-prefixed version records.
+ * Invariants (docs/internals/invariants.md): S2.
+ */
 
 import type { BufferView } from '../../base/binary/buffer-view.ts';
 import type { LastKey } from '../../base/binary/key-order.ts';

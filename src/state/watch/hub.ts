@@ -7,8 +7,8 @@
  * are honoured, and compaction is reported (W9). Only applied events at or after the start revision are delivered (W10), and only watchers
  * whose range matches are woken (W11).
  *
- * As in etcd, a watcher is synced if it has no events left to read. Long scans are `Steps` generators, which the caller can pause. The ids
- * above refer to docs/internals/invariants.md.
+ * As in etcd, a watcher is synced if it has no events left to read. Long scans are `Steps` generators, which the caller can pause.
+ * Invariants (docs/internals/invariants.md): W1, W2, W3, W4, W5, W6, W7, W8, W9, W10, W11, W12.
  */
 
 import { assert } from '../../base/assert.ts';
@@ -77,7 +77,7 @@ export class WatchHub {
 
   /**
    * Registers a watcher. If it starts at a past revision, it is unsynced and the caller must pull without waiting for `wake`. `wake` is
-   * called from within the node loop, so it may only set a flag. It may be called again once a pull has synced the watcher.
+   * called while entries are applied, so it may only set a flag. It may be called again once a pull has synced the watcher.
    */
   watch(spec: WatchSpec, wake: (watcher: Watcher) => void): Watcher | WatchRejection {
     const range = toKeyRange(spec);
@@ -107,7 +107,6 @@ export class WatchHub {
     return !watcher.isUnsynced;
   }
 
-  /** Runs `advanceInSteps` to completion. */
   advance(): void {
     runToCompletion(this.advanceInSteps());
   }
@@ -221,7 +220,6 @@ export class WatchHub {
     return Array.from({ length: to - from }, (_, at) => changes.eventAt(from + at));
   }
 
-  /** Reads the events for a watcher's next pull. */
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
     const last = Math.min(watcher.lastRevision, watcher.nextRevision + watchRevisionsPerPullMax - 1);
     const cached = this.#readCache.get(watcher, last, bytesMax, compactRevision);

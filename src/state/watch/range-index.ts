@@ -1,13 +1,14 @@
 /**
- * Finds the watchers whose range contains a key (W7). Single keys are in a map. Ranges are in an interval tree: an AVL tree ordered by
- * lower bound, in which each node stores the highest upper bound of its subtree. A lookup costs O(log n + matches) (W12).
+ * Finds the watchers whose range contains a key. Single keys are in a map. Ranges are in an interval tree: an AVL tree ordered by lower
+ * bound, in which each node stores the highest upper bound of its subtree. A lookup costs O(log n + matches).
+ * Invariants (docs/internals/invariants.md): W7, W12.
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';
 import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import type { KeyRange } from './watcher.ts';
 
-/** One distinct range and all its owners. */
+/** One distinct range. Its owners are the watchers registered for it. */
 interface RangeNode<T> {
   low: ByteString;
   /** Undefined if there is no upper bound. */
@@ -20,7 +21,6 @@ interface RangeNode<T> {
   highest: ByteString | undefined;
 }
 
-/** Maps keys to the owners of the ranges that contain them. */
 export class RangeIndex<T> {
   readonly #exact = new ShardedMap<Set<T>>();
   #root: RangeNode<T> | undefined;

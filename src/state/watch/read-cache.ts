@@ -1,7 +1,7 @@
 /**
  * Caches the last read from the history. When many clients watch the same prefix, they share one scan and one event list, which the encoder
- * recognizes by identity. A hit requires the same range, filters and prev_kv option (W7, W8). Compaction invalidates the cache because it
- * may hide previous values (W9). The hub caches only small batches (W12).
+ * recognizes by identity. A hit requires the same range, filters and prev_kv option. Compaction invalidates the cache because it may hide
+ * previous values. `WatchHub` caches only small batches. Invariants (docs/internals/invariants.md): W7, W8, W9, W12.
  */
 import type { EventView } from '../mvcc/events.ts';
 import type { Watcher } from './watcher.ts';
@@ -20,7 +20,6 @@ export class ReadCache {
   #compactRevision = 0;
   #batch: EventBatch | undefined;
 
-  /** Returns the cached batch if the last read had the same parameters. */
   get(watcher: Watcher, last: number, bytesMax: number, compactRevision: number): EventBatch | undefined {
     const other = this.#watcher;
     const isHit =

@@ -1,6 +1,6 @@
 /**
  * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
- * `WatchHub` delivers its events. Invariants: W7, W8.
+ * `WatchHub` delivers its events. Invariants (docs/internals/invariants.md): W7, W8.
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import type { KvEvent, RevisionChanges } from '../mvcc/events.ts';
@@ -15,7 +15,6 @@ export interface EventHistory {
   eventsAt(revision: number): readonly KvEvent[];
   /** Called when no watcher needs the cached events. */
   clearEventCache(): void;
-  /** Returns the number of changes in a revision. */
   changeCount(revision: number): number;
   /** Returns the changes of a revision, in the same order as its events. */
   changesAt(revision: number): RevisionChanges;
@@ -60,7 +59,7 @@ const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
  * A registered watch. Only `WatchHub` creates watchers and modifies their fields.
  *
  * A synced watcher has pulled all its events up to the hub's revision, and `nextRevision` is only a lower bound for future events. For an
- * unsynced watcher, `nextRevision` is the first unread revision, and its owner must pull.
+ * unsynced watcher, `nextRevision` is the first unread revision, and its consumer must call `WatchHub.pull`.
  */
 export class Watcher {
   readonly spec: WatchSpec;
@@ -121,7 +120,6 @@ export class Watcher {
     this.#span = noSpan;
   }
 
-  /** Whether the filters admit this type of event. */
   admits(type: KvEvent['type']): boolean {
     return type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
   }
@@ -134,7 +132,6 @@ export class Watcher {
     return this.range.low === range.low && this.range.high === range.high;
   }
 
-  /** True if `key` lies in the range. */
   covers(key: ByteString): boolean {
     return this.range.low <= key && (this.range.high === undefined || key < this.range.high);
   }

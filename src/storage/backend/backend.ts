@@ -1,6 +1,6 @@
 /**
- * The on-disk backend: a LevelDB database, plus the files that hold key versions (decision 0041). Readers see a single ordered sequence of
- * records. Writes and merges are serialized. Invariants: S1, S4 (the first error is final), D3.
+ * The on-disk backend: a LevelDB database, plus the files that hold key versions (docs/decisions/0041). Readers see a single ordered
+ * sequence of records. Writes and merges are serialized. Invariants (docs/internals/invariants.md): S1, S4 (the first error is final), D3.
  *
  * Once version files are in use, every batch passes through `VersionFiles`, even one with only leases. It appends any key versions to
  * files, and commits the other records to LevelDB together with the files' new lengths, so that the batch stays atomic. A merge rewrites
@@ -20,7 +20,8 @@ import { type BackendOwner, VersionFiles } from './version-files/version-files.t
 export class DiskBackend implements Backend {
   readonly level: LevelStore;
   /**
-   * Whether new versions go to version files. Set it if IDENTITY records their data format. A backend that has such files always uses them.
+   * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has them, which keeps
+   * older releases from starting. A backend that has such files always uses them.
    */
   mayUseFiles = false;
   owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
@@ -42,7 +43,6 @@ export class DiskBackend implements Backend {
     this.#retired = new RetiredFiles(level.directory, () => this.owner.guard());
   }
 
-  /** See `LevelStore.create`. */
   static async create(directory: string): Promise<DiskBackend> {
     return new DiskBackend(await LevelStore.create(directory));
   }

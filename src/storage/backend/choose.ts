@@ -1,7 +1,7 @@
 /**
  * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
  * trimmed and cannot rebuild it, the quarantined ones (moved aside by earlier starts) are tried. An unusable backend is quarantined, never
- * deleted, and an empty one is reused instead of replaced. Invariants: S3, S7.
+ * deleted, and an empty one is reused instead of replaced. Invariants (docs/internals/invariants.md): S3, S7.
  */
 import { randomInt } from 'node:crypto';
 import { StateMachine } from '../../state/state-machine.ts';
@@ -67,7 +67,6 @@ export async function chooseBackend(
   return { type: 'lost', reason: reason ?? '', isDiskFailure: false };
 }
 
-/** The backend that the member starts with. */
 export interface ActiveBackend {
   readonly backend: DiskBackend;
   readonly machine: StateMachine;

@@ -15,7 +15,6 @@ export class VersionFileError extends Error {
  */
 export type BackendErrorKind = 'locked' | 'fileSystem' | 'damaged' | 'other';
 
-/** Classifies an error of LevelDB and returns its innermost text. */
 export function classifyBackendError(error: unknown): { readonly kind: BackendErrorKind; readonly text: string } {
   if (error instanceof VersionFileError) return { kind: 'damaged', text: error.message };
   const codes: string[] = [];

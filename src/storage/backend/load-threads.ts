@@ -16,7 +16,6 @@ export type WorkerCountPolicy = (backendBytes: number) => number;
  */
 export const workersOnlyBytesMin = 2 * 1024 ** 3;
 
-/** The worker's bundle. */
 const workerProgram = packageUrl('dist/programs/load-worker.cjs');
 
 export class LoadThreads {

@@ -1,5 +1,5 @@
 /**
- * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (decision 0040).
+ * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (docs/decisions/0040).
  *
  * The files are LevelDB's tables, and the append-only files of key versions that a catalog in LevelDB lists (`version-files/`).
  */
@@ -42,7 +42,10 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
   );
 }
 
-/** Visits all records in key order on this thread. Returns false if `visit` stopped the scan. See `visitVersions` for `verifiesDigest`. */
+/**
+ * Visits all records in key order on this thread. Returns false if `visit` stopped the scan. Set `verifiesDigest` if the caller verifies
+ * the hash of the whole state; redundant file checksums are then skipped.
+ */
 export async function visitRecords(
   all: TableRange,
   visit: (item: RecordOrPack) => boolean,

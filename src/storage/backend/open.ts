@@ -1,4 +1,7 @@
-/** Creates a backend, or loads one at startup and classifies it as intact or lost. Loading changes no data. Invariants: S2, S6. */
+/**
+ * Creates a backend, or loads one at startup and classifies it as intact or lost. Loading changes no data.
+ * Invariants (docs/internals/invariants.md): S2, S6.
+ */
 import { randomInt } from 'node:crypto';
 import { unreachable } from '../../base/assert.ts';
 import { requestGc } from '../../base/gc.ts';

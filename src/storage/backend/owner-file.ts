@@ -1,7 +1,8 @@
 /**
- * The OWNER file of a backend records its cluster, member and generation, so that a foreign backend at the same index is detected (S6).
+ * The OWNER file of a backend records its cluster, member and generation, so that a foreign backend at the same index is detected.
  *
  * The generation counts replacements of the WAL and backend (see `storage.ts`). `image` is the backend's name in stored data.
+ * Invariants (docs/internals/invariants.md): S6.
  */
 import { join } from 'node:path';
 import { unknownFormatMessage } from '../../base/data-format.ts';

@@ -1,8 +1,9 @@
 /**
  * Keeps unusable backends as `image.damaged-<boot>` (`image.damaged` in release 0.1.0). One of them may be the last copy of the state, and
- * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced (S7).
+ * its damage may be reversible, so they are removed only after a backend that is at least as recent has been synced.
  *
  * `image` is the backend's directory name, and `<boot>` is the number of the start that found the damage.
+ * Invariants (docs/internals/invariants.md): S7.
  */
 import { readdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -83,7 +84,6 @@ export class BackendQuarantine {
     }
   }
 
-  /** Waits for pending removals. */
   settled(): Promise<void> {
     return this.#removing;
   }

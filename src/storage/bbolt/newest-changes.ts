@@ -45,7 +45,7 @@ export class NewestChanges {
   readonly #changes = new Float64Column();
   #keyCount = 0;
 
-  /** See `SlotHashTable` for `seed`. */
+  /** `seed` is a uint32 for the hash function. */
   constructor(seed: number) {
     this.#slots = new SlotHashTable(this.#keys, seed);
   }

@@ -59,7 +59,6 @@ export function encodeMetaPage(id: number, { root, end }: Pick<Meta, 'root' | 'e
 /** The page after the two metas. */
 export const freelistPage = 2;
 
-/** A page without elements. */
 export function emptyPage(id: number, flags: number): Buffer {
   const page = Buffer.alloc(pageBytes);
   page.writeBigUInt64LE(BigInt(id), 0);

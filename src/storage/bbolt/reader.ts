@@ -5,7 +5,6 @@
 import { type ByteString, byteString, compareBytes } from '../../base/bytes.ts';
 import { bucketBytes, bucketFlag, elementBytes, type Meta, pageFlags, pageHeaderBytes, readMeta } from './pages.ts';
 
-/** The bytes of a file. */
 export interface FileBytes {
   readonly length: number;
   /** Reads a range that lies within the file. The next call may overwrite the result. */
@@ -33,7 +32,6 @@ const depthMax = 64;
 /** Page sizes at which the second meta page is looked for, if the first one is damaged. */
 const pageSizes = Array.from({ length: 15 }, (_, i) => 1024 * 2 ** i);
 
-/** Whether the file has a valid bbolt meta page. */
 export function isEtcdFile(file: FileBytes): boolean {
   return findMeta(file) !== undefined;
 }

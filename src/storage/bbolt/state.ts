@@ -27,7 +27,7 @@ export class EtcdState {
   readonly #leases = new Map<LeaseId, EtcdLease>();
   #revision = 1;
 
-  /** See `SlotHashTable` for `seed`. */
+  /** `seed` is a uint32 for hashing keys. It does not affect the result. */
   constructor(file: EtcdFile, seed = 0) {
     this.#file = file;
     for (const { value } of file.items('lease')) this.#addLease(value);
@@ -52,7 +52,6 @@ export class EtcdState {
     }
   }
 
-  /** The store's newest revision. */
   get revision(): number {
     return this.#revision;
   }

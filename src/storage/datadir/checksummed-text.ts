@@ -1,7 +1,7 @@
 /**
  * The text format of the small files (IDENTITY, MEMBERS, PEERS, MARKS, OWNER): a title with a format number, lines of `name value`, and a
- * CRC. Operators can read it, and any changed byte is detected (S2). Only the canonical encoding is accepted, because the CRC cannot detect
- * a change of case in its own digits.
+ * CRC. Operators can read it, and any changed byte is detected. Only the canonical encoding is accepted, because the CRC cannot detect a
+ * change of case in its own digits. Invariants (docs/internals/invariants.md): S2.
  */
 import { crc32 } from '../../base/binary/crc.ts';
 
@@ -45,12 +45,10 @@ export function parseChecksummed(title: string, newest: number, bytes: Buffer): 
   return { type: format >= 1 && format <= newest ? 'lines' : 'format', format, lines };
 }
 
-/** Formats an ID as sixteen hexadecimal digits. */
 export function formatId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
 }
 
-/** Parses sixteen hexadecimal digits, or returns undefined. */
 export function parseId(text: string | undefined): bigint | undefined {
   return text !== undefined && /^[0-9a-f]{16}$/.test(text) ? BigInt(`0x${text}`) : undefined;
 }

@@ -1,4 +1,7 @@
-/** Errors for a data directory that must not be used. Violations of S2, S6 and R13 are reported this way. */
+/**
+ * Errors for a data directory that must not be used, for example because it is corrupt, belongs to another member, or may have lost
+ * acknowledged data. Invariants (docs/internals/invariants.md): S2, S6, R13.
+ */
 
 /** Classifies the error for exit codes and tests, so that no caller has to parse the message. */
 export type DataDirErrorKind =
@@ -19,7 +22,6 @@ export type DataDirErrorKind =
 export class DataDirError extends Error {
   override readonly name = 'DataDirError';
   readonly kind: DataDirErrorKind;
-  /** The affected file or directory. */
   readonly path: string;
 
   constructor(kind: DataDirErrorKind, path: string, text: string, cause?: unknown) {
@@ -44,7 +46,6 @@ export function fileSystemError(path: string, action: string, cause: unknown): D
   return new DataDirError('fileSystem', path, `cannot ${action} (${code}); ${remedyFor(code, action)}`, cause);
 }
 
-/** Whether a file system call failed with this error. */
 export function isSyscallError(error: unknown): boolean {
   return error instanceof Error && 'code' in error && 'syscall' in error;
 }

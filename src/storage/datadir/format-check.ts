@@ -1,6 +1,7 @@
 /**
  * Rejects a generation (a WAL and its backend) that contains an unknown format. This runs before the backend and the WAL are opened,
- * because opening writes to both. Another release can read such data, so not a byte of it may change (S7, D5).
+ * because opening writes to both. Another release can read such data, so not a byte of it may change.
+ * Invariants (docs/internals/invariants.md): D5, S7.
  */
 
 import { peekMeta } from '../backend/leveldb/peek-meta.ts';

@@ -1,6 +1,6 @@
 /**
  * Identifies the member in a data directory without locking or changing it. Rejects a directory that is damaged, is in a newer format, or
- * belongs to etcd. Invariant: S6.
+ * belongs to etcd. Invariants (docs/internals/invariants.md): S6.
  */
 import { join } from 'node:path';
 import type { Membership } from '../format/membership.ts';
@@ -11,8 +11,8 @@ import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
- * The DISOWNED file keeps a directory from ever starting again. This is its second line if the member was removed from its cluster.
- * Otherwise, peers found the directory to be a stale copy.
+ * The DISOWNED file keeps a directory from ever starting again. This is its second line if the member was removed from its cluster. Without
+ * that line, the file means that peers found the directory to be a stale copy.
  */
 export const removedMarker = 'removed';
 const removedRemedy =

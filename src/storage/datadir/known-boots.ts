@@ -1,11 +1,11 @@
 /**
  * The PEERS file: the highest boot seen from each peer. A boot is one start of a member, identified by a counter and a random token
  * (`identity.ts`). A member started from a stale copy of its directory presents a boot that its peers have already seen, and the peer
- * handshake rejects it (S6).
+ * handshake rejects it.
  *
  * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
  * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the rename, the file's contents
- * are uncertain and the process must exit (S4).
+ * are uncertain and the process must exit. Invariants (docs/internals/invariants.md): S4, S6.
  */
 import type { MemberId } from '../format/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
@@ -64,12 +64,10 @@ export class KnownBoots {
     return new KnownBoots(path, parseKnownBoots(path, bytes), hook);
   }
 
-  /** Creates the file for a new member, without entries. */
   static async create(path: string, hook?: StepHook): Promise<void> {
     await replaceFile(path, formatKnownBoots(new Map()), { hook });
   }
 
-  /** Returns the highest boot seen from `member`, or 0 if there is none. */
   highestBoot(member: MemberId): number {
     return this.#boots.get(member)?.boot ?? 0;
   }
@@ -124,7 +122,6 @@ export class KnownBoots {
   }
 }
 
-/** Encodes the file, sorted by member ID. */
 export function formatKnownBoots(boots: ReadonlyMap<MemberId, PeerBoot>): string {
   const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
   const lines = ascending.map(

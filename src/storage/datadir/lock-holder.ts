@@ -18,7 +18,6 @@ export function holderPath(paths: DataPaths): string {
   return join(paths.lock, holderName);
 }
 
-/** Returns the contents of the holder file, or an empty string. */
 export async function readLastHolder(paths: DataPaths): Promise<string> {
   return (await readText(holderPath(paths))).trim();
 }

@@ -1,5 +1,5 @@
 /**
- * Allows only one process per data directory. The lock is taken before anything else in the directory is opened (S6).
+ * Allows only one process per data directory. The lock is taken before anything else in the directory is opened.
  *
  * Node has no `flock`. But LevelDB takes a kernel lock on the file LOCK of each store it opens (fcntl, plus its own table for a second open
  * in the same process), and the kernel releases it when the process ends, however it ends. So the lock is an empty LevelDB store: there is
@@ -7,7 +7,8 @@
  *
  * The lock is as reliable as fcntl: it works between processes and containers of one machine, on a local disk. On a network file system
  * other machines may not see it, a client that loses contact loses it silently, and a dead machine may keep it. A second process is
- * possible there, so `disownMember` checks the owner before it marks a directory.
+ * possible there, so `disownMember` checks for one before it marks a directory as permanently unusable.
+ * Invariants (docs/internals/invariants.md): S6.
  */
 
 import { readdir, realpath, writeFile } from 'node:fs/promises';

@@ -1,5 +1,6 @@
 /**
- * Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations. Invariants: S1, S6.
+ * Creates a member's directory atomically, marks it as permanently unusable, and removes obsolete generations.
+ * Invariants (docs/internals/invariants.md): S1, S6.
  *
  * A generation is a numbered directory with a WAL and its backend. A boot is one start of the member (`identity.ts`).
  */
@@ -25,7 +26,6 @@ import { type DataPaths, generationPaths, memberPaths, parseGenerationName } fro
 const firstGeneration = 1;
 const emptyBase: LogBase = { index: 0, term: 0 };
 
-/** A new member's initial data. */
 export interface CreateMemberOptions {
   readonly identity: MemberKey;
   /** The same members as in `initial`, if that has any. */

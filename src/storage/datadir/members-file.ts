@@ -67,7 +67,6 @@ export async function readMembers(path: string): Promise<Membership | undefined>
   return bytes === undefined ? undefined : parseMembers(bytes);
 }
 
-/** Replaces the file atomically. */
 export async function writeMembers(path: string, membership: Membership, guard?: Guard): Promise<void> {
   await replaceFile(path, formatMembers(membership), { guard });
 }

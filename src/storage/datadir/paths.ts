@@ -39,7 +39,6 @@ export interface MemberPaths {
   readonly forced: string;
 }
 
-/** The top of a data directory. */
 export function dataPaths(root: string): DataPaths {
   return { root, lock: join(root, 'LOCK'), memberNew: join(root, 'member.new'), member: join(root, 'member') };
 }
@@ -57,7 +56,6 @@ export function memberPaths(directory: string): MemberPaths {
   };
 }
 
-/** The log and backend of one generation. */
 export function generationPaths(member: string, generation: number): GenerationPaths {
   const directory = join(member, `gen-${generation}`);
   return { directory, log: join(directory, 'log'), backend: join(directory, 'image') };

@@ -1,8 +1,8 @@
 /**
- * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them
- * (S9). A directory from an older release gets its secret at the next start.
+ * The MARKS file: this member's peer secret, and the secrets that other members have presented. The peer handshake authenticates with them.
+ * A directory from an older release gets its secret at the next start.
  *
- * In stored data, a secret is called a `mark`.
+ * In stored data, a secret is called a `mark`. Invariants (docs/internals/invariants.md): S9.
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../format/entry.ts';
@@ -49,7 +49,6 @@ export class PeerSecretsFile {
     return this.#known;
   }
 
-  /** Writes the file if there was none. */
   async save(): Promise<void> {
     if (this.#isNew) await this.#write(this.#known);
   }

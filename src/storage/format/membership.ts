@@ -1,5 +1,5 @@
 /**
- * Encodes the member list as the payload of a configuration entry. Invariants: R10, D1.
+ * Encodes the member list as the payload of a configuration entry. Invariants (docs/internals/invariants.md): R10, D1.
  *
  * Layout, little-endian: format u8 · voters (u16 count, u64 each) · learners (same) · members (u16 count; each has id u64, name, u8 count
  * of peer URLs, the URLs). A string is a u16 length and UTF-8. Lists are sorted by ID, so the encoding is canonical.
@@ -18,7 +18,6 @@ export const listedMembersMax = 1_000;
 export const memberTextBytesMax = 4_096;
 export const memberUrlsMax = 255;
 
-/** The voters and learners of a cluster. */
 export interface Configuration {
   /** Voting members, ascending. Never empty. */
   readonly voters: readonly MemberId[];
@@ -26,7 +25,6 @@ export interface Configuration {
   readonly learners: readonly MemberId[];
 }
 
-/** A member's name, and the URLs at which its peers reach it. */
 export interface MemberDescriptor {
   readonly id: MemberId;
   readonly name: string;
@@ -43,7 +41,6 @@ export interface ChangeOrigin {
   readonly seq: number;
 }
 
-/** The latest change of a membership. */
 export interface LatestChange {
   /** 2 for the first change, as the first membership counts as 1. */
   readonly number: number;
@@ -162,7 +159,6 @@ function u64(value: bigint): Buffer {
   return bytes;
 }
 
-/** Encodes a length-prefixed string. */
 export function encodeMemberText(value: string): Buffer {
   const bytes = Buffer.from(value, 'utf8');
   return Buffer.concat([u16(bytes.length), bytes]);

@@ -1,6 +1,7 @@
 /**
  * A deterministic in-memory backend with fault injection, for the simulator and tests. Completed batches count as being on disk.
- * Invariants: S1 (a batch is on disk when `done` is called), S2 (the reader must detect faults), D3 (a batch is atomic).
+ * Invariants (docs/internals/invariants.md): S1 (a batch is on disk when `done` is called), S2 (the reader must detect faults), D3 (a batch
+ * is atomic).
  */
 import { assert } from '../../base/assert.ts';
 import { type ByteString, byteString, compareByteStrings, toBytes } from '../../base/bytes.ts';
@@ -16,7 +17,7 @@ interface PendingWrite {
   readonly done: WriteCallback;
 }
 
-/** A backend in memory. Its owner decides when a write ends, with `completeWrite`, `failWrite` or `crash`. */
+/** A backend in memory. The test decides when a write ends, with `completeWrite`, `failWrite` or `crash`. */
 export class MemoryBackend implements Backend {
   #records: Map<ByteString, Uint8Array>;
   #pending: PendingWrite | undefined;
@@ -31,7 +32,6 @@ export class MemoryBackend implements Backend {
     return this.#pending !== undefined;
   }
 
-  /** The number of records on disk. */
   get recordCount(): number {
     return this.#records.size;
   }
@@ -80,7 +80,6 @@ export class MemoryBackend implements Backend {
     return new MemoryBackend(this.#records);
   }
 
-  /** The value under `key`, or undefined. */
   get(key: Uint8Array): Uint8Array | undefined {
     return this.#records.get(byteString(key));
   }

@@ -54,7 +54,6 @@ export class MemoryFiles {
     file.unsynced.push({ offset, bytes });
   }
 
-  /** Makes all writes to the file durable. */
   sync(name: string): void {
     const file = this.#find(name);
     assert(file !== undefined, 'the file to sync exists');
@@ -73,7 +72,6 @@ export class MemoryFiles {
     }
   }
 
-  /** Durable names, sorted. */
   names(): string[] {
     return [...this.#names.keys()].sort();
   }
@@ -95,7 +93,6 @@ export class MemoryFiles {
     this.#names.delete(name);
   }
 
-  /** All durable files. */
   *all(): Iterable<{ name: string; bytes: Buffer }> {
     for (const name of this.names()) yield { name, bytes: this.bytes(name) };
   }

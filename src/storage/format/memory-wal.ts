@@ -1,6 +1,6 @@
 /**
  * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable once `completeSync` is
- * called; a crash before that may leave any part of it. Invariants: S1, R6, R13.
+ * called; a crash before that may leave any part of it. Invariants (docs/internals/invariants.md): S1, R6, R13.
  *
  * `WalTail` plans the steps (file operations) of each write. The spare is the next segment, created in advance.
  */
@@ -17,7 +17,6 @@ import { freshTail, WalTail } from './wal-tail.ts';
 /** Segments are small, because simulations open thousands of logs and should roll over often. */
 export const memorySegmentBytes = 64 * 1024;
 
-/** The parameters of a new log in memory. */
 export interface MemoryWalCreateOptions {
   readonly identity: WalIdentity;
   readonly base: LogBase;
@@ -36,7 +35,6 @@ export interface MemoryWalOpenOptions {
   readonly segmentBytes?: number;
 }
 
-/** An opened log. */
 export interface OpenedMemoryWal {
   readonly type: 'opened';
   readonly wal: MemoryWal;
@@ -44,7 +42,6 @@ export interface OpenedMemoryWal {
   readonly droppedTornGroup: boolean;
 }
 
-/** The current write and its steps. */
 interface PendingWrite {
   readonly steps: readonly WalStep[];
   readonly done: WriteCallback;
@@ -98,12 +95,10 @@ export class MemoryWal implements Wal {
     return { type: 'opened', wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
   }
 
-  /** Whether a write is in flight. */
   get outstanding(): boolean {
     return this.#pending !== undefined;
   }
 
-  /** Number of the current segment. */
   get segment(): number {
     return this.#tail.segment;
   }

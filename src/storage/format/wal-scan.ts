@@ -1,6 +1,7 @@
 /**
  * Examines the bytes after a segment's last valid group. They are zeros, the remains of one torn write, or proof that later groups were
- * written. Invariants: R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves a vote).
+ * written. Invariants (docs/internals/invariants.md): R13 (an invalid group before a valid one is damage), R6 (either valid copy preserves
+ * a vote).
  *
  * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote copy. A filler
  * identifies its write by the page in which it begins, and no two writes begin in the same page.
@@ -19,7 +20,6 @@ import {
   segmentKey,
 } from './wal-segment.ts';
 
-/** Term and vote. */
 export interface Vote {
   readonly term: Term;
   readonly vote: MemberId;
@@ -47,7 +47,6 @@ export interface EndOfLog {
   readonly lastWriteOffset: number | undefined;
 }
 
-/** Scans the segment after the log's end. */
 export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
   const dirtyEnd = findDataEnd(file, end.position);
   let vote: Vote | undefined;

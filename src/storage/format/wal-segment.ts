@@ -1,10 +1,10 @@
 /**
- * The format of a WAL segment file: its name, its header and its alignment rules. Invariants: S2, S6, R13.
+ * The format of a WAL segment file: its name, its header and its alignment rules. Invariants (docs/internals/invariants.md): S2, S6, R13.
  *
  * A segment has a fixed size and is zero-filled at creation, so that normal writes change no file metadata. Sector 0 is the header, which
- * is written before the file is renamed into place and never changes. Write groups follow at sector boundaries. The header's CRC is the
- * segment's *key*: it seeds the CRC of every group header in the file, so that data from another segment or log is never mistaken for a
- * group of this one.
+ * is written before the file is renamed into place and never changes. Groups (the data of one synced write each) follow at sector
+ * boundaries. The header's CRC is the segment's *key*: it seeds the CRC of every group header in the file, so that data from another
+ * segment or log is never mistaken for a group of this one.
  *
  * Drives and page caches write whole 4 KiB pages, and a power failure may damage a whole page. Each write therefore starts at a page
  * boundary and is padded to the next one, so that it never shares a page with an earlier write. The exception is a segment's first write,
@@ -36,7 +36,6 @@ export interface SegmentHeader extends WalIdentity {
   readonly salt: bigint;
   /** Segments have consecutive numbers from 1. */
   readonly number: number;
-  /** The file's size. */
   readonly sizeBytes: number;
 }
 
@@ -45,7 +44,6 @@ export interface WalDamage {
   readonly type: 'damage';
   /** Name of the segment file, without directory. */
   readonly file: string;
-  /** The byte offset in the file. */
   readonly offset: number;
   readonly description: string;
 }
@@ -77,17 +75,14 @@ export function parseSegmentName(name: string): number | undefined {
   return segment > 0 ? segment : undefined;
 }
 
-/** Start of the page that contains the byte at `offset`. */
 export function pageStart(offset: number): number {
   return offset - (offset % PAGE_BYTES);
 }
 
-/** `bytes` rounded up to whole pages. */
 export function roundUpToPage(bytes: number): number {
   return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
 }
 
-/** `bytes` rounded up to whole sectors. */
 export function roundUpToSector(bytes: number): number {
   return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
 }
@@ -141,8 +136,8 @@ export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
 }
 
 /**
- * Explains why this is not segment `number` of this member's log, or returns undefined if it is. `salt` is that of the other segments, if
- * known.
+ * Explains why this is not segment `number` of this member's log, or returns undefined if it is. `salt` is the salt of the log's other
+ * segments, if known.
  */
 export function findSegmentMismatch(
   header: SegmentHeader,
@@ -160,7 +155,7 @@ export function findSegmentMismatch(
   return undefined;
 }
 
-/** The CRC of a segment's header: the key of all groups in the file. */
+/** The CRC of a segment's header: the seed of all group header CRCs in the file. */
 export function segmentKey(header: Uint8Array): number {
   return crc32(header.subarray(12, SECTOR_BYTES));
 }

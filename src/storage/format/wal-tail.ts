@@ -1,7 +1,7 @@
 /**
  * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for each write, which
- * `FsWal` or `MemoryWal` executes. Invariants: S1 (a segment is sealed only after its successor is durable, and deleted only after a synced
- * group records that), R6.
+ * `FsWal` or `MemoryWal` executes. Invariants (docs/internals/invariants.md): S1 (a segment is sealed only after its successor is durable,
+ * and deleted only after a synced group records that), R6.
  *
  * A rollover has three steps, each synced before the next:
  * 1. Create the next segment. It usually exists already, as the spare.
@@ -31,7 +31,6 @@ import {
 /** A larger write allocates its own buffer. */
 const reusedBytesMax = 4 * 1024 * 1024;
 
-/** A segment in use. */
 export interface SegmentInfo {
   readonly number: number;
   readonly sizeBytes: number;
@@ -49,7 +48,7 @@ export interface TailState {
   readonly segmentBytes: number;
   /** Segments in use, ascending; the last one is written to. */
   readonly segments: SegmentInfo[];
-  /** Key of the last segment. */
+  /** The CRC of the last segment's header, which seeds the CRCs of its group headers. */
   key: number;
   /** Offset of the next group: after the header or at the start of a page, unless the last write was cut short. */
   position: number;
@@ -154,7 +153,7 @@ export class WalTail {
   }
 
   /**
-   * Fills the last page of a log whose last write was cut short or came from an older version, or seals the segment if no space for a seal
+   * Fills the last page of a log whose last write was cut short or came from an older release, or seals the segment if no space for a seal
    * would remain. `page` is the page's contents before `position`, and is written again.
    */
   planRestOfPage(page: Buffer): WalStep[] {

@@ -1,10 +1,9 @@
 /**
- * The interface of the write-ahead log. `FsWal` and `MemoryWal` implement it with the same format, and share one test suite. Invariants:
- * S1, R6, R13.
+ * The interface of the write-ahead log. `FsWal` and `MemoryWal` implement it with the same format, and share one test suite.
+ * Invariants (docs/internals/invariants.md): S1, R6, R13.
  */
 import type { Entry, HardState, Index, LogBase, WriteGroup } from './entry.ts';
 
-/** The contents of an opened log. */
 export interface LoadedLog {
   readonly hardState: HardState;
   /** The entry before the first one held; (0, 0) for a log that was never trimmed. */

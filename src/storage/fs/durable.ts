@@ -1,6 +1,6 @@
 /**
- * Creates and removes directories durably (S1), and reads files that may be missing. Directories have mode 0700 and files 0600, because
- * they hold clients' secrets.
+ * Creates and removes directories durably, and reads files that may be missing. Directories have mode 0700 and files 0600, because they
+ * hold clients' secrets. Invariants (docs/internals/invariants.md): S1.
  */
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
@@ -12,7 +12,6 @@ export type StepHook = (step: string) => void;
 /** Called before a change to the data directory. Rejects if another process has taken the directory over. */
 export type Guard = () => Promise<void>;
 
-/** Reads a whole file. */
 export type ReadFile = (path: string) => Promise<Buffer>;
 
 export const noHook: StepHook = () => undefined;

@@ -1,6 +1,6 @@
 /**
  * Verifies an open backend as a start would: LevelDB's files first, then every record against the stored hash of the whole state.
- * Invariants: S2, S11.
+ * Invariants (docs/internals/invariants.md): S2, S11.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DiskBackend } from '../backend/backend.ts';
@@ -16,7 +16,7 @@ import type { ScrubReader } from './reader.ts';
 /** Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false positive. */
 const confirmAfterMs = [20, 100];
 
-/** Reports any damage to the backend's owner, and rejects with `BackendUnreadableError`. */
+/** Reports any damage through `backend.owner.onDamage`, and rejects with `BackendUnreadableError`. */
 export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, reader: ScrubReader): Promise<void> {
   try {
     const description =

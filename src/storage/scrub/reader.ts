@@ -6,7 +6,7 @@ import { directReadFlag } from '../../platform/files.ts';
 const chunkBytes = 256 * 1024;
 
 export class ScrubReader {
-  /** Waits as long as the rate limit requires for this many bytes. Rejects to cancel the pass. */
+  /** Waits as long as the rate limit requires for this many bytes. Rejects to cancel the verification. */
   readonly throttle: (bytes: number) => Promise<void>;
   /** Direct reads need an aligned buffer, and V8 aligns a resizable `ArrayBuffer` to a page. */
   readonly #aligned = Buffer.from(new ArrayBuffer(chunkBytes, { maxByteLength: chunkBytes }), 0, chunkBytes);

@@ -4,7 +4,6 @@
  */
 import type { RecordOrPack, RecordStream } from '../format/backend.ts';
 
-/** The maximum number of buffered chunks. */
 const bufferedChunksMax = 2;
 
 export interface ReadListener {

@@ -1,6 +1,6 @@
 /**
- * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one iterator (R11), a
- * damaged backend is never sent completely (S2), and damage is reported (V4).
+ * The sending side of a snapshot: streams a consistent view of the backend. The metadata and the records come from one iterator, a damaged
+ * backend is never sent completely, and damage is reported. Invariants (docs/internals/invariants.md): R11, S2, V4.
  */
 
 import type { SnapshotMeta } from '../../raft/types.ts';

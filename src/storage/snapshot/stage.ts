@@ -1,7 +1,8 @@
 /**
  * The receiving side of a snapshot: verifies incoming records and writes them to the backend of the next generation (the directory that
  * will replace the current WAL and backend). The node loads its state from there, which also verifies what is on disk. The directory has no
- * effect until it is installed, and an interrupted or damaged stream leaves nothing behind. Invariants: S2, R11.
+ * effect until it is installed, and an interrupted or damaged stream leaves nothing behind.
+ * Invariants (docs/internals/invariants.md): S2, R11.
  *
  * There is at most one snapshot. It is first received, and then staged until the node installs or discards it. Calls run one at a time, in
  * order.
@@ -31,7 +32,7 @@ export interface NextGeneration {
   readonly owner: Identity;
 }
 
-/** A complete, verified backend, ready for `Input{snapshotStaged}`. */
+/** A complete, verified backend, which the node can now load and install. */
 export interface StagedSnapshot {
   readonly header: SnapshotHeader;
   readonly recordCount: number;
@@ -46,10 +47,8 @@ export class SnapshotRejectedError extends Error {
   override readonly name = 'SnapshotRejectedError';
 }
 
-/** A staged snapshot for the installer. */
 export interface StagedBackend {
   readonly backend: DiskBackend;
-  /** The backend's format. */
   readonly format: number;
   /** The data format that its records and files need. */
   readonly dataFormat: number;

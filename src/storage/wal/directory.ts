@@ -12,7 +12,6 @@ const chattrTimeoutMs = 5_000;
 
 /** System calls, replaceable in tests. */
 export interface DirectorySyscalls {
-  /** The file system type of `directory`, from `statfs`. */
   fileSystemType(directory: string): Promise<number>;
   /** Turns copy-on-write off for files created in `directory` later. Always resolves. */
   disableCopyOnWrite(directory: string): Promise<void>;

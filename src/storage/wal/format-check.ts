@@ -1,4 +1,4 @@
-/** Reads the segment headers to reject a WAL in an unknown format before it is opened (D5). */
+/** Reads the segment headers to reject a WAL in an unknown format before it is opened. Invariants (docs/internals/invariants.md): D5. */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from '../../base/binary/crc.ts';

@@ -1,6 +1,6 @@
 /**
  * The file-based WAL. It executes the steps that `WalTail` plans as synced writes, and manages the file descriptors and the spare segment.
- * After a write fails, all later ones fail too. Invariants: S1, S2, S4, S5, R6, R13.
+ * After a write fails, all later ones fail too. Invariants (docs/internals/invariants.md): S1, S2, S4, S5, R6, R13.
  *
  * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also reserves disk space. If it
  * cannot be allocated, `spaceLow` is set and `onSpaceLow` is called, so that the node rejects requests that grow the state. Allocation is
@@ -48,7 +48,6 @@ export interface FsWalCreateOptions extends FsWalOptions {
   readonly initial: WriteGroup;
 }
 
-/** Expectations for an existing log. */
 export interface FsWalOpenOptions extends FsWalOptions {
   readonly identity: WalIdentity;
   /** The log must reach this index: the backend's applied index. */
@@ -59,7 +58,6 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly shouldFence?: boolean;
 }
 
-/** An opened log. */
 export interface OpenedFsWal {
   readonly wal: FsWal;
   readonly loaded: LoadedLog;
@@ -174,7 +172,7 @@ export class FsWal implements Wal {
     this.#files.guard = owner.guard;
   }
 
-  /** See `ClosableWal.scrub`. */
+  /** Verifies all synced data while writes continue, and reports damage through `WalOwner.onDamage`. */
   async scrub(reader: ScrubReader): Promise<void> {
     const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
       const path = this.#files.path(number);
@@ -286,7 +284,7 @@ export class FsWal implements Wal {
     for (const segment of this.#tail.takeDroppable()) this.#runInBackground(() => this.#files.remove(segment));
   }
 
-  /** Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless the owner retries. */
+  /** Queues background work. Lack of space or descriptors is retried; other errors fail the next write, unless `shouldRetry` holds. */
   #runInBackground(work: () => Promise<void>): void {
     this.#background = this.#background.then(work).catch((error: Error) => {
       if (isNoSpace(error)) {

@@ -1,6 +1,6 @@
 /**
  * The synced part of the log that the backend does not cover yet. A repair writes its new log from this, because Raft's log in memory may
- * already differ from what is on disk. The entries are shared with Raft. Invariants: R6, S10.
+ * already differ from what is on disk. The entries are shared with Raft. Invariants (docs/internals/invariants.md): R6, S10.
  */
 import { assert } from '../../base/assert.ts';
 import type { Entry, HardState, Index, WriteGroup } from '../format/entry.ts';
@@ -50,7 +50,6 @@ export class LogSuffix {
     this.#copied = this.#base;
   }
 
-  /** Whether the copy has all entries so far. */
   get isCopied(): boolean {
     return this.#copied === this.#base + this.#entries.length;
   }

@@ -1,6 +1,6 @@
 /**
- * Opens a WAL's files: passes each segment to `WalRecovery`, and then applies the repairs that it plans. Invariants: S4 (a page cache that
- * a failed sync marked clean is never trusted), S6, R13.
+ * Opens a WAL's files: passes each segment to `WalRecovery`, and then applies the repairs that it plans.
+ * Invariants (docs/internals/invariants.md): S4 (a page cache that a failed sync marked clean is never trusted), S6, R13.
  */
 import { join } from 'node:path';
 import { allocStateMemory } from '../../base/bytes.ts';
@@ -12,7 +12,10 @@ import { FileReader } from '../fs/file-reader.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';
 
-/** A previous process may still have the current and the preallocated next segment open, so these are fenced (`SegmentFiles.fence`). */
+/**
+ * A previous process may still have the current and the preallocated next segment open, so these are fenced: replaced by copies, which its
+ * writes cannot reach.
+ */
 const openSegmentsMax = 2;
 
 /** The WAL is damaged, so the member must not serve or vote. The message gives the file, the offset and the remedy. */

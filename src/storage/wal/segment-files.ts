@@ -1,6 +1,6 @@
 /**
- * Preallocates, reads, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the directory
- * (S1). Tests can replace the system calls.
+ * Preallocates, reads, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the
+ * directory. Tests can replace the system calls. Invariants (docs/internals/invariants.md): S1.
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
@@ -51,17 +51,15 @@ const TEMPORARY_SUFFIX = '.new';
 
 const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
 
-/** Whether the disk is full or the user's quota is exceeded. */
 export function isNoSpace(error: unknown): boolean {
   return error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
 }
 
-/** The segment files of one directory. */
 export class SegmentFiles {
   readonly directory: string;
   /**
-   * Rejects if another process has taken over the directory. Its `fence` only cuts off open descriptors, so operations on paths need this
-   * check.
+   * Rejects if another process has taken over the directory. That process calls `fence`, which makes writes to open descriptors harmless,
+   * but not operations on paths.
    */
   guard: () => Promise<void> = () => Promise.resolve();
   readonly #calls: WalSyscalls;
@@ -91,7 +89,6 @@ export class SegmentFiles {
     return promisify(fs.readFile)(join(this.directory, name));
   }
 
-  /** Opens a segment for writing. */
   open(segment: number): Promise<number> {
     return promisify(this.#calls.open)(this.path(segment), O_RDWR | durableWriteFlag, 0);
   }

@@ -79,7 +79,6 @@ export function isWide(keyLength: number, valueLength: number, sub: number): boo
   return (keyLength >>> KEY_BITS) + (sub >>> SUB_BITS) + (valueLength >>> (32 - VALUE_SHIFT)) > 0;
 }
 
-/** Packs the three fields into one word. */
 export function narrowWord(keyLength: number, valueLength: number, sub: number): number {
   return (valueLength << VALUE_SHIFT) | (sub << KEY_BITS) | keyLength;
 }

@@ -1,7 +1,7 @@
 /**
  * The allocator for key versions, which it appends to off-heap buffers called blocks (see `block.ts`). A version is identified by a uint32
  * address made of a block number and an offset. Versions are freed individually, but memory is reclaimed by block: when most of a block is
- * free, its remaining versions move to another (decision 0036).
+ * free, its remaining versions move to another (docs/decisions/0036). Invariants (docs/internals/invariants.md): K6, S5.
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -26,7 +26,6 @@ const blockBytesMin = 16 * 1024;
 const tombstoneHeaderBytesMax = 40;
 
 export class Blocks {
-  /** Snapshots in use. */
   readonly snapshots = new Set<BlocksSnapshot>();
   /** Indexed by block number. Unused numbers are undefined. */
   readonly #blocks: (Block | undefined)[] = [];
@@ -66,7 +65,6 @@ export class Blocks {
     return this.#blocks[address >>> OFFSET_BITS] as Block;
   }
 
-  /** Returns a copy of the block table. */
   all(): readonly (Block | undefined)[] {
     return this.#blocks.slice();
   }

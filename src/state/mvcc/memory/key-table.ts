@@ -1,6 +1,7 @@
 /**
  * Maps each key's slot, a small integer that identifies the key, to the addresses of its retained versions in `Blocks`, oldest first. The
  * table is off-heap. It uses four bytes for a key with one version and about eight for each further version. `KeyIndex` maps keys to slots.
+ * Invariants (docs/internals/invariants.md): D3, K6, S5.
  */
 import { assert } from '../../../base/assert.ts';
 import type { ByteString } from '../../../base/bytes.ts';
@@ -112,7 +113,6 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     return address;
   }
 
-  /** Appends to the list of a key's older versions. */
   addOlder(slot: KeySlot, address: VersionAddress): void {
     this.#older.set(slot, this.#lists.push(this.#older.get(slot), address));
   }
@@ -130,7 +130,6 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     this.#deletionBytes += bytes;
   }
 
-  /** Accounts for an added or removed key. */
   #countKey(keyLength: number, change: 1 | -1): void {
     this.#keyCount += change;
     this.#deletionBytes += change * deletionBytes(keyLength);
@@ -150,7 +149,6 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     this.#freeHead = slot + 1;
   }
 
-  /** Updates the address of a version that has been moved. */
   onMoved(slot: KeySlot, from: VersionAddress, to: VersionAddress): void {
     const { modRevision, sub } = this.blocks.at(to);
     if (this.#newestAddress(slot) === from) this.#newest.set(slot, to);

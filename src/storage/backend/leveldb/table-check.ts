@@ -1,7 +1,7 @@
 /**
  * Verifies the checksums of LevelDB's tables before LevelDB reads them (LevelDB doc/table_format.md). Our build of LevelDB ignores those
  * checksums, and a flipped bit can trip a C++ assertion such as `internal_key.size() >= 8`. That would crash every start, so the member
- * could never repair itself. The state machine verifies the records. Invariant: S2.
+ * could never repair itself. The state machine verifies the records. Invariants (docs/internals/invariants.md): S2.
  *
  * LevelDB verifies its logs and its manifest itself.
  */
@@ -19,7 +19,6 @@ const trailerBytes = 5;
 /** Bytes to check in one step. */
 const stepBytes = 32 * 1024;
 
-/** Some tables of a LevelDB directory. */
 export interface TableFiles {
   readonly directory: string;
   readonly names: readonly string[];

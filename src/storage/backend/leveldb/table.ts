@@ -38,7 +38,7 @@ export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): Bl
 /** Iterates over a table's entries in key order, newest first among equal keys. Throws `MalformedTableError`. */
 export class TableCursor {
   readonly file: Buffer;
-  /** The current key followed by its tag. An entry stores only the suffix that differs from the previous key. */
+  /** The current key and its tag (kind and sequence number). An entry stores only the suffix that differs from the previous key. */
   key = new BufferView(Buffer.alloc(64));
   keyLength = 0;
   readonly #fileView: BufferView;

@@ -35,7 +35,6 @@ export class VarintReader {
     return undefined;
   }
 
-  /** Whether only padding follows. */
   onlyZerosLeft(): boolean {
     return this.#file.subarray(this.#offset, this.#end).every((byte) => byte === 0);
   }
@@ -46,7 +45,6 @@ export class VarintReader {
     return offset === undefined || size === undefined ? undefined : { offset, size };
   }
 
-  /** The next `count` bytes. */
   bytes(count: number | undefined): Buffer | undefined {
     if (count === undefined || this.#offset + count > this.#end) return undefined;
     this.#offset += count;
@@ -57,7 +55,6 @@ export class VarintReader {
     this.#offset += count;
   }
 
-  /** A reader of the next `count` bytes. */
   take(count: number): VarintReader | undefined {
     const start = this.#offset;
     this.#offset += count;

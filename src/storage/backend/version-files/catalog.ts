@@ -1,7 +1,7 @@
 /**
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
  * each. The records sort after the versions that LevelDB holds itself, and never leave the member. A golden test freezes their layouts.
- * Each ends in a CRC-32, like those of `state/schema/records.ts`. Invariants: S2, D3.
+ * Each ends in a CRC-32, like those of `state/schema/records.ts`. Invariants (docs/internals/invariants.md): S2, D3.
  *
  *     swept   02 ff first · n u32        | (revision u64 · sub u32) for each; n counts the file's lists from 0
  *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · lists u32
@@ -47,7 +47,6 @@ export function fileName(number: number): string {
   return `${String(number).padStart(6, '0')}.versions`;
 }
 
-/** Returns undefined if the name is not that of a version file. */
 export function parseFileNumber(name: string): number | undefined {
   return /^\d{6,15}\.versions$/.test(name) ? Number.parseInt(name, 10) : undefined;
 }
@@ -89,14 +88,12 @@ export class SweptList {
   }
 }
 
-/** Encodes the file's swept list number `n`. */
 export function encodeSweptRecord(file: VersionFile, n: number, positions: Uint8Array): BackendRecord {
   const bytes = allocateRecord(file, n, positions.length + CRC_BYTES);
   bytes.set(positions, KEY_BYTES);
   return sealRecord({ bytes, keyLength: KEY_BYTES });
 }
 
-/** Deletes all records of a file. */
 export function* removalOps(file: VersionFile): Generator<BackendOp> {
   for (let n = 0; n < file.listCount; n++) yield { key: allocateRecord(file, n, 0), value: undefined };
   yield { key: allocateRecord(file, FILE_RECORD_NUMBER, 0), value: undefined };

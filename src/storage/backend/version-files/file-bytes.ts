@@ -19,7 +19,6 @@ export function wholeFile(bytes: Buffer): FileBytes {
 /** Small enough to stay in the CPU's L2 cache until the bytes have been checksummed and copied. */
 const windowBytes = 128 * 1024;
 
-/** The file is shorter than expected. */
 export class ShortFileError extends Error {
   constructor(size: number, expected: number) {
     super(`it has ${size} bytes instead of ${expected}`);

@@ -1,5 +1,6 @@
 /**
- * Reads the live versions from version files. A file that is missing, short or unreadable counts as damage. Invariant: S2.
+ * Reads the live versions from version files. A file that is missing, short or unreadable counts as damage.
+ * Invariants (docs/internals/invariants.md): S2.
  *
  * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
  * (`catalog.ts`). Versions are returned in packs: consecutive records in one buffer.
@@ -29,7 +30,7 @@ export interface VersionFileSet {
 
 /** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
-/** Larger than the number of versions in any window. */
+/** Larger than the number of versions that one read of a `FileWindow` can hold. */
 const allInWindow = 2 ** 20;
 
 /** Returns whether to continue. It must not retain the pack's memory. */

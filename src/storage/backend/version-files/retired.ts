@@ -19,7 +19,7 @@ export class RetiredFiles {
   /** Never rejects. */
   #removals: Promise<void> = Promise.resolve();
 
-  /** See `BackendOwner.guard`. */
+  /** `guard` rejects if another process has taken over the directory. */
   constructor(directory: string, guard: () => Promise<void>) {
     this.#directory = directory;
     this.#guard = guard;

@@ -1,9 +1,10 @@
 /**
- * A version file is a sequence of checksummed runs (S2), one per write. The layout is frozen by a golden test. Integers are big-endian.
+ * A version file is a sequence of checksummed runs, one per write. The layout is frozen by a golden test. Integers are big-endian.
  *
  *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
  * The versions are encoded as in a `RecordPack`. No write touches a page of an earlier one, which a power cut could damage.
+ * Invariants (docs/internals/invariants.md): S2.
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
@@ -32,7 +33,6 @@ export class RunWriter {
   #buffer = new BufferView(Buffer.alloc(0));
   #offset = SIZE_BYTES;
 
-  /** Size of the records so far. */
   get recordBytes(): number {
     return this.#offset - SIZE_BYTES;
   }
