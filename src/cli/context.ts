@@ -49,7 +49,6 @@ export interface Context {
   readonly screenSize: (() => { readonly columns: number; readonly rows: number }) | undefined;
   /** Style of help on stdout. */
   readonly style: Style;
-  /** The tool's environment variables. */
   readonly env: Environment;
 }
 
@@ -91,7 +90,6 @@ export function parseLeaseId(text: string, errorPrefix = 'bad lease ID arg'): bi
   return parsed.value;
 }
 
-/** Returns the command's single argument. */
 export function requireOneArgument({ args }: Context, message: string): string {
   const [text] = args;
   if (text === undefined || args.length !== 1) throw badArgs(message);

@@ -61,7 +61,6 @@ export async function discoverEndpoints(values: FlagValues, resolve: ResolveServ
   throw new Exit(exitCodes.error, `no endpoints in DNS: ${reason}; name them with --endpoints`);
 }
 
-/** Options for the client library. */
 export function clientOptions(
   values: FlagValues,
   endpoints: readonly string[],

@@ -1,7 +1,7 @@
 /** Formats request errors as etcdctl does: the server's message if it responded, or Go's message for a timeout. */
 import type { LeaseError } from '../client/errors.ts';
 
-/** Scripts match on this message of Go's. */
+/** Scripts match on this Go error message. */
 export const deadlineExceeded = 'context deadline exceeded';
 
 /** Returns the text to print after `Error: `. */

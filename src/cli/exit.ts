@@ -22,12 +22,11 @@ export class Exit extends Error {
   }
 }
 
-/** Ends the command because of wrong arguments. */
 export function badArgs(message: string): Exit {
   return new Exit(exitCodes.badArgs, message);
 }
 
-/** Ends the command because the command line cannot be parsed. etcdctl's flag library exits with 1 then, its commands with 128. */
+/** For a command line that cannot be parsed. As in etcdctl, this exits with 1, whereas arguments that a command rejects exit with 128. */
 export function badUsage(message: string): Exit {
   return new Exit(exitCodes.error, message);
 }

@@ -1,6 +1,6 @@
 /**
  * Parses flags as etcdctl's library does: `--flag value`, `--flag=value`, `-f value`, `-fvalue`, `-f=value`, switches without a value,
- * lists in several parts, and `--` before arguments that are not flags. Checks values by kind, whatever their source.
+ * repeated list flags, and `--` before arguments that are not flags. Also validates flag values from the environment.
  */
 import { nearestName, parseBool, parseDurationMs } from '../base/argv.ts';
 import { badUsage } from './exit.ts';
@@ -24,7 +24,6 @@ export function switchFlag(name: string, summary: string, short?: string): Flag 
   return { name, kind: 'switch', defaultValue: 'false', summary, ...(short === undefined ? {} : { short }) };
 }
 
-/** A flag with a value. */
 export function valueFlag(name: string, defaultValue: string, summary: string, kind: FlagKind = 'text'): Flag {
   return { name, kind, defaultValue, summary };
 }

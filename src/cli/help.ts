@@ -14,7 +14,7 @@ const overviewExamples = [
   'watch --prefix worker/',
 ];
 
-/** Lists all commands, with one line per family. */
+/** Lists all commands, with one line per family: the commands that share a first word. */
 export function overviewHelp(groups: readonly CommandGroup[], style: Style): string {
   const sections = groups.map(({ title, commands }) => {
     const families = new Map<string, Command[]>();

@@ -94,7 +94,6 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
   };
 }
 
-/** Parses `--consistency`. */
 export function isSerializable(values: FlagValues): boolean {
   const consistency = values.text('consistency');
   if (consistency === 's' || consistency === 'l') return consistency === 's';

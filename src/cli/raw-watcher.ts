@@ -120,7 +120,6 @@ export class RawWatcher implements Subscriber {
   }
 }
 
-/** Whether the response is a progress notification. */
 export function isProgress(response: WatchResponse): boolean {
   return response.events.length === 0 && !response.canceled && !response.created && getHeader(response).revision !== 0n;
 }

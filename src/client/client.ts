@@ -1,7 +1,7 @@
 /**
  * Leases, locks, elections, a service registry and watches for Node.js. Start with {@link Client}.
  *
- * @privateRemarks Invariant: V10. Such ids refer to docs/internals/invariants.md.
+ * @privateRemarks Invariants (docs/internals/invariants.md): V10.
  * @module leasehold/client
  */
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
@@ -187,7 +187,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return listMembers(this.core.calls, settings);
   }
 
-  /** Creates a session: one lease that locks, terms and registrations can share, kept alive until it is closed or lost. */
+  /** Creates a session: one lease that locks, elections and registrations can share, kept alive until it is closed or lost. */
   session(options?: SessionOptions): Promise<Session> {
     return this.#locking.session(options);
   }

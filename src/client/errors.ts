@@ -10,7 +10,7 @@ export type ErrorCode =
   | 'lease_ttl_too_large'
   /** Client side: the lease of this call is no longer held (`Lease.held()` is false). */
   | 'lease_lost'
-  /** Client side: the lock, term or key is no longer held; another holder may own it. */
+  /** Client side: the lock, election leadership or key is no longer held; another holder may own it. */
   | 'not_held'
   | 'key_not_found'
   | 'empty_key'
@@ -197,7 +197,6 @@ export function needsNewToken({ code, message }: LeaseError): boolean {
   return code === 'invalid_auth_token' || message.includes(emptyUserMessage);
 }
 
-/** The error for calls on a closed object. */
 export function closedError(subject: string, mayHaveApplied = false): LeaseError {
   return new LeaseError('closed', `${subject} is closed`, { mayHaveApplied });
 }

@@ -141,7 +141,6 @@ export function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
   return key.length >= prefix.length && prefix.every((byte, i) => key[i] === byte);
 }
 
-/** Strips the namespace prefix from a key. */
 export function withoutNamespace(key: Uint8Array, namespace: Uint8Array): Uint8Array {
   return namespace.length === 0 ? key : key.subarray(namespace.length);
 }

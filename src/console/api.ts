@@ -27,7 +27,7 @@ export interface Totals {
   readonly expiry_lag_ms?: string;
 }
 export interface Report extends Totals {
-  /** Samples taken every few seconds, oldest first. */
+  /** The member's counters as it recorded them every few seconds, oldest first. */
   readonly history?: readonly Totals[];
   readonly release?: string;
   readonly leader?: string;
@@ -73,6 +73,7 @@ export interface ExpiringLease {
 export interface ExpiringLeases {
   readonly leases?: readonly ExpiringLease[];
   readonly count?: string;
+  /** False if the leader did not respond, so that only the leases with the shortest TTLs were considered. */
   readonly exact?: boolean;
 }
 

@@ -22,7 +22,7 @@ const repeatWindowMs = 10 * 60_000;
 /** Routine startup messages, which the `started` event already covers. */
 const routineMessages =
   /^(serving|published|ready to serve|empty data directory|first formation|no member of the cluster)/;
-/** Fields of a change that only some members know. */
+/** Fields of a leader change that only some members know: the previous leader and the cause. */
 const optionalFields = ['after', 'why'];
 const shownMax = 40;
 

@@ -1,7 +1,7 @@
 /** Converts the members' cumulative counters into rates. It uses neither the DOM nor a clock. */
 import type { ClusterStatus, Report, Totals } from './api.ts';
 
-/** The activity during one sampling interval. */
+/** The activity between two readings of the counters. */
 export interface Rates {
   readonly atMs: number;
   /** Renewals per second, summed over all responding members. */
@@ -13,7 +13,7 @@ export interface Rates {
 }
 
 export const retentionMs = 5 * 60_000;
-/** The interval at which members sample their counters. */
+/** The interval at which each member appends a sample of its counters to `Report.history`. */
 const sampleIntervalMs = 5_000;
 
 export class RateHistory {

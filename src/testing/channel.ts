@@ -25,7 +25,7 @@ export interface ChannelSettings {
   onRequest(): void;
 }
 
-/** The values of `transport/grpc-channel.ts`. */
+/** These three match client/transport/grpc-channel.ts. */
 const backoffMsMin = 100;
 const backoffMsMax = 1_000;
 const pingTimeoutMsMax = 4_000;

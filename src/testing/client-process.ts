@@ -15,7 +15,7 @@ import type { Link, Network } from './network.ts';
 /** The direction in which a link is cut: requests, responses (`answers`), or both. */
 export type Way = 'both' | 'requests' | 'answers';
 
-/** The default of real clients. */
+/** The idle time before a client pings its connection. */
 const pingMsDefault = 5_000;
 
 /** Options of a client, without those that the cluster sets. */
@@ -24,11 +24,10 @@ export interface TestClientOptions extends Omit<ClientOptions, 'endpoints' | 'cl
   readonly endpoints?: readonly string[];
 }
 
-/** The parts of the cluster that a process needs. */
 export interface ClientEnvironment {
   readonly network: Network;
   readonly members: readonly TestMember[];
-  /** Called for every call. */
+  /** Called for every RPC, so that the cluster can warn if the test does not advance time. */
   readonly onRequest: () => void;
 }
 

@@ -1,4 +1,7 @@
-/** A member's data directory in memory: WAL, backend and identity. It is loaded in the same way as a real one. Invariants: S1, R11. */
+/**
+ * A member's data directory in memory: WAL, backend and identity. It is loaded in the same way as a real one.
+ * Invariants (docs/internals/invariants.md): S1, R11.
+ */
 import { byteString } from '../base/bytes.ts';
 import { Prng } from '../base/prng.ts';
 import type { NodeInitialState } from '../node/options.ts';
@@ -16,7 +19,7 @@ import { MemoryFiles } from '../storage/format/memory-files.ts';
 import { MemoryWal } from '../storage/format/memory-wal.ts';
 import { decodeSnapshotMeta } from '../storage/snapshot/meta.ts';
 
-/** The owner of the directory. */
+/** The member to which the directory belongs. */
 export interface DirectoryOwner {
   readonly clusterId: bigint;
   readonly memberId: MemberId;

@@ -7,9 +7,9 @@ import type { Timeline } from './timeline.ts';
 
 /** A caller that waits for time to pass. */
 interface Goal {
-  /** Latest time for this goal. */
+  /** The virtual time at which the caller stops waiting. */
   readonly untilMs: number;
-  /** True if its promise settled earlier. */
+  /** True once the promise passed to `until` has settled. */
   done: boolean;
   /** Called when time reaches `untilMs`. */
   onReached(): void;

@@ -53,14 +53,12 @@ export function planMembers(count: number): readonly MemberPlan[] {
   return entries.map(({ id, name }) => ({ clusterId, memberId: id, membership, name, endpoint: `${name}:2379` }));
 }
 
-/** The parts of the cluster that a member needs. */
 export interface MemberEnvironment {
   readonly seed: bigint;
   readonly peers: {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
     sendSnapshot(from: TestMember, to: MemberId, term: number): void;
   };
-  /** Reports a bug in the member. */
   onBug(error: unknown): void;
 }
 
@@ -85,7 +83,7 @@ export class TestMember implements CallAcceptor {
   #server: ServerContext | undefined;
   /**
    * True if the current turn (one iteration of the node loop) applied an entry or sent a response. Either may settle promises, which
-   * `Driver` must then let run before time advances.
+   * `Driver` must then let run before time advances. `markQuiet` tells it that there are none.
    */
   #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();

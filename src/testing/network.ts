@@ -88,7 +88,6 @@ export class Network {
     return link;
   }
 
-  /** Heals all links. */
   heal(): void {
     for (const links of this.#links.values()) for (const link of links.values()) link.heal();
   }

@@ -272,6 +272,7 @@ export class TestCluster implements AsyncDisposable {
     });
   }
 
+  /** The leader, once it also serves leases: `primaryTerm` is set only while a member is the primary lessor. */
   #activeLeader(): number | undefined {
     const { leader = -1 } = this;
     return this.#members[leader]?.node?.primaryTerm === undefined ? undefined : leader;

@@ -4,7 +4,6 @@
  */
 import { hashBytes } from '../base/binary/hash.ts';
 
-/** A scheduled step. */
 export class Step {
   readonly atMs: number;
   readonly seq: number;
@@ -107,7 +106,6 @@ export class Timeline {
     return [this.#hash[0], this.#hash[1]].map((word) => (word as number).toString(16).padStart(8, '0')).join('');
   }
 
-  /** Removes all steps. */
   clear(): void {
     this.#heap = [];
   }

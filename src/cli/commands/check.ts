@@ -9,7 +9,6 @@ import type { Command, Context } from '../context.ts';
 import { Exit, exitCodes } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
 
-/** Load presets, by short name. */
 const loads = {
   s: { perSecond: 150, concurrency: 50, keys: 10_000 },
   m: { perSecond: 1_000, concurrency: 200, keys: 100_000 },

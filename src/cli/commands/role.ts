@@ -12,7 +12,6 @@ const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
-/** Formats the key or key range of a permission. */
 function rangeLine({ key, rangeEnd }: Permission): Piece {
   if (rangeEnd.length === 0) return concatPieces(['\t', key, '\n']);
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;

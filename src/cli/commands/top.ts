@@ -79,7 +79,7 @@ async function runLive(context: Context, getSize: () => Size): Promise<void> {
         [previous, current, errorLines] = [current, next, []];
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
-        // Keep showing the last sample until the members respond again.
+        // Keep showing the result of the last poll until the members respond again.
         errorLines = [style.bad(formatError(error)), ''];
       }
     }

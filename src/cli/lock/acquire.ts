@@ -12,7 +12,7 @@ export interface LockRequest {
   readonly waitMs: number | undefined;
 }
 
-/** A shorter wait could time out before the first response, although the lock is free. It becomes a single attempt. */
+/** With less time left, the lock is tried once instead, because a wait could time out before the first response even if it is free. */
 const waitMsMin = 100;
 
 export function parseLockRequest(name: string, values: FlagValues): LockRequest {

@@ -1,4 +1,4 @@
-/** Deadlines that processes on one host can share, and how long before a lease's expiry its command is stopped. */
+/** Deadlines that processes on one host can share, and how long before lease expiry `leasectl lock` stops its command. */
 
 /** A point in time on both clocks. The monotonic clock may stop while the host is suspended, and the wall clock may be set back. */
 export interface Deadline {

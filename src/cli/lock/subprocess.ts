@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { packageUrl } from '../../platform/package-files.ts';
 import { Exit, exitCodes } from '../exit.ts';
 
-/** Resolves when the process is ready for messages. It runs in a new session. */
+/** Resolves when the process is ready for messages. It runs in a new POSIX session. */
 export function startProcess(args: readonly string[], streams: 'ignore' | 'inherit'): Promise<ChildProcess> {
   const program = fileURLToPath(packageUrl('dist/programs/lock-supervisor.cjs'));
   const child = spawn(process.execPath, [program, ...args], {

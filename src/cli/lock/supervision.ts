@@ -26,10 +26,10 @@ export interface JobEvent {
   readonly pids: readonly number[];
 }
 
-/** Scans are frequent after a change, and slow down from there. */
+/** The interval between scans of the process table. It grows with the time since the last stop request, exit or phase change. */
 const scanMsMin = 10;
 const scanMsMax = 1_000;
-/** A shorter wait for processes is not reported. */
+/** Processes are reported as `background` or `unkillable` only after this long. */
 const reportDelayMs = 1_000;
 
 export class Supervision {
@@ -69,7 +69,7 @@ export class Supervision {
 
   #step(): void {
     // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is therefore checked
-    // before the scan; afterwards it could be stale and stop a healthy job.
+    // before the scan; afterwards it could be stale and stop a command whose lock is still held.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
     const isDue = this.#msUntilNextPhase() <= 0;
     const members = this.#tree.scan();

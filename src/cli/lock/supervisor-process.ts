@@ -1,6 +1,6 @@
 /**
- * The supervisor process of `leasectl lock`. It runs in its own session, so it can stop the command if leasectl is killed or suspended.
- * With the argument `session`, the process is the leader of the command's session instead.
+ * The supervisor process of `leasectl lock`. It runs in its own POSIX session, so it can stop the command if leasectl is killed or
+ * suspended. With the argument `session`, the process is the leader of the command's session instead.
  */
 
 import { stopSignals } from '../../platform/process-tree.ts';

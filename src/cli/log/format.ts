@@ -100,7 +100,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       ]);
     }
     case 6:
-      // A stamp is a version number of a lease. The command has no effect on a lease whose stamp has changed.
+      // A lease gets a new stamp when it is granted or its checkpoint is cleared. The command skips a lease whose stamp has changed.
       return leases('expire', tuple, (list) => [lease('id', list.id()), json('stamp', list.number())]);
     case 7:
       return leases('checkpoint', tuple, (list) => [
@@ -144,6 +144,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
       return formatAuthChange(tuple, formatKey);
     case 16:
     case 17: {
+      // Both kinds wrap another command with the authenticated user who sent it.
       const caller = fieldPart('by', tuple.text());
       tuple.number();
       return joinParts([formatOperation(tuple, formatKey), caller]);
@@ -151,7 +152,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 18:
       return commandPart('raise', fieldPart('data-format', tuple.number()));
     case 19:
-      // A freeze suspends lease expiry. The next kind records how much of it remains.
+      // A freeze suspends lease expiry. Kind 20 records how much of it remains.
       return commandPart(
         'freeze',
         durationPart('for', tuple.number()),
@@ -161,7 +162,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 20:
       return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
-      // A bump raises the revision and compacts all history during a recovery.
+      // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that has not had one yet.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);

@@ -12,7 +12,6 @@ import { formatJson, type JsonValue } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
 import { concatPieces, FieldLines, type Piece } from './text.ts';
 
-/** Destination of output. */
 export interface Sink {
   out(text: string | Uint8Array): void;
   err(text: string): void;

@@ -1,6 +1,5 @@
 /** Terminal colours and line width. Output that does not go to a terminal stays plain. */
 
-/** Marks up parts of a text; outside a terminal it changes nothing. */
 export interface Style {
   title(text: string): string;
   name(text: string): string;

@@ -3,7 +3,6 @@ import { quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;
 
-/** Concatenates pieces to bytes. */
 export function concatPieces(pieces: readonly Piece[]): Uint8Array {
   return Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
 }
@@ -43,7 +42,6 @@ export class FieldLines {
     this.#hex = hex;
   }
 
-  /** All lines so far. */
   get text(): string {
     return this.#text;
   }
@@ -53,7 +51,6 @@ export class FieldLines {
     return this;
   }
 
-  /** A quoted text or byte string. */
   quoted(name: string, value: string | Uint8Array): this {
     return this.plain(name, quoteGo(typeof value === 'string' ? Buffer.from(value) : value));
   }
@@ -69,7 +66,6 @@ export class FieldLines {
     return this.plain(name, this.#hex ? formatId(id) : id);
   }
 
-  /** A lease id. */
   lease(name: string, id: bigint): this {
     return this.plain(name, this.#hex ? id.toString(16).padStart(16, '0') : id);
   }

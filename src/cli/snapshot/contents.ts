@@ -1,6 +1,6 @@
 /**
  * Verifies and summarizes a snapshot file. A file in etcd's format is counted and hashed as `etcdutl snapshot status` does it. A file from
- * release 0.1.0 (formats.md) has the summary in its header.
+ * release 0.1.0 (docs/internals/formats.md) has the summary in its header.
  */
 import { randomInt } from 'node:crypto';
 import { emptyBytes } from '../../base/bytes.ts';

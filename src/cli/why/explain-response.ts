@@ -34,7 +34,9 @@ export interface ExplainResponse {
   readonly incidents: readonly Incident[];
 }
 
-/** Returns the response as it would be `ms` later. Responses can arrive seconds apart, because some members first probe the client. */
+/**
+ * Returns the response as it would be `ms` later. Responses can arrive seconds apart, because some members first ping the lease's client.
+ */
 export function ageResponse(
   { remembersMs, life, end, renewals, incidents }: ExplainResponse,
   ms: number,

@@ -104,7 +104,7 @@ const measures = [
 ] as const;
 const throttledDelayMs = 1_000n;
 
-/** Throttled clients first, then by their rank at their member, then by request rate. Nearly idle clients are omitted. */
+/** Throttled clients first, then by their position in their member's list, then by request rate. Nearly idle clients are omitted. */
 export function describeClients(
   members: readonly {
     readonly name: string;

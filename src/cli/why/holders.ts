@@ -57,7 +57,7 @@ export class HolderTracker {
   #pastCount = 0;
   /** Existing keys, in order of creation. */
   readonly #live = new Map<string, QueueEntry>();
-  /** The two parts of the queue. */
+  /** Every existing key under `NAME/` is in either `#holders` or `#waiters`. */
   readonly #holders = new Set<string>();
   readonly #waiters = new Map<string, QueueEntry>();
 

@@ -14,7 +14,7 @@ export interface MemberReport {
   readonly failure?: string;
 }
 
-/** Indexed by the enum values in `lease.proto`. */
+/** The result of pinging the client when its lease expired. Indexed by `LeaseRenewals.Client` in lease.proto, which defines each state. */
 const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
 export type ClientState = (typeof clientStates)[number];
 
@@ -46,11 +46,13 @@ export interface LeaderChange {
 }
 
 export interface LeaseEnd {
+  /** `emptied`: a transaction created the lease, as `put --ttl` does, and it ended with its last key. */
   readonly cause: 'unknown' | 'expired' | 'revoked' | 'emptied';
   readonly agoMs: number;
   /** True if the lease ended before the reporting members started, so that `agoMs` is only a lower bound. */
   readonly predatesRecords: boolean;
   readonly grantedMs: number;
+  /** The delay between the lease's deadline and its expiry. */
   readonly lateMs: number;
   readonly revision: bigint;
   readonly keyCount: number;
@@ -196,7 +198,7 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   });
 }
 
-/** Returns the time that is `leaseMs` before `agoMs` on the lease clock, which stops during a freeze. */
+/** Returns the time that is `leaseMs` before `agoMs`, not counting freezes, during which TTLs do not run down. */
 export function rewindLeaseClock(agoMs: number, leaseMs: number, freezes: readonly Interval[]): number {
   return freezes.reduceRight(
     (ms, { fromAgoMs, toAgoMs }) => (toAgoMs <= ms ? ms + Math.max(0, fromAgoMs - Math.max(toAgoMs, agoMs)) : ms),

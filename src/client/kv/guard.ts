@@ -1,4 +1,6 @@
-/** The type of transaction conditions. It has its own file so that locks, terms and leases can create guards without importing `Txn`. */
+/**
+ * The type of transaction conditions. It has its own file so that locks, elections and leases can create guards without importing `Txn`.
+ */
 import type { Sparse } from '../wire/codec.ts';
 import type { Compare } from '../wire/messages.ts';
 

@@ -37,8 +37,8 @@ export async function claimKey(
 }
 
 /**
- * Revokes the lease once the key is no longer attached to it. leasehold removes a claim's lease with its last key, so renewals would reveal
- * the loss too, but not on etcd or if the lease has other keys.
+ * Revokes the lease once the key is no longer attached to it. leasehold removes a claim's lease with its last key, but renewals alone would
+ * not reveal the loss on etcd, or if the lease has other keys.
  */
 async function revokeWhenKeyLost(
   lease: Lease,

@@ -124,7 +124,6 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     this.#settle();
   }
 
-  /** Settles pending `next()` calls. */
   #settle(): void {
     while (this.#pending.length > 0) {
       if (this.#latest === undefined && this.#end === undefined) return;

@@ -1,7 +1,7 @@
 /**
  * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
- * call check the clocks first, so a process that was paused too long detects the loss before it sends anything else (F7 in
- * docs/internals/invariants.md).
+ * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
+ * Invariants (docs/internals/invariants.md): F7.
  */
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
@@ -55,7 +55,6 @@ export class LeaseLostEvent extends Event {
 
 type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
 
-/** The parts of a client that a lease needs. */
 export interface LeaseContext {
   readonly core: Core;
   readonly calls: LeaseCalls;
@@ -107,7 +106,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     });
   }
 
-  /** Whether the lease is still held. Checks both clocks and sends no request. */
+  /** Whether the lease is still held. Checks the monotonic and wall clocks and sends no request. */
   held(): boolean {
     return this.#loss === undefined && this.#context.renewer.held(this.#tracked);
   }

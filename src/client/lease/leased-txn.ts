@@ -21,7 +21,7 @@ export interface LeasedTxnResult {
 export class LeasedTxns {
   readonly #core: Core;
   readonly #leaseCalls: LeaseCalls;
-  /** True once the cluster has rejected the RPC that does both (`leasehold.v1.KV/Txn`) as unimplemented. */
+  /** True once the cluster has rejected the combined grant and transaction (`leasehold.v1.KV/Txn`) as unimplemented. */
   #unsupported = false;
 
   constructor(core: Core, calls: LeaseCalls) {

@@ -22,7 +22,6 @@ export interface RenewalStreamListener {
   onResponse(id: bigint, ttlMs: number, batch: RenewalBatch): void;
   /** The stream broke, and these renewals will get no response. A new stream is opened next. */
   onBroken(unanswered: Iterable<bigint>, error: LeaseError): void;
-  /** The shortest TTL of all leases. */
   shortestTtlMs(): number;
 }
 
@@ -34,7 +33,6 @@ interface ActiveStream extends OpenStream {
   readonly move: () => void;
 }
 
-/** How a stream ended. */
 interface StreamEnd {
   readonly error: LeaseError;
   /** Retry with etcd's protocol, as the member lacks the batch protocol. */
@@ -88,7 +86,6 @@ export class RenewalStream {
     return Math.max(0, Math.min(batchSizeMax, inFlightMax - this.#inFlight.size));
   }
 
-  /** Returns the batch of this id's in-flight renewal, if any. */
   inFlightBatch(id: bigint): RenewalBatch | undefined {
     return this.#inFlight.get(id);
   }

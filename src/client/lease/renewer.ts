@@ -104,7 +104,7 @@ export class Renewer {
     if (lease.listeners.length === 0) this.#remove(lease);
   }
 
-  /** Returns whether the lease is held. Checks both clocks, and marks the lease lost if its safe deadline has passed. */
+  /** Returns whether the lease is held. Marks it lost if its safe deadline has passed on the monotonic or the wall clock. */
   held(lease: TrackedLease): boolean {
     if (!lease.removed && lease.remainingMs(this.#core.clock) <= 0) this.#markLost(lease, 'unreachable');
     return !lease.removed;
@@ -265,7 +265,6 @@ export class Renewer {
     for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#schedule.scheduleDeadlineCheck(lease);
   }
 
-  /** Sets the timer for the next task. */
   #arm(): void {
     if (this.#closed) return;
     if (this.#leases.size === 0) {

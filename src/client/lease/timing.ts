@@ -1,6 +1,6 @@
 /**
  * Pure functions that compute renewal times and safe deadlines, before which a lease cannot expire. All times are measured from when a
- * successful request was sent, because the server's TTL cannot have started earlier (F6 in docs/internals/invariants.md).
+ * successful request was sent, because the server's TTL cannot have started earlier. Invariants (docs/internals/invariants.md): F6.
  */
 
 /**

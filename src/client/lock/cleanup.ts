@@ -1,6 +1,6 @@
 /**
- * Deletes queue keys that are no longer needed: those of cancelled waits, and of released locks and terms. A failed deletion is retried in
- * the background. If the request that creates a key got no response, the key may still appear, so its deletion is repeated for a while.
+ * Deletes a key from the queue of a lock or election after a cancelled wait or a release. A failed deletion is retried in the background.
+ * If the request that creates a key got no response, the key may still appear, so its deletion is repeated for a while.
  */
 import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
@@ -11,7 +11,6 @@ import { retryBackoffMs } from '../watch/stream-pool.ts';
 import { leaveTxn } from './queue-txns.ts';
 import type { SessionHandle } from './session.ts';
 
-/** A key to delete. */
 export interface Removal {
   readonly key: Uint8Array;
   /** Create revision of the key; undefined if it may not exist. */
@@ -25,7 +24,7 @@ export interface Removal {
 /** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
 const rechecksMax = 10;
-/** The same limit for `removeStray`: half a minute in total. Nothing renews the lease of such a key, so one that arrives later expires. */
+/** `removeStray` checks for half a minute in total. A key that is created later expires, because nothing renews its lease. */
 const strayRechecksMax = 5;
 /**
  * Maximum retries after the client considers the session lost. The cluster may still have the lease, since it can restart TTLs after an
@@ -43,7 +42,9 @@ export class Cleanup {
     this.#core = core;
   }
 
-  /** Keys of waiters and of released locks that may still exist. No work runs under them. The client deletes them when it is closed. */
+  /**
+   * Keys of waiters and of released locks that may still exist. They protect no running work. The client deletes them when it is closed.
+   */
   get tracked(): readonly Uint8Array[] {
     return [...this.#tracked];
   }

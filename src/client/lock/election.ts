@@ -1,5 +1,6 @@
 /**
- * Leader election. Candidates queue as they do for a lock. The first in the queue is the leader, and its key holds the proclaimed value.
+ * Leader election among clients, unrelated to Raft. Candidates queue as they do for a lock. The first in the queue is the leader, and its
+ * key holds the proclaimed value. A term is one period of its leadership.
  */
 import { withAnySignal } from '../abort.ts';
 import { sleep } from '../clock.ts';

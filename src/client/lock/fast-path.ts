@@ -1,8 +1,8 @@
 /**
  * Implements `tryLock` in a single request: the transaction that enters the empty queue also creates the lease. That lease is removed with
  * its key, so it is never shared with another lock. The request's `shortcut` flag tells members that the client can use LeaseGrant instead.
- * They then return `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would raise the cluster's data format and
- * so prevent a downgrade.
+ * They then return `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable
+ * for an older release.
  */
 import { type Clock, type Instant, readClocks } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
@@ -15,7 +15,7 @@ import { candidateKey, enterTxn, parseEntry, type QueueKey } from './queue-txns.
 import { Session, type SessionHandle } from './session.ts';
 import type { Wait } from './wait.ts';
 
-/** How long a rejection is cached. It expires because the cluster may be upgraded. */
+/** How long an `unimplemented` response is cached. It expires because the cluster may be upgraded. */
 const rejectionCacheMs = 60_000;
 
 /** `taken`: the lock is not free. `undecided`: fall back to acquiring it under a session. */

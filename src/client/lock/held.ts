@@ -18,8 +18,8 @@ export class Held implements AsyncDisposable {
   /** The lock's key, without the client's namespace. */
   readonly key: Uint8Array;
   /**
-   * Fencing token: unique, and increasing in queue order. That of an exclusive lock is greater than that of every earlier holder: send it
-   * with each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
+   * Fencing token: unique, and increasing in queue order. An exclusive holder's token exceeds all earlier holders' tokens. Send it with
+   * each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
    */
   readonly token: bigint;
   /** @internal The state that all locks of the client share. */
@@ -155,7 +155,7 @@ export class Held implements AsyncDisposable {
     throw error;
   }
 
-  /** Notices when the key is deleted by an operator or another user of the lease. */
+  /** Notices when the key is deleted by an operator or another client. */
   async #watchKey(): Promise<void> {
     const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {

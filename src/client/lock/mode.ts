@@ -1,7 +1,7 @@
 /**
  * Lock modes: exclusive, shared and semaphore. Each holder or waiter has a key under `<name>/`, ordered by create revision. A key is
  * admitted, and so holds the lock, when all older keys have its mode, and there are fewer of them than the mode's capacity. The set of
- * older keys can only shrink, so an admitted key stays admitted. Invariants: F8, F9.
+ * older keys can only shrink, so an admitted key stays admitted. Invariants (docs/internals/invariants.md): F8, F9.
  */
 import { LeaseError } from '../errors.ts';
 
@@ -30,8 +30,8 @@ export function semaphoreMode(limit: unknown): Mode {
 
 /**
  * How many of the nearest older keys of its mode a waiter reads. With capacity N, it is admitted when at most N - 1 remain, so N of the
- * nearest 2N - 1 must be deleted first. Keys are admitted in order, so once N of those have held and released the lock, few enough older
- * keys remain for one more read, however long the queue was.
+ * nearest 2N - 1 must be deleted first. Keys are admitted in order, so once N of those have held and released the lock, all remaining older
+ * keys fit into the waiter's next read, however long the queue was.
  */
 export function lookahead({ capacity }: Mode): number {
   return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;

@@ -45,7 +45,6 @@ export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, ser
   );
 }
 
-/** The keys of a queue that start with the tag. */
 function tagRange(queue: WireRange, tag: string): WireRange {
   return wireRange({ prefix: tag }, queue.key);
 }
@@ -107,7 +106,6 @@ function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
   return { requestRange };
 }
 
-/** Reads the oldest key of the queue. */
 export function oldestKeyRequest(queue: WireRange): Range {
   return { ...queue, limit: 1n, sortOrder: sort.ascend, sortTarget: sort.byCreate };
 }
@@ -152,7 +150,6 @@ export function positionTxn(candidate: QueueKey, token: bigint): Txn {
   return { success: [{ key: candidate.key }, ...others, ...same].map(toRangeOp) };
 }
 
-/** A candidate's position in the queue. */
 export interface Position extends Revisions, Predecessors {}
 
 /** Reads the response to `positionTxn`; undefined if the candidate's key was deleted. */

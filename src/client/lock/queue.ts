@@ -1,7 +1,8 @@
 /**
  * The queue of a lock or an election. Each candidate puts a key under `<name>/`, and the keys are ordered by create revision. A candidate
  * watches only the keys just ahead of it, so a release does not wake all waiters. It is admitted, and so holds the lock, when one
- * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key. Invariant: V9.
+ * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key.
+ * Invariants (docs/internals/invariants.md): V9.
  */
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
@@ -52,7 +53,7 @@ export interface CandidateOptions {
 /** Above this many keys, a waiter opens one watch on the whole queue instead of one per key. */
 const keyWatchesMax = 16;
 
-/** A single attempt to acquire a lock or term through its queue. */
+/** A single attempt to acquire a lock or win an election. */
 export class Candidate {
   readonly #context: QueueContext;
   readonly #wait: Wait;

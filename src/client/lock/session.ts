@@ -1,6 +1,6 @@
 /**
  * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs renewing. `Sessions`
- * manages the implicit sessions that the client creates when the caller supplies none.
+ * manages the implicit sessions that the client creates when the caller supplies none. A term is a period of leadership in an election.
  */
 import { unlessAborted } from '../abort.ts';
 import { LeaseError } from '../errors.ts';
@@ -9,7 +9,6 @@ import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { lostError } from './wait.ts';
 
-/** Grants a lease and keeps it alive. */
 export type LeaseFactory = (ttl: Duration, settings: CallSettings) => Promise<Lease>;
 
 export interface SessionOptions extends CallSettings {

@@ -1,6 +1,6 @@
 /**
- * Bounds the wait for a lock or an election term. Failed requests are retried until the signal aborts, the timeout elapses or the client is
- * closed.
+ * Bounds the wait for a lock or for leadership in an election. Failed requests are retried until the signal aborts, the timeout elapses or
+ * the client is closed.
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
@@ -73,7 +73,7 @@ export class Wait {
   }
 }
 
-/** The reason why a lease, lock or term is no longer held. */
+/** The reason why a lease, lock or leadership is no longer held. */
 export function lostError(signal: AbortSignal): LeaseError {
   const { reason } = signal;
   return reason instanceof LeaseError ? reason : new LeaseError('lease_lost', 'the lease is lost', { cause: reason });

@@ -7,7 +7,6 @@ import { type Duration, durationMs } from '../values.ts';
 
 export interface PendingWrite {
   readonly value: Uint8Array;
-  /** Reports that the value is written. */
   onWritten(): void;
   /** Reports that the value can never be written. The last written one takes its place, unless a newer one is requested. */
   onRejected(error: LeaseError): void;

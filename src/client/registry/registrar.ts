@@ -17,7 +17,6 @@ import type { DesiredValue } from './desired-value.ts';
 import type { RegistrationLostReason } from './events.ts';
 import type { LeaseSource } from './lease-source.ts';
 
-/** The parts of a client that registrations need. */
 export interface RegistrationContext extends LeaseContext {
   readonly watchPool: WatchStreamPool;
 }
@@ -49,7 +48,6 @@ interface Conflict {
   readonly revision: bigint;
 }
 
-/** Why the key is lost. */
 interface Loss {
   readonly reason: RegistrationLostReason;
   readonly conflict?: Conflict;

@@ -79,7 +79,6 @@ export class Balancer {
     this.#notify();
   }
 
-  /** Reports that the member responded. */
   reportSuccess(channel: Channel): void {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint !== undefined) endpoint.failures = 0;
@@ -111,7 +110,6 @@ export class Balancer {
     return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
   }
 
-  /** Channels to all endpoints. */
   get channels(): readonly Channel[] {
     return this.#endpoints.map(({ channel }) => channel);
   }

@@ -1,6 +1,6 @@
 /**
- * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead peer. Each failure reports whether any of
- * the request may have been sent (`CallFailure.sent`), which determines whether a write can be retried.
+ * Implements `Channel` over `@grpc/grpc-js`: one HTTP/2 connection, with pings that detect a dead member. Each failure reports whether any
+ * of the request may have been sent (`CallFailure.sent`), which determines whether a write can be retried.
  */
 import { isIP } from 'node:net';
 import { checkServerIdentity } from 'node:tls';
@@ -290,7 +290,6 @@ const brokenConnectionPattern =
 /** Messages that guarantee that the server did not process the call: REFUSED_STREAM, or a connection that was already closing. */
 const notProcessedPattern = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
 
-/** Converts an error from grpc-js. */
 export function toCallFailure(error: unknown, maybeSent: boolean): CallFailure {
   const { code, details, message } = error as Partial<grpc.ServiceError>;
   const text = details ?? message ?? String(error);

@@ -45,7 +45,6 @@ export class Streams {
     return this.#balancer.shouldMove(channel);
   }
 
-  /** Reports that a stream on this channel received a response. */
   reportSuccess(channel: Channel): void {
     this.#balancer.reportSuccess(channel);
   }

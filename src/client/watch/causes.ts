@@ -1,6 +1,6 @@
 /**
  * Decodes why keys were deleted. `leasehold.v1.Watch` reports this in extra fields. Causes are not available from etcd, from older
- * releases, or for history written before the upgrade.
+ * leasehold releases, or for history that those releases wrote.
  */
 import { decode } from '../wire/codec.ts';
 import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';

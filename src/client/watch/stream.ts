@@ -44,7 +44,6 @@ export class WatchStream implements StreamSink {
     this.#onEnd = onEnd;
   }
 
-  /** Connects the opened stream. */
   attach(call: StreamCall): void {
     this.#call = call;
     if (this.#closed) call.cancel();

@@ -90,8 +90,8 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
   }
 
   /**
-   * Resolves with the first revision that the watch delivers: `from` or, without it, the next one once a member has created the watch.
-   * Later writes are certain to be seen. Rejects if the watch ends before.
+   * Resolves with the first revision that the watch delivers. Without `from`, it waits until a member has created the watch. Later writes
+   * are certain to be seen. Rejects if the watch ends before.
    */
   started(): Promise<bigint> {
     if (this.#firstRevision !== 0n) return Promise.resolve(this.#firstRevision);

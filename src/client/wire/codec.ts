@@ -20,7 +20,6 @@ export type Sparse<T> = T extends bigint | Uint8Array | string | boolean | numbe
       ? { readonly [Field in keyof T]?: Sparse<T[Field]> | undefined }
       : T;
 
-/** The request and response types of an RPC. */
 export type RequestOf<N extends CallName> = Sparse<Messages[RequestName<N>]>;
 export type ResponseOf<N extends CallName> = Messages[ResponseName<N>];
 
@@ -80,7 +79,6 @@ function lookupType(name: MessageName): protobuf.Type {
   return type;
 }
 
-/** A field of the schema. */
 export interface SchemaField {
   readonly label: string;
   readonly id: number;

@@ -5,15 +5,14 @@
 import { CallFailure, grpcCodes } from '../errors.ts';
 import { calls } from './schema.ts';
 
-/** A protocol for renewals. */
 export interface RenewalProtocol {
   /** Full name of the streaming method. */
   readonly path: string;
   /** Maximum number of ids sent together, with one timestamp; also the maximum per message. */
   readonly batchSizeMax: number;
   /**
-   * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so time in a member's queue is lost, and urgent ones
-   * cannot overtake them.
+   * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so waiting in a member's queue uses it up. An urgent
+   * renewal would also have to wait behind all those in flight.
    */
   readonly inFlightMax: number;
   /** The messages that renew these ids, in order. */

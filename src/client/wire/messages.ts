@@ -242,9 +242,7 @@ export interface AuthenticateResponse extends BaseResponse {
   readonly token: string;
 }
 
-/** A message without fields. */
 export type Empty = Readonly<Record<never, never>>;
-/** A response that has only a header. */
 export type HeaderOnly = BaseResponse;
 
 /** The type of each message by its name. */

@@ -16,7 +16,7 @@ const reportTimeFields = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals fro
 const etcdWatchFields =
   'header=1:ResponseHeader watchId=2:int64 created=3:bool canceled=4:bool compactRevision=5:int64 cancelReason=6:string fragment=7:bool';
 
-/** See `schema`. */
+/** Each field is `name=number:type`; `*` marks a repeated field. */
 // biome-ignore format: a table
 export const operatorSchema = {
   AlarmRequest: 'action=1:int32 memberID=2:uint64 alarm=3:int32',
@@ -104,7 +104,7 @@ export const operatorSchema = {
   Incident: 'kind=1:int32 agoMs=2:int64 member=3:uint64 lastedMs=4:int64',
 } as const satisfies Readonly<Record<string, string>>;
 
-/** See `calls`. */
+/** RPCs by short name: full method, request, response. */
 export const operatorCalls = {
   /**
    * These four are leasehold extensions; other servers return `unimplemented`. Look returns every member's status, Freeze suspends lease

@@ -15,7 +15,6 @@ export interface RemovedLease {
   readonly keys: string;
   /** Whether its TTL had run out. */
   readonly isDue: boolean;
-  /** When it was removed. */
   readonly removedAtMs: number;
 }
 

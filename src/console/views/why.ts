@@ -17,7 +17,6 @@ export function clearWhy(): void {
   setText(note, '');
 }
 
-/** Runs the search for the text in the field. */
 export async function showWhy(): Promise<void> {
   clearWhy();
   const [name, search] = [field.value.trim(), latestSearch];
