@@ -12,8 +12,8 @@ import type { CallContext, Incoming, Sink } from './wire/transport.ts';
 const timeoutsMax = { leaderless: 3, withLeader: 10 };
 
 /**
- * Whether such reads must wait. A member that has published its name and client URLs to the member list has caught up, because it passes a
- * read barrier first.
+ * Whether serializable reads and new watches must wait. A member that has published its name and client URLs to the member list has caught
+ * up, because it passes a read barrier first.
  */
 export function isCatchingUp(member: Member): boolean {
   if (member.isPublished) return false;

@@ -52,8 +52,8 @@ export interface MemberEntry {
 }
 
 /**
- * This member's applied state (a `StateMachine`). Installing a snapshot replaces the object, so do not keep it across steps. Key reads
- * always see complete revisions. Before any other read, wait for `Member.whenFullyApplied`.
+ * This member's applied state (a `StateMachine` in state/state-machine.ts). Installing a snapshot replaces the object, so do not keep it
+ * across steps. Key reads always see complete revisions. Before any other read, wait for `Member.whenFullyApplied`.
  */
 export interface MemberState {
   readonly revision: number;
@@ -222,7 +222,7 @@ export interface Member {
   snapshot(ctx: RequestContext): Promise<MemberSnapshot>;
   /** The remaining time of a freeze (an operator's suspension of lease expiry) as known to this member, or 0 if there is none. */
   readonly frozenLeftMs: number;
-  /** Fetches a peer's encoded `MemberReport`. Resolves with undefined on timeout. */
+  /** Fetches a peer's encoded status report (`MemberReport` in api/cluster/look.ts). Resolves with undefined on timeout. */
   fetchReport(member: MemberId): Promise<Uint8Array | undefined>;
   /** Returns this member's most recent log messages, oldest first. */
   recentLines(): readonly RecentLine[];

@@ -21,9 +21,11 @@ export class ApiError extends Error {
 
 /** Cumulative counters. The JSON API encodes 64-bit integers as strings, and omits fields that are 0, false or empty. */
 export interface Totals {
+  /** The member's uptime when it read the counters. */
   readonly up_ms?: string;
   readonly renewals?: string;
   readonly expiries?: string;
+  /** The sum of the delays from deadline to expiry, over the leases counted in `expiries`. */
   readonly expiry_lag_ms?: string;
 }
 export interface Report extends Totals {
@@ -39,6 +41,7 @@ export interface Report extends Totals {
   /** The time for which lease expiry remains suspended by `leasectl lease freeze`. */
   readonly frozen_left_ms?: string;
   readonly problems?: readonly { readonly member: string; readonly kind: string }[];
+  /** The longest pause of the member's process in the last ten minutes. */
   readonly longest_pause_ms?: string;
   readonly heaviest_clients?: readonly ClientLoadJson[];
   readonly lines?: readonly LogLine[];
@@ -46,6 +49,7 @@ export interface Report extends Totals {
 }
 export type ClientLoadJson = Readonly<Record<string, string>>;
 export interface LogLine {
+  /** When the line was logged, in Unix milliseconds. */
   readonly time_ms?: string;
   readonly level?: string;
   readonly text?: string;
@@ -65,6 +69,7 @@ export interface ClusterStatus {
 }
 export interface ExpiringLease {
   readonly id: string;
+  /** The remaining TTL; negative if the deadline has passed. */
   readonly ttl_ms?: string;
   readonly granted_ttl_ms: string;
   readonly keys?: readonly string[];
@@ -72,6 +77,7 @@ export interface ExpiringLease {
 }
 export interface ExpiringLeases {
   readonly leases?: readonly ExpiringLease[];
+  /** The number of all leases in the cluster. */
   readonly count?: string;
   /** False if the leader did not respond, so that only the leases with the shortest TTLs were considered. */
   readonly exact?: boolean;

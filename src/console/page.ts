@@ -46,6 +46,7 @@ const history = new RateHistory();
  * lease has left the table.
  */
 let pendingExpiries: readonly RemovedLease[] = [];
+/** How long a lease stays in `pendingExpiries` after it has left the table. */
 const pendingMsMax = 3_000;
 
 async function poll(): Promise<void> {

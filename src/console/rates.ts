@@ -8,7 +8,7 @@ export interface Rates {
   readonly renewals: number;
   /** The number of leases that expired. */
   readonly expired: number;
-  /** The average delay between their deadline and their expiry, or 0 if none expired. */
+  /** The average delay between the deadline and the expiry of a lease, or 0 if none expired. */
   readonly lagMs: number;
 }
 

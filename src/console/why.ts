@@ -14,12 +14,19 @@ import { memberName } from './format.ts';
 type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
 type JsonKey = StringFields<'key' | 'lease' | 'create_revision' | 'mod_revision'>;
 
+/** One member's records of a lease. `remembers_ms` is its uptime. Fields ending in `ago_ms` count back from the response. */
 interface JsonExplainResponse extends StringFields<'remembers_ms'> {
   readonly header: StringFields<'member_id'>;
+  /** Set if the lease still exists. `granted_ms` and `left_ms` are its granted and remaining TTL. */
   readonly life?: StringFields<'granted_ms' | 'left_ms' | 'key_count' | 'key'>;
+  /** The removal of the lease. `late_ms` is the delay from its deadline to its expiry. */
   readonly end?: StringFields<
     'cause' | 'ago_ms' | 'granted_ms' | 'late_ms' | 'revision' | 'key_count' | 'key' | 'revoked_by'
   >;
+  /**
+   * The last renewal through this member, or the grant if `only_granted` is set. `client` is one of `clientStates`. `back_ago_ms` is when
+   * the client responded to a ping again, or tried to renew, after the lease had ended.
+   */
   readonly renewals?: StringFields<'last_ago_ms' | 'address' | 'user' | 'client' | 'back_ago_ms'> & {
     readonly only_granted?: boolean;
   };
@@ -33,9 +40,14 @@ interface JsonWatchResponse extends StringFields<'compact_revision' | 'cancel_re
   readonly causes?: readonly string[];
 }
 
-/** Indexed by the enum values in `lease.proto`. */
+/** These three lists are indexed by wire value. `EMPTIED`: a transaction created the lease, and it ended with its last key. */
 const endCauses = ['UNKNOWN', 'EXPIRED', 'REVOKED', 'EMPTIED'];
+/**
+ * The result of pinging the client of an expired lease: it responded (`THERE`), its connection was closed, only its host acknowledged the
+ * ping (`STOPPED`), its host was not reached (`CUT`), or the member cannot tell `STOPPED` from `CUT` (`SILENT`).
+ */
 const clientStates = ['UNKNOWN', 'THERE', 'CLOSED', 'STOPPED', 'CUT', 'SILENT'];
+/** In order: the leader changed, the member was paused, it installed a snapshot, an operator suspended lease expiry, expiry resumed. */
 const incidentKinds = ['LEADER', 'STALLED', 'INSTALLED', 'FROZEN', 'THAWED'];
 /** Covers the causes of both key deletions and lease ends. */
 const causes: Readonly<Record<string, Cause>> = {

@@ -13,7 +13,7 @@ import type { Host } from './host.ts';
 import type { Network } from './network.ts';
 import type { CallHeader } from './server-call.ts';
 
-/** A member that accepts calls. `TestMember` implements it. */
+/** A member that accepts calls. `TestMember` (testing/member.ts) implements it. */
 export interface CallAcceptor extends Acceptor {
   /** Returns the function that creates the server side of a call, in the member's process. `end` is the client's end of the connection. */
   createCallOpener(end: ConnectionEnd): OpenCall;
@@ -25,7 +25,7 @@ export interface ChannelSettings {
   onRequest(): void;
 }
 
-/** These three match client/transport/grpc-channel.ts. */
+/** The bounds of the reconnection backoff, and the longest wait for a ping's acknowledgement, as in client/transport/grpc-channel.ts. */
 const backoffMsMin = 100;
 const backoffMsMax = 1_000;
 const pingTimeoutMsMax = 4_000;

@@ -18,7 +18,7 @@ export interface PingTimes {
   readonly timeoutMs: number;
 }
 
-/** Accepts connections. `TestMember` implements it. */
+/** Accepts connections. `TestMember` (testing/member.ts) implements it. */
 export interface Acceptor {
   readonly host: Host;
   /** Returns undefined to refuse. */

@@ -83,7 +83,7 @@ export class TestMember implements CallAcceptor {
   #server: ServerContext | undefined;
   /**
    * True if the current turn (one iteration of the node loop) applied an entry or sent a response. Either may settle promises, which
-   * `Driver` must then let run before time advances. `markQuiet` tells it that there are none.
+   * `Driver` (testing/driver.ts) must then let run before time advances. `markQuiet` tells `Driver` that a turn did neither.
    */
   #hadEffects = false;
   readonly #connections = new Map<ConnectionEnd, Set<ServerCall>>();

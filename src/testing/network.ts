@@ -6,6 +6,7 @@ import { Prng } from '../base/prng.ts';
 import type { Host } from './host.ts';
 import type { Timeline } from './timeline.ts';
 
+/** Bounds of the random one-way latency of a message. */
 const delayMsMin = 0.2;
 const delayMsMax = 0.6;
 /** Maximum delay until waiting messages are sent again after a link is healed. */
@@ -14,6 +15,7 @@ const retransmitMsMax = 50;
 export class Link {
   readonly #timeline: Timeline;
   readonly #prng: Prng;
+  /** The virtual time at which the last message sent arrives. Later messages must arrive after it. */
   #lastMs = 0;
   #cut = false;
   #extraDelayMs = 0;

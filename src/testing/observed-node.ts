@@ -1,6 +1,9 @@
 /**
- * A node that notifies the test cluster of every response, because a response may settle a promise. `Driver` then yields to the event loop
- * before it advances virtual time; for speed, it skips that after node iterations without such effects.
+ * A `Node` (a member's Raft and state machine loop) that calls `onResponse` whenever it responds to a request.
+ *
+ * A response may settle a promise, whose callbacks must run before virtual time advances. `Driver` (testing/driver.ts) lets them run by
+ * yielding to the event loop, which is slow. `TestMember` (testing/member.ts) uses `onResponse` to find the iterations of the node's loop
+ * that sent no response and applied no log entry. After those iterations, `Driver` need not yield.
  */
 
 import type { Input } from '../node/input.ts';

@@ -12,6 +12,7 @@ import type { TestMember } from './member.ts';
 import type { Network } from './network.ts';
 import type { Timeline } from './timeline.ts';
 
+/** Bounds of the random duration of a snapshot transfer. */
 const snapshotMsMin = 5;
 const snapshotMsMax = 30;
 

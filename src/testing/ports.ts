@@ -11,7 +11,7 @@ import type { MemberId } from '../storage/format/entry.ts';
 import type { Disks } from './disks.ts';
 import type { Host } from './host.ts';
 
-/** The part of `TestMember` that its ports use. */
+/** The part of `TestMember` (testing/member.ts) that its ports use. */
 export interface PortsOwner {
   readonly host: Host;
   readonly disks: Disks;
@@ -30,6 +30,7 @@ export interface PeerSender {
   sendSnapshot(to: MemberId, term: number): void;
 }
 
+/** Bounds of the random delays, in virtual time: before an iteration of the node loop, for a WAL fsync, and for a backend write. */
 const turnMsMax = 0.05;
 const syncMsMin = 0.2;
 const syncMsMax = 0.8;

@@ -29,7 +29,7 @@ export interface ServerContext {
   readonly onBug: (error: unknown) => void;
 }
 
-/** The client's end (`ClientCall`), called over the connection. */
+/** The client's end (`ClientCall` in testing/client-call.ts), called over the connection. */
 export interface Caller {
   onMessage(bytes: Uint8Array): void;
   /** Undefined if the status is OK. */

@@ -51,7 +51,7 @@ export interface TestClusterOptions {
 }
 
 const membersMax = 9;
-/** Default of `until`. */
+/** How much virtual time `until` waits by default. */
 const withinMsDefault = 300_000;
 const startMsMax = 60_000;
 /** Time between two checks of a condition. */

@@ -68,8 +68,8 @@ export class Timeline {
   }
 
   /**
-   * Marks the running step as quiet: it settled no promise and started no asynchronous work, so `Driver` can run the next step without
-   * yielding to the event loop.
+   * Marks the running step as quiet: it settled no promise and started no asynchronous work, so `Driver` (testing/driver.ts) can run the
+   * next step without yielding to the event loop.
    */
   markQuiet(): void {
     this.#quiet = true;

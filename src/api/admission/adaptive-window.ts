@@ -1,6 +1,7 @@
 /**
- * Sizes the window of a `FairQueue`: the total cost of the requests that may be in flight. Costs are estimates, so the window is corrected
- * by measurement: a sample is the time from one admission until all work that was then in flight has finished.
+ * Sizes the window of a `FairQueue` (api/admission/fair-queue.ts): the total cost of the requests that may be in flight. Costs are
+ * estimates, so the window is corrected by measurement: a sample is the time from one admission until all work that was then in flight has
+ * finished.
  */
 import type { HostClock } from '../host-clock.ts';
 
@@ -25,6 +26,7 @@ export interface WindowSizes {
 interface SamplePoint {
   readonly sequence: number;
   readonly atMs: number;
+  /** The total time for which the event loop had been busy at `atMs`. */
   readonly busyMs: number;
   readonly inFlightUs: number;
 }

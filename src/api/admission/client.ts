@@ -4,7 +4,7 @@ import { Flow } from './fair-queue.ts';
 
 export type Resource = 'request_bytes' | 'watchers' | 'lock_waiters';
 
-/** Counters for the metric of the heaviest clients. `Admission` reads and resets them every few seconds. */
+/** Counters for the metric of the heaviest clients. `Admission` (api/admission/admission.ts) reads and resets them every few seconds. */
 interface Activity {
   requests: number;
   bytes: number;

@@ -1,6 +1,6 @@
 /**
- * Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, because `AdaptiveWindow` adjusts the
- * limit on their total from measured times.
+ * Estimates of what requests cost in CPU time and in shared limits. Only their proportions matter, because `AdaptiveWindow`
+ * (api/admission/adaptive-window.ts) adjusts the limit on their total from measured times.
  */
 
 const requestUs = 20;

@@ -43,7 +43,10 @@ export class Flow implements Linked<Flow> {
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
-  /** For the client metrics. `Admission` reads and resets it every few seconds. */
+  /**
+   * The longest time that a task was queued, for the client metrics. `Admission` (api/admission/admission.ts) reads and resets it every few
+   * seconds.
+   */
   longestWaitMs = 0;
 
   constructor(owner: object = {}) {
@@ -94,6 +97,7 @@ export class FairQueue {
   #iterationUs = 0;
   #isScheduled = false;
   #stallTimer: HostTimer | undefined;
+  /** How long tasks have been queued without any task succeeding. */
   #stalledMs = 0;
   #waitingCount = 0;
 
@@ -227,7 +231,7 @@ export class FairQueue {
 
   /**
    * Times out queued tasks when nothing succeeds (V3). Without a quorum, the tasks in the window would otherwise have to time out before
-   * the next ones could even start.
+   * the queued tasks could even start.
    */
   #checkStall(): void {
     const { clock, stallTimeoutMs, isApplying } = this.#options;

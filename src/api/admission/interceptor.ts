@@ -35,7 +35,7 @@ const writeCosts: Readonly<Record<string, Cost>> = {
   '/v3electionpb.Election/Resign': requestCostUs,
 };
 
-/** These wait indefinitely, and are admitted by `LockQueues`. */
+/** These wait indefinitely, and are admitted by `LockQueues` (api/lock/queues.ts). */
 const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.Election/Campaign'];
 /** These stay open indefinitely, and count as watchers. */
 const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];

@@ -53,7 +53,10 @@ export class Tokens {
     return Buffer.concat([header, this.#sign(tokenKey, header, text), text]).toString('base64url');
   }
 
-  /** Returns the user and restarts the TTL; undefined if forged or expired. `Authorizer` checks that the password is still current. */
+  /**
+   * Returns the user and restarts the TTL; undefined if forged or expired. `Authorizer` (state/auth/authorizer.ts) checks that the password
+   * is still current.
+   */
   read({ tokenKey }: AuthSettings, token: string): Caller | undefined {
     return this.#use(tokenKey, token)?.caller;
   }

@@ -32,9 +32,11 @@ const logTextLengthMax = 500;
 const pauseWindowMs = 10 * 60_000;
 
 interface Totals {
+  /** The member's uptime when it read the counters. */
   readonly upMs: Int;
   readonly renewals: Int;
   readonly expiries: Int;
+  /** The sum of the delays from deadline to expiry, over the leases counted in `expiries`. */
   readonly expiryLagMs: Int;
 }
 interface MemberReport extends Totals {
@@ -46,17 +48,23 @@ interface MemberReport extends Totals {
   readonly sizeBytes: Int;
   readonly errors: readonly string[];
   readonly roundTrips: readonly { readonly member: Int; readonly microseconds: Int }[];
+  /** Recent log lines. `timeMs` is in Unix milliseconds. */
   readonly lines: readonly {
     readonly timeMs: Int;
     readonly level: string;
     readonly text: string;
     readonly fields: string;
   }[];
+  /** The ids of the leases that expire next. Only a leader with more than `candidatesMax` leases reports them. */
   readonly soonest: readonly Int[];
+  /** The counters as recorded every five seconds, oldest first. */
   readonly history: readonly Totals[];
+  /** The time for which lease expiry remains suspended by `leasectl lease freeze`. */
   readonly frozenLeftMs: Int;
+  /** When auth tokens were last used on streams, encoded by api/auth/token-activity.ts. */
   readonly tokenActivity: Uint8Array;
   readonly problems: readonly { readonly member: Int; readonly kind: string }[];
+  /** The longest pause of the member's process in the last `pauseWindowMs`. */
   readonly longestPauseMs: Int;
   readonly heaviestClients: readonly {
     readonly [Field in keyof ClientLoad]: ClientLoad[Field] extends number ? Int : string;

@@ -35,8 +35,10 @@ export interface ClientPortOptions {
   readonly keepAlivesPerStream?: number;
   /** Limit on the total size of partially received JSON bodies. */
   readonly jsonBodiesBytes?: number;
+  /** etcd's --watch-progress-notify-interval. */
   readonly progressIntervalMs?: number;
   readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
+  /** How long a gRPC connection may stay open without an RPC. */
   readonly grpcIdleMs?: number;
   /** Limits and deadlines of connections, where they differ from base/limits.ts. */
   readonly accept?: Omit<ListenerOptions, 'servers'>;
@@ -139,8 +141,8 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
 }
 
 /**
- * Partially received requests count against `SendBudget`, the limit on memory buffered for clients. This scales its limits so that two
- * maximum-size requests can arrive on one connection concurrently.
+ * Partially received requests count against `SendBudget` (transport/grpc/listener/send-budget.ts), the limit on memory buffered for
+ * clients. This scales its limits so that two maximum-size requests can arrive on one connection concurrently.
  */
 function scaleBufferLimits(
   messageBytesMax: number,

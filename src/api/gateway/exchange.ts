@@ -1,6 +1,7 @@
 /**
- * The interface between HTTP handlers and the server, implemented by `Http1Server` with Node's HTTP classes, and by `Http2Exchange` with
- * `Http2Request`. The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ * The interface between HTTP handlers and the server, implemented by `Http1Server` (api/gateway/http1-server.ts) with Node's HTTP classes,
+ * and by `Http2Exchange` with `Http2Request` (api/gateway/http2-request.ts). The send budget (`SendBudget` in
+ * transport/grpc/listener/send-budget.ts) limits the memory that is buffered for clients.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';

@@ -130,7 +130,8 @@ export class HttpCall implements CallContext, Outgoing {
     this.#isMidMessage = true;
     for (const part of encodeJsonParts(this.route.response, message)) {
       readScheduler.charge(part.length);
-      // Parts are sent even beyond the limit on buffered output (`SendBudget`), or the response might never finish.
+      // Parts are sent even beyond the limit on buffered output (`SendBudget` in transport/grpc/listener/send-budget.ts), or the response
+      // might never finish.
       const withinBudget = this.connections.tryReserve(this.request, part.length);
       if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
       await readScheduler.acquireLowPriority(this.peer);

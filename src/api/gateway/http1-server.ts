@@ -1,6 +1,7 @@
 /**
- * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the limit on buffered output (`SendBudget`). A client has a
- * deadline for its first request, and for the next one after each response. With pipelining, several requests may be open at once.
+ * Serves HTTP/1.1 with Node's HTTP server, adding connection deadlines and the limit on buffered output (`SendBudget` in
+ * transport/grpc/listener/send-budget.ts). A client must send a request within a time limit after it connects, and again after each
+ * response. With pipelining, several requests may be open at once.
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';

@@ -1,7 +1,6 @@
 /**
- * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client renews it. In the
- * response, `life` describes a lease that exists, `end` its expiry or revocation, and `incidents` events on this member such as leader
- * changes and stalls.
+ * leasehold.v1.Lease/Explain: reports what this member knows about a lease, to diagnose why it expired or which client renews it. The
+ * members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to the response.
  */
 import { toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
@@ -25,12 +24,16 @@ const incidentsMax = 100;
 const leaderTimeoutMs = 1_000;
 
 interface ExplainResponse extends BaseResponse {
+  /** This member's uptime. Its records are kept in memory, so none is older. */
   readonly remembersMs: Int;
+  /** Set if the lease exists: its granted and remaining TTL, and its most recently attached key. */
   readonly life: { readonly grantedMs: Int; readonly leftMs: Int; readonly keyCount: Int; readonly key: Uint8Array };
+  /** The expiry or revocation of a lease that no longer exists. */
   readonly end: {
     readonly cause: number;
     readonly agoMs: Int;
     readonly grantedMs: Int;
+    /** The delay from the lease's deadline to its expiry; 0 if another member was the leader. */
     readonly lateMs: Int;
     readonly revision: Int;
     readonly keyCount: Int;
@@ -41,10 +44,14 @@ interface ExplainResponse extends BaseResponse {
     readonly lastAgoMs: Int;
     readonly address: string;
     readonly user: string;
+    /** The result of pinging the client when the lease expired, as an index into `clientStates`. */
     readonly client: number;
+    /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done neither. */
     readonly backAgoMs: Int;
+    /** True if this member received the grant but no renewal. `lastAgoMs` is then the time of the grant. */
     readonly onlyGranted: boolean;
   };
+  /** Events that may explain an expiry. `member` is a new leader, and `lastedMs` the length of a pause or of a suspension of expiry. */
   readonly incidents: readonly {
     readonly kind: number;
     readonly agoMs: Int;
@@ -63,7 +70,9 @@ export const explainWire = {
  * end of an operator's suspension of lease expiry.
  */
 const causes: readonly (RevocationRecord['cause'] | undefined)[] = [undefined, 'expired', 'revoked', 'emptied'];
+/** `paused`: only the client's host acknowledged the ping. `unreachable`: not even the host did. `silent`: either of the two. */
 const clientStates: readonly ClientState[] = ['unknown', 'responsive', 'closed', 'paused', 'unreachable', 'silent'];
+/** `stalled`: this member's process was paused. `installed`: it installed a snapshot. */
 const incidentKinds: readonly Incident['type'][] = ['leader', 'stalled', 'installed', 'frozen', 'thawed'];
 
 export function explainService(member: Member): ServiceMethods {

@@ -13,6 +13,7 @@ import type { BaseResponse } from '../wire/messages.ts';
 const reasonLengthMax = 500;
 
 export const freezeWire = {
+  // `forMs` is how long to suspend expiry; 0 resumes it. `why` is the operator's reason.
   FreezeRequest: wireType<{ readonly forMs: Int; readonly why: string }>('leasehold.v1.FreezeRequest'),
   FreezeResponse: wireType<BaseResponse>('leasehold.v1.FreezeResponse'),
 };

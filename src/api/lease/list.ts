@@ -26,8 +26,10 @@ import type { CallContext } from '../wire/transport.ts';
 interface ListRequest {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
+  /** The cursor that the previous page returned as `next`. */
   readonly after: Int;
   readonly limit: Int;
+  /** Only leases whose remaining TTL is below this; 0 for all. */
   readonly leftBelowMs: Int;
   readonly withoutKeys: boolean;
   readonly keysMax: Int;

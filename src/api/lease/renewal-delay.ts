@@ -12,7 +12,9 @@ const ttlMsMin = 200 * renewalDelayMs;
 /** The last successful renewal on a stream. */
 export interface PreviousRenewal {
   readonly id: LeaseId;
+  /** When this member received the renewal. */
   readonly receivedMs: number;
+  /** The lease's granted TTL. */
   readonly grantedMs: number;
 }
 

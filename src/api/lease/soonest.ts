@@ -20,6 +20,7 @@ const keyBytesMax = 256;
 
 interface SoonLease {
   readonly id: Int;
+  /** The remaining TTL; negative if the deadline has passed. */
   readonly ttlMs: Int;
   readonly grantedTtlMs: Int;
   readonly keys: readonly Uint8Array[];
@@ -27,7 +28,9 @@ interface SoonLease {
 }
 interface SoonestResponse extends BaseResponse {
   readonly leases: readonly SoonLease[];
+  /** The number of all leases in the cluster. */
   readonly count: Int;
+  /** False if the leader supplied no list, so that only the leases with the shortest granted TTLs were considered. */
   readonly exact: boolean;
 }
 

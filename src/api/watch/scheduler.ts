@@ -12,7 +12,7 @@ import type { Incoming } from '../wire/transport.ts';
 export interface Sender extends Linked<Sender> {
   /**
    * Sends events using at most `pullsMax` pulls, and returns the number used. A pull reads one watcher's next batch of events from the
-   * `WatchHub`. The sender reschedules itself if it has more.
+   * `WatchHub` (state/watch/hub.ts). The sender reschedules itself if it has more.
    */
   send(pullsMax: number): number;
 }

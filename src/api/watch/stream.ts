@@ -1,6 +1,7 @@
 /**
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
- * from the `WatchHub` only while the client keeps reading, so a stalled client costs one cursor per watcher and one bounded buffer (W12).
+ * from the `WatchHub` (state/watch/hub.ts) only while the client keeps reading, so a stalled client costs one cursor per watcher and one
+ * bounded buffer (W12).
  * Invariants (docs/internals/invariants.md): A1, W4, W6, W9, W12.
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of

@@ -71,7 +71,7 @@ export function stepTypeLoading(): boolean {
   return loading.next().done !== true;
 }
 
-/** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns`. */
+/** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns` (api/wire/txn-decode.ts). */
 function defineFlatTxn(types: protobuf.Root): void {
   const { fields, ...op } = types.lookupType('etcdserverpb.RequestOp').toJSON();
   const flatOp = { ...op, fields: { ...fields, requestTxn: { type: 'bytes', id: 4 } } };

@@ -45,11 +45,14 @@ export interface CallContext {
   onEnd?(listener: (reason: unknown) => void): void;
   /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
-  /** The place of a write or large read in admission control (`FairQueue`), which the method may release early. */
+  /**
+   * The place of a write or large read in admission control (`FairQueue` in api/admission/fair-queue.ts), which the method may release
+   * early.
+   */
   ticket?: { release(succeeded: boolean): void };
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;
-  /** The authenticated user, set by `guardAuth` when authentication is enabled. */
+  /** The authenticated user, set by `guardAuth` (api/interceptors/auth.ts) when authentication is enabled. */
   caller?: Caller | undefined;
   /** Whether the client has so many unread responses that this one would be rejected, and so need not be built. */
   readonly isBacklogged?: boolean;

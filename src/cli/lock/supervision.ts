@@ -22,6 +22,13 @@ export interface JobState {
 
 /** Each type is reported at most once. */
 export interface JobEvent {
+  /**
+   * - `expiring`: the tree is being stopped because the lease was not renewed in time.
+   * - `background`: the command has exited, but processes that it started still run.
+   * - `killed`: SIGKILL was sent.
+   * - `unkillable`: processes remain `reportDelayMs` after SIGKILL.
+   * - `done`: no process is left to wait for.
+   */
   readonly type: 'expiring' | 'background' | 'killed' | 'unkillable' | 'done';
   readonly pids: readonly number[];
 }

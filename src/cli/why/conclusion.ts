@@ -74,7 +74,10 @@ function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: Lease
   return `a client revoked it; ${detail}`;
 }
 
-/** Describes the client's state. When a lease expires, the member that received its last renewal pings the client to determine it. */
+/**
+ * Describes the client's state. When a lease expires, the member that received its last renewal pings the client to determine it.
+ * `reappearedAgoMs` is when the client responded again, or tried to renew, after the expiry; 0 if it has done neither.
+ */
 function describeClient(
   { client, member, isGrant }: Renewal,
   reappearedAgoMs: number,

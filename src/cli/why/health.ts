@@ -3,6 +3,7 @@
 /** The parts of a member's report that concern its health. */
 export interface HealthReport<Id> {
   readonly problems: readonly { readonly member: Id; readonly kind: string }[];
+  /** The longest pause of the member's process in the last ten minutes. */
   readonly longestPauseMs: bigint;
 }
 
@@ -75,7 +76,10 @@ function longPause<Id>({ id, name, report }: ReportingMember<Id>): DescribedProb
   return [{ member: id, topic: 'pauses', text: `${name} was paused for ${seconds} s in the last ten minutes` }];
 }
 
-/** `ClientLoad` of `proto/leasehold/v1/cluster.proto`. */
+/**
+ * The load that one user or connection put on a member in a five-second interval. `queued` counts the requests that wait for admission
+ * control, `delayMs` is the longest of those waits, and `refused` counts the requests and watchers rejected at a limit.
+ */
 export interface ClientLoad extends Readonly<Record<(typeof measures)[number][0], bigint>> {
   readonly user: string;
   readonly address: string;

@@ -14,11 +14,21 @@ export interface MemberReport {
   readonly failure?: string;
 }
 
-/** The result of pinging the client when its lease expired. Indexed by `LeaseRenewals.Client` in lease.proto, which defines each state. */
+/**
+ * The result of the ping that a member sends to a lease's client when the lease expires, indexed by wire value.
+ * - `responsive`: the client responded.
+ * - `closed`: its connection was closed.
+ * - `stopped`: its host acknowledged the ping, but the process did not respond.
+ * - `cut`: the ping did not reach its host.
+ * - `silent`: either `stopped` or `cut`; the member cannot tell which.
+ */
 const clientStates = ['unknown', 'responsive', 'closed', 'stopped', 'cut', 'silent'] as const;
 export type ClientState = (typeof clientStates)[number];
 
-/** Enum values from `lease.proto`. */
+/**
+ * Wire values of the events that a member records: a leader change, a pause of its own process (`stalled`), and the start (`frozen`) and
+ * end (`thawed`) of a freeze, in which an operator suspends lease expiry.
+ */
 const incidentKinds = { leader: 0, stalled: 1, frozen: 3, thawed: 4 } as const;
 
 type SuccessfulReport = MemberReport & { readonly response: ExplainResponse };
@@ -51,9 +61,11 @@ export interface LeaseEnd {
   readonly agoMs: number;
   /** True if the lease ended before the reporting members started, so that `agoMs` is only a lower bound. */
   readonly predatesRecords: boolean;
+  /** The granted TTL. */
   readonly grantedMs: number;
   /** The delay between the lease's deadline and its expiry. */
   readonly lateMs: number;
+  /** The revision that deleted the lease's keys, of which `key` is the first. */
   readonly revision: bigint;
   readonly keyCount: number;
   readonly key: Uint8Array;
@@ -61,12 +73,13 @@ export interface LeaseEnd {
 }
 
 export interface LeaseTimeline {
+  /** Set if the lease still exists: its granted TTL, its remaining TTL (0 if unknown), and its most recently attached key. */
   readonly live:
     | { readonly grantedMs: number; readonly leftMs: number; readonly keyCount: number; readonly key: Uint8Array }
     | undefined;
   readonly end: LeaseEnd | undefined;
   readonly renewal: Renewal | undefined;
-  /** When the client reappeared after the lease ended, or 0 if it has not. */
+  /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done neither. */
   readonly reappearedAgoMs: number;
   /** Oldest first. */
   readonly leaderChanges: readonly LeaderChange[];
@@ -76,7 +89,7 @@ export interface LeaseTimeline {
   readonly isolation: Interval | undefined;
   /** Periods in which an operator suspended lease expiry (`leasectl lease freeze`), oldest first. An active freeze ends at 0. */
   readonly freezes: readonly Interval[];
-  /** Members whose records are missing, because they did not respond or restarted after a renewal could have reached them. */
+  /** Members that may have received a renewal but cannot report it: they did not respond, or a restart has erased their records. */
   readonly missing: readonly { readonly name: string; readonly reason: string }[];
   /** How far back the records of the longest-running member reach. */
   readonly recordedMs: number;
@@ -84,6 +97,7 @@ export interface LeaseTimeline {
 
 /** A new leader may restart a lease's countdown, so a lease can outlive its last renewal by this many TTLs, plus `failoverMs`. */
 const survivalTtlsMax = 2.5;
+/** The time allowed for electing a new leader. */
 const failoverMs = 1_000;
 /** A member that stalled for this long may have missed a period without a leader. */
 const stallMsMin = 1_000n;
@@ -103,6 +117,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const freezes = findFreezes(received);
   const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, freezes);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
+  // One TTL before the lease ended, or before now if it still exists. Without a leader change, an expired lease was last renewed then.
   const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
   // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did not cause the expiry.
   const fromAgoMs = Math.min(
@@ -130,8 +145,8 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     failure === undefined ? [] : [{ name, reason: failure }],
   );
   const leaderChanges = best?.leaderChanges ?? [];
-  // The uptime that a member needs to have all relevant records. They cover the lease's last TTL and, for a former leader, the end of its
-  // term.
+  // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been running since
+  // `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change, which its crash may have caused.
   const neededMs = (name: string): number =>
     Math.max(
       lastTtlAgoMs,
@@ -230,7 +245,7 @@ export function longest(gaps: readonly Interval[]): Interval | undefined {
   return [...gaps].sort((a, b) => b.fromAgoMs - b.toAgoMs - (a.fromAgoMs - a.toAgoMs))[0];
 }
 
-/** Whether the member stalled during the interval, or started too late to see the lease's last TTL and a failover before it. */
+/** Whether the member was paused during the interval, or was not yet running one TTL plus `failoverMs` before the lease ended. */
 function mayHaveMissedEvents(
   { remembersMs, incidents }: ExplainResponse,
   { fromAgoMs, toAgoMs }: Interval,

@@ -11,7 +11,7 @@ export interface LeaseStory {
   readonly lost: LostReason | undefined;
   /** The time since the last successful renewal was sent. */
   readonly renewedAgo: number;
-  /** How long this process was paused since then, or was too busy to renew; 0 if it was not. */
+  /** How long this process was paused since the last successful renewal, or was too busy to renew; 0 if it was not. */
   readonly stoodStill: number;
   /** Why renewals failed, if they did. */
   readonly cause: LeaseError | undefined;

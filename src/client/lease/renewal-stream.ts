@@ -1,7 +1,7 @@
 /**
  * The client's single keep-alive stream. It is reopened on another member if it breaks or stops responding, and uses leasehold's batch
  * protocol (many ids per message) if the member supports it, or else etcd's. Each id has at most one renewal in flight, so each response
- * belongs to exactly one batch, from whose send time the new TTL is counted. Lease state is managed by `Renewer`.
+ * belongs to exactly one batch, from whose send time the new TTL is counted. Lease state is managed by `Renewer` (client/lease/renewer.ts).
  */
 import { onAbort } from '../abort.ts';
 import { type Clock, readClocks, sleep } from '../clock.ts';

@@ -1,7 +1,7 @@
 /**
  * The client-side state of a lease that is kept alive: its listeners, its TTL and its safe deadline, before which it cannot expire. The
  * deadline only moves forward and is checked against both the monotonic and the wall clock (see `elapsedMs`), without a timer. `Renewer`
- * does the scheduling.
+ * (client/lease/renewer.ts) does the scheduling.
  */
 import { type Clock, elapsedMs, type Instant } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
@@ -56,7 +56,10 @@ export class TrackedLease {
   #safeMs = 0;
   /** When the next renewal is due, in monotonic ms. Later renewals follow at whole periods from it. */
   dueMs = 0;
-  /** The rounded times under which `Schedule` holds the next renewal and deadline check; undefined if not scheduled. */
+  /**
+   * The rounded times under which `Schedule` (client/lease/schedule.ts) holds the next renewal and deadline check; undefined if not
+   * scheduled.
+   */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
   /** The first batch whose response a caller is waiting for; 0 if no caller waits. */

@@ -74,7 +74,10 @@ export class Cleanup {
     }
   }
 
-  /** Deletes a key that an unanswered `TryLockFastPath` request may have created, or may still create. Never rejects. */
+  /**
+   * Deletes a key that an unanswered `TryLockFastPath` (client/lock/fast-path.ts) request may have created, or may still create. Never
+   * rejects.
+   */
   async removeStray(key: Uint8Array): Promise<void> {
     const { clock, closed } = this.#core;
     this.track(key);

@@ -46,13 +46,11 @@ export class Election {
   }
 
   /**
-   * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal` aborts, and
-   * the next one begins when this candidate has won again. The loop ends without an error when `signal` fires. It throws if the given
-   * session is lost, the client is closed, or the cluster returns a permanent error.
-   * @example
-   * for await (const term of client.election('scheduler').campaign('host-7', { signal: stop })) {
-   *   await runScheduler({ signal: term.signal, fence: term.token });
-   * }
+   * Campaigns for leadership. Each iteration is one term, and finishing it resigns. If the term is lost, its `signal` aborts, and a new
+   * term begins when this candidate has won again. The loop ends without an error when `signal` fires. It throws if the given session is
+   * lost, the client is closed, or the cluster returns a permanent error.
+   * @example for await (const term of client.election('scheduler').campaign('host-7', { signal: stop })) {
+   *   await runScheduler({ signal: term.signal, fence: term.token }); }
    */
   campaign(value: ValueLike, { signal }: CampaignOptions = {}): Stoppable<Term> {
     const bytes = toBytes(value);

@@ -117,7 +117,8 @@ export class Held implements AsyncDisposable {
 
   /** Returns the signal that aborts when the lock is no longer held. */
   protected lost(): AbortSignal {
-    // Reading the session's signal may abort it, which aborts ours. The next line covers the case where our listener has not run yet.
+    // Reading the session's signal checks the lease's deadline, and may abort that signal. A listener then aborts `#lost`, but may not have
+    // run yet, so the signal is also checked here.
     const { signal } = this.place.handle.session;
     if (signal.aborted && !this.#lost.signal.aborted) this.end(lostError(signal));
     return this.#lost.signal;

@@ -10,6 +10,7 @@ import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
 /** Delay before the next parallel attempt to connect. */
 const nextAttemptMs = 250;
+/** Bounds of the time for which a failed endpoint is avoided. It doubles with each consecutive failure. */
 const avoidMsMin = 100;
 const avoidMsMax = 5_000;
 /** Maximum number of endpoints, including discovered ones. */
@@ -19,7 +20,7 @@ interface Endpoint {
   readonly channel: Channel;
   /** Consecutive failures. */
   failures: number;
-  /** Other endpoints are preferred until then. */
+  /** Other endpoints are preferred until this time on the monotonic clock. */
   avoidedUntilMs: number;
   /** Error of the last attempt to reach it. */
   lastError: string | undefined;
@@ -33,7 +34,10 @@ export class Balancer {
   readonly #closed = new AbortController();
   readonly #listeners: (() => void)[] = [];
   #current: Endpoint | undefined;
-  /** The endpoint last passed to `prefer`, until it fails. `preferLeader` uses this to direct calls to the leader. */
+  /**
+   * The endpoint last passed to `prefer`, until it fails. `preferLeader` (client/transport/leader-hint.ts) uses this to direct calls to the
+   * leader.
+   */
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;

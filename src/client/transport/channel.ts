@@ -1,6 +1,6 @@
 /**
- * The transport interface: a connection to one member that sends and receives bytes by full method name. `GrpcChannel` implements it for
- * production, and `MemoryChannel` for `TestCluster`.
+ * The transport interface: a connection to one member that sends and receives bytes by full method name. `GrpcChannel`
+ * (client/transport/grpc-channel.ts) implements it for production, and `MemoryChannel` (testing/channel.ts) for `TestCluster`.
  */
 import type { CallFailure } from '../errors.ts';
 

@@ -1,6 +1,6 @@
 /**
  * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order, with ids valid only
- * on this stream. `Position` tracks revisions, and `WatchStreamPool` reconnects.
+ * on this stream. `Position` (client/watch/position.ts) tracks revisions, and `WatchStreamPool` (client/watch/stream-pool.ts) reconnects.
  */
 import { CallFailure, grpcCodes, LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
@@ -8,7 +8,10 @@ import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages.ts';
 import { decodeWatchResponse } from './causes.ts';
 
-/** A watch, as its stream sees it. `Watch` implements it, and so does `RawWatcher` in leasectl. Its methods must not throw. */
+/**
+ * A watch, as its stream sees it. `Watch` implements it, and so does `RawWatcher` (cli/raw-watcher.ts) in leasectl. Its methods must not
+ * throw.
+ */
 export interface Subscriber {
   /** Returns the request that creates the watch at its current position. */
   request(): Sparse<WatchCreateRequest>;

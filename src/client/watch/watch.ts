@@ -20,7 +20,7 @@ import { isPermanentError, retryBackoffMs, type WatchStreamPool } from './stream
 
 /** Options of `client.watch`. */
 export interface WatchOptions<T = Uint8Array> {
-  /** The first revision to deliver; by default, or if 0, the next one. */
+  /** The first revision to deliver; by default, or if 0, the one after the member's current revision. */
   readonly from?: bigint | undefined;
   /** Decodes values; by default they are bytes. */
   readonly codec?: Codec<T> | undefined;

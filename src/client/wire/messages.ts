@@ -153,7 +153,7 @@ export interface LeaseKeepAliveResponse extends BaseResponse {
 export interface KeepAliveRequest {
   readonly ids: readonly bigint[];
 }
-/** Results for some of the requested ids: each one's TTL in milliseconds from now, or 0 if the lease is gone. */
+/** Results for some of the requested ids: each one's TTL in milliseconds from when the request was sent, or 0 if the lease is gone. */
 export interface KeepAliveResponse extends BaseResponse {
   readonly ids: readonly bigint[];
   readonly ttlMs: readonly bigint[];
@@ -183,14 +183,17 @@ export interface GrantResponse extends BaseResponse {
 export interface ListRequest {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
+  /** The `next` of the previous page. */
   readonly after: bigint;
   readonly limit: bigint;
+  /** Only leases whose remaining TTL is below this; 0 for all. */
   readonly leftBelowMs: bigint;
   readonly withoutKeys: boolean;
   readonly keysMax: bigint;
 }
 export interface LeaseInfo {
   readonly id: bigint;
+  /** The granted TTL, of which `leftMs` remains. */
   readonly grantedMs: bigint;
   readonly leftMs: bigint;
   readonly keyCount: bigint;
@@ -200,6 +203,7 @@ export interface LeaseInfo {
 }
 export interface ListResponse extends BaseResponse {
   readonly leases: readonly LeaseInfo[];
+  /** The cursor of the next page; 0 after the last page. */
   readonly next: bigint;
 }
 

@@ -1,16 +1,19 @@
 /**
  * The schema of administrative RPCs (alarms, members, users, snapshots, cluster status) and of some leasehold extensions.
- * `operator-messages.ts` derives their types from these rows. The fields are documented in `proto/`.
+ * `operator-messages.ts` derives their types from these rows.
  */
 
 /** Long rows are assembled with template literals, because `+` would lose their literal type. */
 const reportStateFields =
   'release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64 errors=7:*string';
+/** `expiryLagMs` is the sum of the delays from deadline to expiry, over the leases counted in `expiries`. */
 const reportTotalFields =
   'renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine';
+/** `queued` requests wait for admission control, and `delayMs` is the longest recent wait. `refused` counts rejections at a limit. */
 const clientUsage =
   'queued=6:int64 streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64';
 const reportHealthFields = 'problems=18:*Problem longestPauseMs=19:int64 heaviestClients=30:*ClientLoad';
+/** `upMs`: uptime. `soonest`: ids of the leases that expire next. `frozenLeftMs`: how much longer lease expiry is suspended. */
 const reportTimeFields = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
 
 const etcdWatchFields =
@@ -32,7 +35,9 @@ export const operatorSchema = {
   MoveLeaderResponse: 'header=1:ResponseHeader',
   DowngradeRequest: 'action=1:int32 version=2:string',
   DowngradeResponse: 'header=1:ResponseHeader version=2:string',
+  // `shortcut`: the client can fall back to LeaseGrant, so the member may reject the request as unimplemented.
   LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease shortcut=3:bool',
+  // For each event: why its key was deleted, and the lease whose expiry or revocation deleted it.
   WatchCausesResponse: `${etcdWatchFields} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
   RangeStreamResponse: 'rangeResponse=1:RangeResponse',
 
@@ -89,17 +94,23 @@ export const operatorSchema = {
   Problem: 'member=1:uint64 kind=2:string',
   RoundTrip: 'member=1:uint64 microseconds=2:int64',
   LogLine: 'timeMs=1:int64 level=2:string text=3:string fields=4:string',
+  // `forMs`: how long to suspend lease expiry; 0 resumes it. `why`: a reason for the members' logs.
   FreezeRequest: 'forMs=1:int64 why=2:string',
   FreezeResponse: 'header=1:ResponseHeader',
   SoonestRequest: 'limit=1:int64',
+  // `exact` is false if the leader did not respond, so that only the leases with the shortest TTLs were considered.
   SoonestResponse: 'header=1:ResponseHeader leases=2:*SoonLease count=3:int64 exact=4:bool',
   SoonLease: 'id=1:int64 ttlMs=2:int64 grantedTtlMs=3:int64 keys=4:*bytes keyCount=5:int64',
   ExplainRequest: 'id=1:int64',
+  // `remembersMs`: the member's uptime. `life`: the lease, if it still exists. `incidents`: events such as leader changes and pauses.
   ExplainResponse:
     'header=1:ResponseHeader remembersMs=2:int64 life=3:LeaseLife end=4:LeaseEnd renewals=5:LeaseRenewals incidents=6:*Incident',
   LeaseLife: 'grantedMs=1:int64 leftMs=2:int64 keyCount=3:int64 key=4:bytes',
+  // `agoMs`: the time since the lease ended. `grantedMs`: its TTL. `lateMs`: the delay from its deadline to its expiry.
   LeaseEnd:
     'cause=1:int32 agoMs=2:int64 grantedMs=3:int64 lateMs=4:int64 revision=5:int64 keyCount=6:int64 key=7:bytes revokedBy=8:string',
+  // `lastAgoMs`: the time since the last renewal, or since the grant if `onlyGranted`. `client`: the result of pinging the client at
+  // expiry. `backAgoMs`: the time since the client responded again, or tried to renew, after the lease had ended.
   LeaseRenewals: 'lastAgoMs=1:int64 address=2:string user=3:string client=4:int32 backAgoMs=5:int64 onlyGranted=6:bool',
   Incident: 'kind=1:int32 agoMs=2:int64 member=3:uint64 lastedMs=4:int64',
 } as const satisfies Readonly<Record<string, string>>;

@@ -58,9 +58,11 @@ const coreSchema = {
 
   NewLease: 'id=1:int64 ttlMs=2:int64',
   GrantResponse: 'header=1:ResponseHeader id=2:int64 ttlMs=3:int64',
+  // `after`: the `next` cursor of the previous page. `leftBelowMs`: list only leases whose remaining TTL is lower.
   ListRequest:
     'key=1:bytes rangeEnd=2:bytes after=3:int64 limit=4:int64 leftBelowMs=5:int64 withoutKeys=6:bool keysMax=7:int64',
   ListResponse: 'header=1:ResponseHeader leases=2:*LeaseInfo next=3:int64',
+  // `grantedMs`, `leftMs`: the granted and remaining TTL. `withItsKeys`: the lease is removed with its last key.
   LeaseInfo: 'id=1:int64 grantedMs=2:int64 leftMs=3:int64 keyCount=4:int64 keys=5:*bytes withItsKeys=6:bool',
 
   Member: 'ID=1:uint64 name=2:string peerURLs=3:*string clientURLs=4:*string isLearner=5:bool',

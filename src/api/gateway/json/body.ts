@@ -7,7 +7,10 @@ import type { Account } from '../../../base/shared-limit.ts';
 import { InputBuffer } from '../../../transport/grpc/input-buffer.ts';
 import { JsonScanner, type ScanResult } from './scanner.ts';
 
-/** `more` means that more input is needed. `bad`, `empty` and `rejected` are final: no further value follows. */
+/**
+ * `more` means that more input is needed. `bad`, `empty` and `rejected` are final: no further value follows. A value is rejected if it
+ * exceeds the size limit (`tooLong`), or if all bodies together have used up the shared budget (`tooMany`).
+ */
 export type NextValue =
   | { readonly type: 'more' }
   | { readonly type: 'value'; readonly json: Buffer }

@@ -37,6 +37,7 @@ export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>)
  */
 export interface ListedLease {
   readonly id: bigint;
+  /** The granted TTL, of which `leftMs` remains. */
   readonly grantedMs: number;
   readonly leftMs: number;
   readonly keyCount: number;

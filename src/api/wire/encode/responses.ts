@@ -1,7 +1,7 @@
 /**
  * Hand-written encoders for small KV and Lease responses, working directly from command results. A property test compares their output with
- * protobufjs. `header` is always a complete encoded field (`ResponseHeaders.field`). A result may copy its keys and values on every access,
- * so each is read only once.
+ * protobufjs. `header` is always a complete encoded field (`ResponseHeaders.field` in api/header.ts). A result may copy its keys and values
+ * on every access, so each is read only once.
  */
 
 import {
@@ -44,8 +44,8 @@ export function encodeDeleteRangeResponse(header: Uint8Array, result: DeleteRang
 }
 
 /**
- * The headers of inner responses contain only the revision (see `txnResponse`). Returns undefined for nested txns, which are left to
- * protobufjs.
+ * The headers of inner responses contain only the revision (see `txnResponse` in api/wire/convert.ts). Returns undefined for nested txns,
+ * which are left to protobufjs.
  */
 export function encodeTxnResponse(header: Uint8Array, result: TxnResult, revision: number): Uint8Array | undefined {
   if (isPlainPut(result)) return encodeSinglePutTxn(header, result.succeeded, revision);

@@ -14,8 +14,8 @@ import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
 /**
- * A run: the events that one `WatchHub.pull` returned for a watcher, each encoded as an `events` field of WatchResponse with its tag and
- * length.
+ * A run: the events that one `WatchHub.pull` (state/watch/hub.ts) returned for a watcher, each encoded as an `events` field of
+ * WatchResponse with its tag and length.
  */
 export class EncodedEvents {
   readonly events: readonly EventView[];
@@ -131,7 +131,7 @@ export function watchIdField(id: bigint): FieldBytes {
 
 /** The parts of a response other than its events. */
 export interface ResponseFrame {
-  /** From `ResponseHeaders.field`. */
+  /** From `ResponseHeaders.field` (api/header.ts). */
   readonly header: FieldBytes;
   /** From `watchIdField`. */
   readonly watchId: FieldBytes;
