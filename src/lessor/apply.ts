@@ -3,7 +3,8 @@
  * stamp has changed since they were proposed. Invariants (docs/internals/invariants.md): L2, L5, L6, L8, L10.
  *
  * A slot is a lease's row in the table, and a stamp is its version number, which changes at each grant and cleared checkpoint (see
- * `lessor.ts`). Large commands return `Steps`, generators that yield so that the node can do other work in between.
+ * `lessor.ts`). Large commands return `Steps`, generators that yield so that the node can do other work in between. In a result, `touched`
+ * counts the leases that were changed.
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';

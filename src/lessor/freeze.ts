@@ -1,7 +1,8 @@
 /**
  * Applies the commands of a freeze, a period requested by an operator during which no lease expires. The state has no clock, so the leader
- * periodically records the remaining duration (`FreezeCheckpointer`). Members restart their countdown only when the stored duration
- * changes, so a freeze that would store the same value is lengthened by 1 ms. Invariants (docs/internals/invariants.md): L17.
+ * periodically records the remaining duration (`FreezeCheckpointer` in `src/node/leader/freeze-checkpointer.ts`). Members restart their
+ * countdown only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
+ * Invariants (docs/internals/invariants.md): L17.
  */
 import type { Freeze, FreezeCheckpoint } from '../state/commands/command.ts';
 import type { DoneResult } from '../state/commands/outcome.ts';
@@ -14,7 +15,10 @@ export function isFrozen(scalars: Scalars): boolean {
   return scalars.get('frozenMs') > 0;
 }
 
-/** Starts or restarts a freeze, or ends it if `forMs` is 0. */
+/**
+ * Starts or restarts a freeze, or ends it if `forMs` is 0. The scalar `frozenMs` stores the remaining duration, not the elapsed one. In the
+ * result, `touched` is 1 if the command had an effect.
+ */
 export function applyFreeze(scalars: Scalars, { forMs }: Freeze): DoneResult {
   const beforeMs = scalars.get('frozenMs');
   const ms = Math.max(0, Math.min(forMs, freezeMsMax));
@@ -22,7 +26,10 @@ export function applyFreeze(scalars: Scalars, { forMs }: Freeze): DoneResult {
   return { type: 'done', touched: Number(ms > 0 || beforeMs > 0) };
 }
 
-/** Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed. */
+/**
+ * Stores the remaining duration of a freeze, unless it has ended or restarted since the command was proposed. `beforeMs` is the stored
+ * duration that the leader saw then, and `leftMs` the new one.
+ */
 export function applyFreezeCheckpoint(scalars: Scalars, { beforeMs, leftMs }: FreezeCheckpoint): DoneResult {
   const isCurrent = isFrozen(scalars) && scalars.get('frozenMs') === beforeMs && leftMs < beforeMs;
   if (isCurrent) scalars.set('frozenMs', leftMs);

@@ -13,9 +13,10 @@
  * - Revoke: `applyRevoke` deletes the keys, then calls `Lessor.revoke`.
  * - Attach, Detach: `Lessor.attach`.
  * - Renew: `Primary.submit` queues the request, and `Primary.#renew` acknowledges it once a quorum has confirmed the leader.
- * - Checkpoint: `CheckpointScheduler` proposes it, and `Lessor.checkpoint` stores it.
+ * - Checkpoint: `CheckpointScheduler` (`primary/checkpoints.ts`) proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
- * - The expiry loop: in each node loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases`, and `applyExpire` later revokes them.
+ * - The expiry loop: in each node loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases` (`primary/expiry.ts`), and
+ *   `applyExpire` later revokes them.
  *
  * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32 MB, plus 20 MB with
  * keys and checkpoints, and add no garbage collection work.
@@ -56,7 +57,9 @@ export class Lessor {
   readonly #ids: IdTable;
   /** 0 in free slots. */
   readonly #stamps = new Float64Column();
+  /** The granted TTL, plus `KEY_BOUND_FLAG` for a key-bound lease. */
   readonly #grantedMs = new Float64Column();
+  /** The remaining TTL at the last checkpoint, or 0 without one. */
   readonly #remainingMs = new Float64Column();
   readonly keys: KeyTable;
   readonly #attached: AttachedKeys;

@@ -31,6 +31,7 @@ export class BackendWriter {
   readonly #ports: Ports;
   readonly #trailingEntriesMax: number;
   #writing = false;
+  /** When the last backend write began or, while idle, when the log was last compacted. */
   #writtenAtMs = 0;
   /** Size of the state at the last write. */
   #stateBytes = 0;

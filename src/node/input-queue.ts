@@ -114,7 +114,7 @@ function largeWriteBytes(input: Input): number {
 
 /**
  * Estimates the cost of an input. Size is ignored: taking large writes more slowly would make them pile up in this queue, which has no size
- * limit. `LargeWriteThrottle` holds them back before they are queued.
+ * limit. `LargeWriteThrottle` (`src/server/large-write-throttle.ts`) holds them back before they are queued.
  */
 function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;

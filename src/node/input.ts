@@ -9,7 +9,7 @@ import type { LeaseQueryBatch } from './requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';
 
 export type Input =
-  /** `NodeOptions.tickMs` has passed. Ticks missed during a stall are not delivered. */
+  /** `NodeOptions.tickMs` (`options.ts`) has passed. Ticks missed during a stall are not delivered. */
   | { readonly type: 'tick' }
   | { readonly type: 'message'; readonly message: PeerMessage }
   /** The connection from `member` broke. This is only a hint: an election still requires a pre-vote. */
@@ -39,6 +39,7 @@ export type Input =
       readonly reply: (response: ClientLeaseResponse) => void;
     }
   | LeaseQueryBatch
+  /** The outstanding WAL write has been synced. */
   | { readonly type: 'persisted' }
   | { readonly type: 'backendWritten'; readonly appliedIndex: Index }
   | {

@@ -20,9 +20,9 @@ const causes: readonly Revocation['cause'][] = ['expired', 'revoked', 'emptied']
 export interface RevocationRecord extends Revocation {
   readonly id: LeaseId;
   readonly grantedMs: number;
-  /** The time on the `LeaseHistory.nowMs` clock, or 0 if the entry was replayed from before this member started. */
+  /** When the revocation was applied, on the `LeaseHistory.nowMs` clock, or 0 if the entry was replayed from before this member started. */
   readonly atMs: number;
-  /** The time since the deadline, or 0 unless this member expired the lease as the leader. */
+  /** The time from the lease's deadline to its revocation, or 0 unless this member expired the lease as the leader. */
   readonly lateMs: number;
 }
 

@@ -16,8 +16,9 @@
  * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and lease renewals are
  * served (L19).
  *
- * For example, a lease grant arrives as a `propose` input and waits in `Proposals`. `Proposer` appends it to the log. Once it is committed,
- * `Applier` runs it through the state machine, the client gets its response, and `BackendWriter` later stores the lease.
+ * For example, a lease grant arrives as a `propose` input and waits in `Proposals` (`requests/proposals.ts`). `Proposer` appends it to the
+ * log. Once it is committed, `Applier` runs it through the state machine, the client gets its response, and `BackendWriter` later stores
+ * the lease.
  *
  * The subfolders:
  *
@@ -148,8 +149,8 @@ export class Node {
   }
 
   /**
-   * The number of queued inputs, which `TurnLoop` uses to detect load. A completed WAL fsync at the head is not counted, because `enqueue`
-   * leaves it waiting even with a single client.
+   * The number of queued inputs, which `TurnLoop` (`src/server/turn-loop.ts`) uses to detect load. A completed WAL fsync at the head is not
+   * counted, because `enqueue` leaves it waiting even with a single client.
    */
   get queued(): number {
     return this.queue.lengthWithoutSync;

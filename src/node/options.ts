@@ -32,8 +32,8 @@ export interface NodeOptions {
   /** The payload limit of one append; the default is in `limits.ts`. A low limit makes a log conflict span several appends. */
   readonly appendBytesMax?: number | undefined;
   /**
-   * How many sends to spare followers (those that the quorum does not need) may go undelayed in a burst (see `ReplicationPacer`). With 0,
-   * they are delayed under light load too.
+   * How many sends to spare followers (those that the quorum does not need) may go undelayed in a burst (see `ReplicationPacer` in
+   * `leader/replication-pacer.ts`). With 0, they are delayed under light load too.
    */
   readonly spareBurst?: number | undefined;
   /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */

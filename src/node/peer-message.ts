@@ -29,6 +29,7 @@ export interface ForwardRejection {
   readonly term: Term;
   readonly boot: number;
   readonly reason: 'overloaded' | 'noSpace' | ChangeRejection;
+  /** The sequence numbers that the forwarding member gave the rejected commands. */
   readonly seqs: readonly number[];
 }
 
@@ -73,8 +74,8 @@ export function isForward(message: PeerMessage): message is Forward {
 }
 
 /**
- * A chunk of remaining TTLs (`encodeTtls`), sent to the successor in a leadership transfer. `index` and `entryTerm` identify the sender's
- * last log entry.
+ * A chunk of remaining TTLs (encoded by `leader/ttl-transfer.ts`), sent to the successor in a leadership transfer. `index` and `entryTerm`
+ * identify the sender's last log entry.
  */
 export interface TtlTransfer {
   readonly type: 'ttlTransfer';
@@ -135,10 +136,11 @@ export interface HealthReport {
   readonly term: Term;
   /** The sender's leader if that responds to it, the sender if it leads, otherwise `NO_MEMBER`. */
   readonly leader: MemberId;
-  /** The sender's clock. */
+  /** When the report was sent, on the sender's monotonic clock. */
   readonly sentMs: number;
-  /** The `sentMs` of the receiver's latest report (0 if none arrived), and the time since it arrived. */
+  /** The `sentMs` of the latest report from `to`, or 0 if none has arrived. */
   readonly echoMs: number;
+  /** The time from that report's arrival until this one was sent. `to` subtracts it to get the round-trip time. */
   readonly echoDelayMs: number;
   /** The latency of the sender's WAL writes, and the age of its unfinished write. */
   readonly diskMs: number;

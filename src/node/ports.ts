@@ -1,6 +1,6 @@
 /**
  * The interfaces through which a node performs I/O. The server (`src/server/host-ports.ts`), the simulator and the tests each implement
- * them. No call blocks: its result arrives later as an `Input`. Invariants (docs/internals/invariants.md): D6.
+ * them. No call blocks: its result arrives later as an `Input` (`input.ts`). Invariants (docs/internals/invariants.md): D6.
  */
 
 import type { SnapshotHeader } from '../raft/message.ts';
@@ -17,7 +17,7 @@ export interface Ports {
   readonly snapshots: SnapshotsPort;
   /** Reports a diagnostic to the operator. */
   report(diagnostic: Diagnostic): void;
-  /** Requests a turn (a call of `Node.turn`) as soon as possible. Called at most once between two turns. */
+  /** Requests a turn (a call of `Node.turn` in `node.ts`) as soon as possible. Called at most once between two turns. */
   wake(): void;
   /**
    * Requests a turn after this delay. An earlier turn repeats the request if needed. If the host ignores it, the work waits for the next
@@ -36,7 +36,7 @@ export type Diagnostic =
   | { readonly type: 'memoryCorrupt'; readonly stateDiscarded: boolean }
   /** A snapshot replaced the corrupt state, and this member serves again. */
   | { readonly type: 'repaired' }
-  /** This member gives up leadership because of its latency. */
+  /** This member gives up leadership because of its latency: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** Digests differ and none has a majority, so the corrupt member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
@@ -59,7 +59,7 @@ export interface PeersPort {
   configure?(members: readonly MemberDescriptor[], membershipVersion: number): void;
   /** The highest data format that a member supports, or undefined if it is not connected. Without this method, all formats are assumed. */
   supportedFormat?(member: MemberId): number | undefined;
-  /** Whether a member has been connected for a while. Defaults to true. */
+  /** Whether a member has been connected long enough to count towards the quorum when another is removed. Defaults to true. */
   isSteady?(member: MemberId): boolean;
   /** False for a member whose release exchanges no health reports. Without this method, no member does. */
   reportsHealth?(member: MemberId): boolean;

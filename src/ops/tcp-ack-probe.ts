@@ -20,6 +20,7 @@ interface Query {
 
 /** About 27,000 connections. A larger table takes too long to read. */
 const tableBytesMax = 4 * 1024 * 1024;
+/** The delay between two reads of the table. */
 const pauseMs = 1_000;
 
 export class TcpAckProbe {

@@ -298,8 +298,8 @@ export class Core {
   }
 
   /**
-   * Returns the next committed entries, up to the byte limit of one `Ready`. They are all durable locally, so the backend never runs ahead
-   * of the log. Returns none while a snapshot is needed.
+   * Returns the next committed entries, up to the byte limit of one `Ready` (`ready.ts`). They are all durable locally, so the backend
+   * never runs ahead of the log. Returns none while a snapshot is needed.
    */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return [];

@@ -57,7 +57,7 @@ export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
   tallyVotes(core);
 }
 
-/** Handles a vote request. `Raft.step` has already adopted its term. */
+/** Handles a vote request. `Raft.step` (`raft.ts`) has already adopted its term. */
 export function handleVote(core: Core, message: Vote): void {
   const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
   const granted = (core.vote === message.from || canVote) && core.log.isUpToDate(message.lastIndex, message.lastTerm);

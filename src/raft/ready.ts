@@ -13,8 +13,8 @@ export type ProposeResult =
   | { readonly type: 'busy' };
 
 /**
- * Confirms every ticket (a number returned by `Raft.readIndex`) up to and including `upTo`: a quorum was in the leader's term after each
- * was issued.
+ * Confirms every ticket (a number returned by `Raft.readIndex` in `raft.ts`) up to and including `upTo`: a quorum was in the leader's term
+ * after each was issued.
  */
 export interface ReadState {
   readonly upTo: number;

@@ -1,5 +1,5 @@
 /**
- * The types of the state in `Core`: campaign, leadership, read tickets, snapshot installation and pending messages.
+ * The types of the state in `Core` (`core.ts`): campaign, leadership, read tickets, snapshot installation and pending messages.
  *
  * `read-index.ts` explains rounds and tickets. Invariants (docs/internals/invariants.md): R12, R14, R15.
  */
@@ -39,6 +39,7 @@ export interface Leadership {
   readonly followers: Map<MemberId, Progress>;
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
+  /** Ticks since the election. */
   ticks: number;
   /** The last log index, recorded every `electionTicks`: the two latest values. A follower that has reached the older one is in sync. */
   syncGoals: readonly [Index, Index];
@@ -65,10 +66,12 @@ export interface ReadTickets {
   /** Highest ticket of the current round; 0 for none. */
   inFlight: number;
   confirmed: ReadState | undefined;
+  /** A leader change has invalidated tickets, and no `Ready` has reported that yet. */
   lost: boolean;
   /** The last request number that this follower sent. Responses from `firstContext` to `context` belong to the request in flight. */
   context: number;
   firstContext: number;
+  /** Ticks since this follower last sent its request. */
   requestElapsed: number;
 }
 

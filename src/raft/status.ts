@@ -36,6 +36,7 @@ export interface RaftStatus {
   readonly vote: MemberId;
   readonly leader: MemberId;
   readonly commit: Index;
+  /** The last index given to the node to apply. */
   readonly applying: Index;
   readonly base: LogBase;
   readonly lastIndex: Index;
@@ -49,6 +50,7 @@ export interface RaftStatus {
   /** Whether this member is the leader and may propose another configuration (R15). */
   readonly canChangeConfiguration: boolean;
   readonly writeOutstanding: boolean;
+  /** Ticks since the outstanding write began. */
   readonly writeTicks: number;
   readonly needsSnapshot: boolean;
   readonly installing: boolean;

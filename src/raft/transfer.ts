@@ -38,7 +38,7 @@ export function maybeSendTimeoutNow(core: Core): void {
 /**
  * Aborts a transfer after an election timeout, and starts one if the disk is stuck. Aborting appends an empty entry, which puts the
  * transferee's log behind ours in case `timeoutNow` was already sent. It also invalidates the lease TTLs sent to the transferee (see
- * `RemainingTtls`).
+ * `RemainingTtls` in `src/lessor/primary/remaining-ttls.ts`).
  */
 export function tickTransfer(core: Core, leadership: Leadership): void {
   if (leadership.leadTransferee !== NO_MEMBER && ++leadership.transferElapsed >= core.electionTicks) {

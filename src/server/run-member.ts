@@ -1,6 +1,7 @@
 /**
  * Runs a member from its configuration to its exit code. The startup sequence is here; `RunningMember` takes over once the state is loaded.
- * This folder connects the deterministic `Node` to real disks, sockets and timers. Ids such as S4 refer to docs/internals/invariants.md.
+ * This folder connects the deterministic `Node` (`src/node/node.ts`) to real disks, sockets and timers. Ids such as S4 refer to
+ * docs/internals/invariants.md.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { MemberConfig } from '../ops/config/config.ts';

@@ -58,6 +58,7 @@ import { TurnLoop } from './turn-loop.ts';
 
 const leaderPollMs = 100;
 const totalsIntervalMs = 5_000;
+/** How long open client requests may continue during shutdown. */
 const drainMsMax = 1_000;
 const transferTimeoutMs = 2_000;
 
@@ -375,7 +376,10 @@ function createApplyObserver(
   };
 }
 
-/** A freeze suspends lease expiry. A `freeze` command starts or lifts it, and a `frozen` command records its remaining time. */
+/**
+ * A freeze suspends lease expiry. A `freeze` command starts or lifts it, and a `frozen` command records its remaining time. `forMs` is the
+ * requested duration, `by` the requester, and `why` the stated reason.
+ */
 function logFreeze(command: AppliedCommand['command'], log: Logger): void {
   if (command.type === 'frozen' && command.leftMs === 0) log.info('lease expiry resumed: the freeze timed out');
   if (command.type !== 'freeze') return;

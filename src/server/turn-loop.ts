@@ -2,8 +2,8 @@
  * Drives the node from the event loop. A turn is one call of `Node.turn`, which handles the queued input as a batch. libuv's poll phase
  * collects input, and the check phase processes all of it in one turn. Clients that get responses in the same turn send their next requests
  * microseconds apart, so a turn is delayed by up to a millisecond while each poll brings more input, and those requests share one WAL write
- * (docs/decisions/0026). `CatchUpThrottle` may add pauses. There is one timer for ticks and one for the next deadline, never one per lease.
- * An exception in the node is fatal.
+ * (docs/decisions/0026). `CatchUpThrottle` (`catch-up-throttle.ts`) may add pauses. There is one timer for ticks and one for the next
+ * deadline, never one per lease. An exception in the node is fatal.
  */
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
@@ -11,8 +11,8 @@ import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
 /**
- * With only one client, extra polls add latency and bring no input. After this many such turns in a row, a turn with one input skips them.
- * One turn in this many still polls, to notice further clients.
+ * With only one client, extra polls add latency and bring no input. After this many turns in a row without input from an extra poll, a turn
+ * with one input runs without extra polls. One turn in this many still polls, to notice further clients.
  */
 export const emptyPollsMax = 16;
 

@@ -20,8 +20,8 @@ import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
 /**
- * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint (`RemainingTtls`), so later
- * ones help only a member that applied it late or has restarted.
+ * The interval between two checkpoints of a lease. Each member deducts the time since it applied a checkpoint (`RemainingTtls` in
+ * `remaining-ttls.ts`), so further checkpoints help only a member that applied it late or has restarted.
  */
 export function checkpointIntervalMs(grantedMs: number): number {
   return Math.max(5_000, grantedMs / 20);
@@ -41,6 +41,7 @@ export class CheckpointScheduler {
   #isBehind = false;
   /** A token bucket: the number of leases that may be checkpointed now. */
   #tokens = 0;
+  /** When the bucket was last refilled, and when `decide` last returned commands. */
   #refilledMs: number;
   #decidedMs = Number.NEGATIVE_INFINITY;
   /** The range of slots that `repeatAll` has yet to visit. */
@@ -83,7 +84,7 @@ export class CheckpointScheduler {
 
   /**
    * Schedules a lease at promotion. If the previous leader transferred its deadline, the checkpoint is due at half the TTL. Otherwise the
-   * last renewal is unknown, and it is due soon.
+   * last renewal is unknown, and the checkpoint is due within one checkpoint interval.
    */
   onPromoted(slot: number, nowMs: number, deadlineMs: number | undefined): void {
     const grantedMs = this.#table.grantedMsAt(slot);

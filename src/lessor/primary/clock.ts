@@ -7,8 +7,8 @@
  * - `nowMs` excludes stalls, and is used for timeouts.
  *
  * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze, in which an
- * operator suspends expiry, stops both, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a
- * lease early (L1). Invariants (docs/internals/invariants.md): L1, L4, L12.
+ * operator suspends expiry, stops `leaseMs` and `dueMs`, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which
+ * cannot expire a lease early (L1). Invariants (docs/internals/invariants.md): L1, L4, L12.
  */
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 
@@ -25,6 +25,7 @@ export class LessorClock {
   /** The remaining duration of the freeze according to the state, and when this member first saw that value. */
   #freezeRemainingMs = 0;
   #freezeUpdatedAtMs = 0;
+  /** The `hostMs` at which this member first saw the current freeze. */
   #frozenAtMs = 0;
 
   /**

@@ -1,6 +1,7 @@
 /**
- * All arithmetic on lease deadlines. Times are `LessorClock` milliseconds, and TTLs are whole milliseconds. A clock may run fast by up to ρ
- * = 1/500, so deadlines are extended and remaining TTLs reduced by that fraction. Invariants (docs/internals/invariants.md): L1, L3, L6.
+ * All arithmetic on lease deadlines. Times are `LessorClock` (`clock.ts`) milliseconds, and TTLs are whole milliseconds. A clock may run
+ * fast by up to ρ = 1/500, so deadlines are extended and remaining TTLs reduced by that fraction.
+ * Invariants (docs/internals/invariants.md): L1, L3, L6.
  */
 
 /** 1/ρ. */

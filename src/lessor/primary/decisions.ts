@@ -76,7 +76,10 @@ export class PendingDecisions {
  * Renewals wait for them, because a follower may already have applied a revoke and reported its success (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /** For each revoke, oldest first: the ticket (an increasing number, see `LeaseQuery`) of the last query that arrived before it. */
+  /**
+   * For each revoke, oldest first: the ticket (an increasing number, see `LeaseQuery` in `query-queue.ts`) of the last query that arrived
+   * before it.
+   */
   readonly #tickets = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 

@@ -1,4 +1,7 @@
-/** The primary's read-only view of the replicated leases. `Lessor` implements it. Invariants (docs/internals/invariants.md): L8, L18. */
+/**
+ * The primary's read-only view of the replicated leases. `Lessor` (`src/lessor/lessor.ts`) implements it.
+ * Invariants (docs/internals/invariants.md): L8, L18.
+ */
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { Keyed } from '../list.ts';
 

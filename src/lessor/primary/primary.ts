@@ -38,7 +38,7 @@ export interface PrimaryStats {
   readonly expiresInFlight: number;
   readonly clearsInFlight: number;
   readonly revokesInFlight: number;
-  /** Delay of the oldest due lease, at the last `decide`. */
+  /** How far the oldest unrevoked lease is past its deadline, or 0. */
   readonly oldestOverdueMs: number;
   /** Leases whose checkpoint is overdue. */
   readonly checkpointBacklog: number;
@@ -50,8 +50,8 @@ export interface PrimaryStats {
 }
 
 /**
- * The response to a query. For a renewal, `remainingMs` is the granted TTL. For a time-to-live query, it is negative if the lease is due
- * but not yet revoked.
+ * The response to a query. `gone` means that the lease does not exist. For a renewal, `remainingMs` is the granted TTL. For a time-to-live
+ * query, it is negative if the lease is due but not yet revoked.
  */
 export type LeaseResponse =
   | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
@@ -75,6 +75,7 @@ export class Primary<Key> {
   readonly remainingTtls: RemainingTtls;
   #leaderState: LeaderState | undefined;
   #applied: Index = 0;
+  /** The latest readings of `leaseMs`, which timestamps renewals, and of `dueMs`, which decides expiry (see `clock.ts`). */
   #nowMs = 0;
   #dueMs = 0;
   /** The response to the last renewal, reused for renewals with the same TTL. */
@@ -96,7 +97,7 @@ export class Primary<Key> {
   /**
    * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its checkpoint, or else
    * its full TTL. Call it when the first entry of the leader's own term is applied, not at the election (L3), and then call
-   * `continuePromotion` every turn until it returns true. `before` is the entry preceding that one, and `dueMs` is as in `decide`.
+   * `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term, and `dueMs` is as in `decide`.
    */
   promote(term: Term, before: LogEnd, nowMs: number, dueMs = nowMs): void {
     assert(this.#leaderState === undefined, 'L3: promoted twice without a demotion');

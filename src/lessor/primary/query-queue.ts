@@ -1,7 +1,7 @@
 /**
  * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round, the ReadIndex heartbeat exchange that
- * confirms the leader. `Primary` may then *defer* it until the round's read index is applied, or *block* it while a command for its lease
- * is pending. A waiting query delays no other lease, and the renewals of one lease keep their order.
+ * confirms the leader. `Primary` (`primary.ts`) may then *defer* it until the round's read index is applied, or *block* it while a command
+ * for its lease is pending. A waiting query delays no other lease, and the renewals of one lease keep their order.
  * Invariants (docs/internals/invariants.md): L14.
  */
 import { assert } from '../../base/assert.ts';
@@ -14,9 +14,12 @@ export interface LeaseQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** The `Raft.readIndex` ticket of a quorum round requested after the query arrived. It is never lower than that of an earlier query. */
+  /**
+   * The `Raft.readIndex` (`src/raft/raft.ts`) ticket of a quorum round requested after the query arrived. It is never lower than that of an
+   * earlier query.
+   */
   readonly ticket: number;
-  /** The arrival time, on the `LessorClock.leaseMs` clock. */
+  /** The arrival time, on the `LessorClock.leaseMs` (`clock.ts`) clock. */
   readonly receiptMs: number;
   /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
   readIndex?: Index;
@@ -38,7 +41,7 @@ export class QueryQueue<Key> {
   /** The last renewal of each lease in `#deferred`. */
   readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
   #lastTicket = 0;
-  /** Blocked queries in arrival order, by the lease's slot (its row in `Lessor`). */
+  /** Blocked queries in arrival order, by the lease's slot (its row in `Lessor` in `src/lessor/lessor.ts`). */
   readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
   #unblocked: LeaseQuery<Key>[] = [];

@@ -2,7 +2,7 @@
  * Compares the members' state digests (checksums of the whole state) on the leader (D6). The leader periodically picks an index, and every
  * member reports its digest there. This is one *round*, unrelated to Raft's quorum rounds. A member is corrupt if its digest differs from
  * that of a majority of the voters. If no digest has a majority, the dispute is reported and the comparison is repeated.
- * `CorruptionChecker` acts on the results.
+ * `CorruptionChecker` (`checker.ts`) acts on the results.
  *
  * There are no false positives: all reports of a round are for the same index and entry term under one leader, and members that applied the
  * same entries have the same digest (D1). Invariants (docs/internals/invariants.md): D1, D6.
@@ -52,10 +52,13 @@ interface Round {
 /** The state for one term as leader. */
 interface TermState {
   readonly term: Term;
+  /** The time of the first tick as leader of `term`. */
   readonly sinceMs: number;
   /** Start of the last round; undefined before the first. */
   roundStartMs: number | undefined;
-  /** Our own digest: `agreed` if a majority has the same, `contradicted` if digests differ and ours has no majority. */
+  /**
+   * Our own digest: `agreed` if a majority has the same, `contradicted` if digests differ and ours has no majority, and otherwise `open`.
+   */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
   readonly dissenters: Set<MemberId>;
@@ -130,8 +133,9 @@ export class DigestComparison {
 
   /**
    * Whether snapshots may be sent without risking that a corrupt state spreads to a majority. They may if a majority has our digest, or if
-   * none has contradicted it for a while. That timeout is needed because a majority may never report: release 0.1 sends no digests, and
-   * neither does a member that waits for a snapshot. During a dispute they may only if ours is the last state left.
+   * none has contradicted it and we have led for `unverifiedSnapshotDelayMs`. That timeout is needed because a majority may never report:
+   * release 0.1 sends no digests, and neither does a member that waits for a snapshot. During a dispute they may only if ours is the last
+   * state left.
    */
   maySendSnapshot(nowMs: number): boolean {
     const termState = this.#termState;

@@ -1,4 +1,6 @@
-/** Measures the latency of a sequence of writes, including the unfinished one. `Health` calls `sample` for each health report. */
+/**
+ * Measures the latency of a sequence of writes, including the unfinished one. `Health` (`health.ts`) calls `sample` for each health report.
+ */
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
 const recentWrites = 3;
@@ -6,6 +8,7 @@ const recentWrites = 3;
 const forgetAfterMs = 60_000;
 
 export class DiskLatency {
+  /** When the unfinished write began, and when the last completed write ended. */
   #startedMs: number | undefined;
   #finishedMs = 0;
   /** The durations of the last writes, as a ring. */
@@ -37,7 +40,10 @@ export class DiskLatency {
     return this.#startedMs === undefined && this.#longestMs === 0;
   }
 
-  /** Returns the highest latency since the previous sample, or the latency of the last writes if all were slower. */
+  /**
+   * Returns the largest of three durations: the longest write since the previous call, the age of the unfinished write, and the shortest of
+   * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle.
+   */
   sample(nowMs: number): number {
     const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? Math.min(...this.#recentMs) : 0;
     const latencyMs = Math.max(this.#longestMs, this.pendingMs(nowMs), sustainedMs);

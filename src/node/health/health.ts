@@ -19,6 +19,10 @@ import { PeerHealth, reportsPerTimeout } from './peer-health.ts';
 import { type Latency, SlowLeaderDetector } from './slow-leader.ts';
 import { SlownessDetector } from './slowness.ts';
 
+/**
+ * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`: they arrive, but it
+ * does not receive ours. `hung_disk`: a write is overdue. `cut_off`: see `Health.isCutOff`.
+ */
 export type ProblemKind = 'slow_disk' | 'hung_disk' | 'slow_link' | 'one_way_link' | 'unreachable' | 'cut_off';
 
 /** A fault of `member`, or of the link to it, as this member observes it. */
@@ -45,7 +49,7 @@ export class Health {
   readonly #ports: Ports;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** If the interval between two reports ends late, the next one is shortened by up to this much. */
+  /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #carryMsMax: number;
   readonly #diskSlowness: SlownessDetector;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
@@ -53,6 +57,7 @@ export class Health {
   #intervalEndMs = 0;
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: number | undefined;
+  /** When this member stops being cut off, if its links stay slow but working. */
   #recoveredAtMs = 0;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock) {

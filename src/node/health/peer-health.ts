@@ -20,12 +20,15 @@ const peakDecay = 0.8;
 
 export class PeerHealth {
   readonly #timeoutMs: number;
+  /** When the peer's latest report arrived, on this member's clock. */
   #receivedMs = 0;
   #intervalsWithoutReport = 0;
   #intervalsWithoutEcho = 0;
   /** An echo is *usable* if its round trip is below an election timeout, which suffices to forward a renewal. */
   #intervalsWithoutUsableEcho = 0;
-  /** An echo is *timely* below a third of an election timeout. A leader needs that, because one renewal can take five round trips. */
+  /**
+   * An echo is *timely* below a third of an election timeout. A leader needs timely echoes, because one renewal can take five round trips.
+   */
   #intervalsWithoutTimelyEcho = 0;
   #wasLastEchoFast = true;
   #lastRoundTripMs = 0;

@@ -18,7 +18,9 @@ const cooldownIntervals = 600 * reportsPerTimeout;
 const cooldownThresholdFactor = 2.5;
 
 export interface Latency {
+  /** The duration of a WAL write, including its fsync. */
   readonly diskMs: number;
+  /** The round-trip time to a majority of the voters. */
   readonly linkMs: number;
 }
 

@@ -27,7 +27,7 @@ export class FormatUpgrade {
     this.#isNew = isNew;
   }
 
-  /** Returns the command to propose, if one is due. */
+  /** Returns the `raise` command, which upgrades the data format, if it is due. */
   decide(peers: Pick<PeersPort, 'supportedFormat'>, nowMs: number): RaiseFormat | undefined {
     if (!this.#isNew || nowMs < this.#nextMs || this.#machine.scalars.get('format') >= extrasDataFormat)
       return undefined;

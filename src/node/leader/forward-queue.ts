@@ -1,7 +1,7 @@
 /**
  * Queues the commands that followers forward to the leader. Each batch is accepted at most once, and only in the term that it names.
- * Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see `Proposals`).
- * Invariants (docs/internals/invariants.md): K3.
+ * Batches for another term are ignored; the sender retries when it applies an entry of a newer term (see `Proposals` in
+ * `src/node/requests/proposals.ts`). Invariants (docs/internals/invariants.md): K3.
  *
  * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so the leader remembers
  * what it accepted, and a batch number that is new to it was certainly not proposed in the term. Any other member might be seeing a
@@ -107,7 +107,10 @@ function countedBytes({ encoded }: ForwardedCommand): number {
   return Math.min(encoded.length, forwardedBytesMax / 4);
 }
 
-/** Whether only the leader may create the command. Such commands are never forwarded (L13). */
+/**
+ * Whether only the leader may create the command. Such commands are never forwarded (L13). `clear` removes lease checkpoints, `sweep`
+ * removes compacted key versions, `raise` upgrades the data format, and `frozen` records how much longer lease expiry is suspended.
+ */
 function isLeaderOnly({ type }: Command): boolean {
   return (
     type === 'expire' ||

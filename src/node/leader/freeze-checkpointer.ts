@@ -24,7 +24,7 @@ export class FreezeCheckpointer {
     this.#clock = clock;
   }
 
-  /** Returns the command to propose, if one is due. */
+  /** Returns the command to propose, if one is due. It replaces the stored remaining duration, `beforeMs`, with `leftMs`. */
   decide(): FreezeCheckpoint | undefined {
     const beforeMs = this.#machine.scalars.get('frozenMs');
     if (beforeMs === 0) return undefined;

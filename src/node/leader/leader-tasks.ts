@@ -3,8 +3,9 @@
  * first entry of the leader's term is applied, and demoted as soon as the role or term changes.
  * Invariants (docs/internals/invariants.md): L3, L13.
  *
- * Besides the primary's, those commands are compaction steps (`SweepScheduler`), format upgrades (`FormatUpgrade`) and checkpoints of a
- * freeze, during which no lease expires (`FreezeCheckpointer`). `../node.ts` explains turns, rounds and boots.
+ * Besides the primary's, those commands are compaction steps (`sweep`, from `SweepScheduler`), format upgrades (`raise`, from
+ * `FormatUpgrade`) and checkpoints of a freeze, during which no lease expires (`frozen`, from `FreezeCheckpointer`). `../node.ts` explains
+ * turns, rounds and boots.
  */
 import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -41,6 +42,7 @@ class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
   readonly seq: number;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
+  /** When the query reached the leader. A renewed TTL counts from this time. */
   readonly receiptMs: number;
   /** Set once, before the primary sees it. */
   ticket = 0;

@@ -4,7 +4,7 @@
  * has caught up, and transfers leadership before its own removal. On every member, this also keeps the transport's peer list current.
  * Invariants (docs/internals/invariants.md): K3, R15, D5, V12.
  *
- * It also rejects commands that need a newer data format than some member's release supports.
+ * It also rejects commands that need a newer data format than some member's release supports, with the reason `oldMember`.
  */
 import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';

@@ -1,6 +1,6 @@
 /**
- * Encodes the remaining TTLs that a leader sends to its successor (see `RemainingTtls`). Each lease is an id (i64), a stamp that identifies
- * its incarnation (u48) and the remaining milliseconds (u48), all big-endian.
+ * Encodes the remaining TTLs that a leader sends to its successor (see `RemainingTtls` in `src/lessor/primary/remaining-ttls.ts`). Each
+ * lease is an id (i64), a stamp that identifies its incarnation (u48) and the remaining milliseconds (u48), all big-endian.
  */
 import type { LeaseTable } from '../../lessor/primary/lease-table.ts';
 import type { RemainingTtl } from '../../lessor/primary/remaining-ttls.ts';

@@ -17,11 +17,13 @@ export class ClientLeaseQuery implements PeerQuery {
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
   readonly source: QuerySource;
-  /** The fields from here on belong to `LeaseQueries`. */
+  /** The fields from here on belong to `LeaseQueries` (`lease-queries.ts`). */
   seq = 0;
+  /** When the request times out. This is not the lease's deadline. */
   deadlineMs = 0;
   /** The term of the leader that the query was sent to, or 0 if it is unsent. */
   sentTerm: Term = 0;
+  /** When the query was last queued or sent. The waits for a leader and for a response count from this time. */
   sinceMs = 0;
   isDone = false;
 
@@ -32,7 +34,7 @@ export class ClientLeaseQuery implements PeerQuery {
   }
 }
 
-/** An `Input` with queries that share a timeout. Queries can be added until the node takes the batch. */
+/** An `Input` (`src/node/input.ts`) with queries that share a timeout. Queries can be added until the node takes the batch. */
 export class LeaseQueryBatch {
   readonly type = 'leaseQueries';
   readonly timeoutMs: number;

@@ -1,7 +1,7 @@
 /**
- * Tracks the commands of this member's clients from submission to outcome. `Proposer` sends them. Each command carries its *origin*
- * (member, boot number, which counts its starts, and sequence number), so a member responds to its own clients when it applies the command,
- * without a message from the leader.
+ * Tracks the commands of this member's clients from submission to outcome. `Proposer` (`src/node/proposer.ts`) sends them. Each command
+ * carries its *origin* (member, boot number, which counts its starts, and sequence number), so a member responds to its own clients when it
+ * applies the command, without a message from the leader.
  *
  * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
  * entry of the older term can follow, so its remaining commands are safely sent again. Invariants (docs/internals/invariants.md): K3 (at
@@ -32,6 +32,7 @@ export interface Waiter {
   readonly reply: (response: ProposalResponse) => void;
   deadlineMs: number;
   sentTerm: Term;
+  /** When the command last became unsent. `extendDeadlines` moves it forward. */
   queuedAtMs: number;
 }
 

@@ -23,7 +23,10 @@ interface ConfirmedBarriers {
 
 export class ReadBarriers {
   readonly #electionTimeoutMs: number;
-  /** Barriers that have no ticket yet. A ticket is an increasing number from `Raft.readIndex`, which a later round confirms. */
+  /**
+   * Barriers that have no ticket yet. A ticket is an increasing number from `Raft.readIndex` (`src/raft/raft.ts`), which a later round
+   * confirms.
+   */
   #queued: Barrier[] = [];
   /** Barriers with a ticket, ascending. */
   #inFlight: TicketedBarriers[] = [];

@@ -25,11 +25,13 @@ export type ProposalResponse =
   | { readonly type: 'outcome'; readonly outcome: Outcome }
   | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
 
+/** `grantedMs` is the lease's full TTL and `remainingMs` the time until it expires. `gone` means that it does not exist. */
 export type ClientLeaseResponse =
   | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
   | { readonly type: 'gone' }
   | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
 
+/** `reached` means that the wait is over: a linearizable read may proceed, or a physical compaction is complete. */
 export type BarrierResponse =
   | { readonly type: 'reached' }
   | { readonly type: 'unavailable'; readonly reason: UnavailableReason };

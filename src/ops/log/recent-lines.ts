@@ -2,6 +2,7 @@
 import type { LogFields, Logger } from './logger.ts';
 
 export interface RecentLine {
+  /** When the line was logged, in Unix time. */
   readonly atMs: number;
   readonly level: 'info' | 'warn' | 'error';
   readonly text: string;

@@ -17,11 +17,14 @@ export interface ClientLoad {
   readonly connections: number;
   readonly requestsPerSecond: number;
   readonly bytesPerSecond: number;
+  /** Requests that wait for admission. */
   readonly queued: number;
   readonly streams: number;
   readonly watchers: number;
   readonly lockWaiters: number;
+  /** Requests and watchers that a limit shared by all clients rejected in the last measurement period. */
   readonly refused: number;
+  /** The longest time that a request waited for admission in the same period. */
   readonly delayMs: number;
 }
 
@@ -57,7 +60,10 @@ export class ClientMetrics {
     for (const measure of measures) this.#observeHeaviest(registry, measure);
   }
 
-  /** The clients with the highest load, in descending order. `Admission` measures it every five seconds and calls `recordSample`. */
+  /**
+   * The clients with the highest load, in descending order. `Admission` (`src/api/admission/admission.ts`) measures it every five seconds
+   * and calls `recordSample`.
+   */
   get heaviest(): readonly ClientLoad[] {
     return this.#heaviest;
   }

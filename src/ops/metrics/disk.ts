@@ -8,7 +8,7 @@ export interface IntegrityStats {
   readonly isDamaged: boolean;
   readonly repairs: number;
   readonly failures: number;
-  /** Unix time. */
+  /** When the last scrub ended, or else when the member started, in Unix time. */
   readonly scrubbedAtMs: number;
   readonly scrubIntervalMs: number;
 }

@@ -42,7 +42,7 @@ export class EtcdCounters {
 
   /**
    * Counts the operations of an applied command. A large transaction is counted asynchronously. A `sweep` command removes a batch of
-   * compacted key versions.
+   * compacted key versions, and reports their number as `touched`.
    */
   applied(type: Command['type'], result: Result): void {
     if (type === 'sweep' && result.type === 'done') this.#swept.add(result.touched);

@@ -6,6 +6,7 @@ export interface HealthStats {
   readonly members: readonly bigint[];
   readonly problems: readonly Problem[];
   readonly slowLeaderTransfers: number;
+  /** How long the unfinished write to each has been running, or 0. */
   readonly pendingMs: { readonly wal: number; readonly backend: number };
 }
 

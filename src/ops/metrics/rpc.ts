@@ -52,7 +52,9 @@ export class RpcMetrics {
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
   readonly #slowRequestLog: SlowRequestLog | undefined;
-  /** Creating all meters at once would block the event loop, so `prepareListeners` fills this cache gradually at startup. */
+  /**
+   * Creating all meters at once would block the event loop, so `server/network/client-listeners.ts` fills this cache gradually at startup.
+   */
   readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: Registry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {

@@ -39,7 +39,10 @@ export async function bumpRevision(
   }
 }
 
-/** Returns whether this member's proposal took effect. */
+/**
+ * Returns whether this member's proposal took effect. A restore sets the stored flag `bumpPending`, and the first bump clears it. The
+ * result of a skipped bump has `touched` 0.
+ */
 async function attempt(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
   const { signal } = new AbortController();
   await member.barrier({ timeoutMs: attemptTimeoutMs, signal });

@@ -38,6 +38,7 @@ class PeriodicPolicy implements CompactionPolicy {
   readonly #compactionIntervalMs: number;
   /** Time between compactions: one period at first, then one interval. */
   #waitMs: number;
+  /** When the last compaction completed, or else when the policy was created. */
   #lastMs: number;
   /** Sampled revisions, oldest first. As in etcd, the oldest is up to one period plus one polling interval old. */
   #samples: number[];

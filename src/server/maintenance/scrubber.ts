@@ -1,5 +1,5 @@
 /**
- * Schedules passes that verify the data directory, and limits their rate. `DiskRepair` does the reading.
+ * Schedules passes that verify the data directory, and limits their rate. `DiskRepair` (`src/storage/repair.ts`) does the reading.
  * Invariants (docs/internals/invariants.md): S11.
  */
 import type { Logger } from '../../ops/log/logger.ts';
@@ -34,6 +34,7 @@ export class Scrubber {
   #isRequested = false;
   #servesRequest = false;
   #isStopped = false;
+  /** The pause that the rate limit requires for the bytes read since the last pause. */
   #delayMs = 0;
   #resume: (() => void) | undefined;
 

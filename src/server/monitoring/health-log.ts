@@ -23,6 +23,7 @@ interface TrackedProblem {
   readonly problem: Problem;
   /** When the next warning is due. */
   dueMs: number;
+  /** When the problem was last observed. */
   seenMs: number;
   isLogged: boolean;
 }
@@ -39,7 +40,7 @@ export class HealthLog {
 
   /** Call several times a second. */
   update(nowMs: number): void {
-    // While the cluster starts, `NoLeaderWarning` names the missing members.
+    // While the cluster starts, `NoLeaderWarning` (`no-leader-warning.ts`) names the missing members.
     if (!this.#member.isPublished) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {

@@ -39,6 +39,7 @@ export function createLostLeaseLog(
   };
 }
 
+/** `silentMs` is the time from the last renewal to the revocation, and `client` the state of the client that renewed the lease. */
 function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, renewal, probe }: LostLease) {
   const { history, compactRevision } = state;
   const { id, grantedMs, keyCount, revision } = revocation;

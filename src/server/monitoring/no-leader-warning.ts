@@ -1,6 +1,6 @@
 /** Warns periodically while there is no leader, and names the unreachable members. */
 
-/** Longer than elections and restarts take. */
+/** The time without a leader before the first warning. It is longer than elections and restarts take. */
 const warnAfterMs = 20_000;
 const repeatMs = 600_000;
 

@@ -3,7 +3,7 @@
  * missing leader is the only symptom. Invariants (docs/internals/invariants.md): V4.
  */
 
-/** A snapshot of a million leases takes only seconds to send. */
+/** The time spent waiting for a snapshot before the warning. A snapshot of a million leases takes only seconds to send. */
 const warnAfterMs = 60_000;
 
 export class SnapshotWaitWarning {

@@ -1,6 +1,6 @@
 /**
  * Produces the log messages about lack of space: when writes are first rejected, when only the alarm remains, and when writes are accepted
- * again. `SpaceMonitor` supplies a sample about once per second. The node decides which writes to reject.
+ * again. `SpaceMonitor` (`space-monitor.ts`) supplies a sample about once per second. The node decides which writes to reject.
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 
@@ -25,6 +25,7 @@ export interface SpaceLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
+/** `limit`: see `SpaceSample.isAtLimit`. `alarm`: there is space, but this member's NOSPACE alarm is still raised. */
 type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 
 /** The quota counts as full within these margins, because a rejected request may be this large. */

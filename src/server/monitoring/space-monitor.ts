@@ -26,7 +26,7 @@ export interface SpaceMonitorDeps {
 export interface SpaceStats {
   readonly heapUsedBytes: number;
   readonly heapLimitBytes: number;
-  /** Infinite without growth. */
+  /** The forecast time until the state reaches its quota; infinite without growth. */
   readonly quotaFullInMs: number;
 }
 
@@ -48,6 +48,7 @@ export class SpaceMonitor {
     const effective = deps.node.options.quotaBytes;
     if (effective < quotaBytes) {
       const reason = 'the quota is too large for the memory of this host or container';
+      // The log field `counts` is the quota that applies, in bytes.
       deps.log.warn(`--quota-backend-bytes: ${reason}, so a lower one applies`, { quotaBytes, counts: effective });
     }
   }

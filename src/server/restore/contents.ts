@@ -1,6 +1,6 @@
 /**
  * The data that a restore copies from its source: the current keys, leases and users. History, alarms and member attributes are omitted.
- * `EtcdState` provides the same for an etcd database.
+ * `EtcdState` (`src/storage/bbolt/state.ts`) provides the same for an etcd database.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';

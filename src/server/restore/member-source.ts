@@ -83,7 +83,7 @@ export function readSnapshotFile(file: OpenFile, onProgress: (bytes: number) => 
     const [keyBytes, valueBytes] = [frame.readUInt32BE(0), frame.readUInt32BE(4)];
     offset += frameBytes + keyBytes + valueBytes;
     if (offset > end) throw invalid('a record reaches beyond its end');
-    // Copy the record, because the loader compares its key with the next one.
+    // Copy the record, because the loader compares its key with the next record's key.
     const record = Buffer.from(file.read(offset - keyBytes - valueBytes, keyBytes + valueBytes));
     const damage = loader.add({ key: record.subarray(0, keyBytes), value: record.subarray(keyBytes) });
     if (damage !== undefined) throw invalid(damage.message);

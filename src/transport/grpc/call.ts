@@ -2,7 +2,7 @@
  * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues response messages and the
  * status.
  *
- * The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients.
  */
 
 import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../../api/wire/errors.ts';
@@ -37,7 +37,7 @@ export interface CallOptions {
   readonly certificatesNameUsers?: boolean;
 }
 
-/** The connection-level operations that an RPC needs. `GrpcConnection` implements them. */
+/** The connection-level operations that an RPC needs. `GrpcConnection` (`connection.ts`) implements them. */
 export interface CallConnection {
   /** `host:port`. */
   readonly name: string;
@@ -56,7 +56,10 @@ export interface CallConnection {
    * returns so soon probably has no other endpoint.
    */
   mayRedirect(): boolean;
-  /** Adjusts the number of request bytes that wait for the member to admit them (`Admission`). `bytes` may be negative. */
+  /**
+   * Adjusts the number of request bytes that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). `bytes`
+   * may be negative.
+   */
   addBacklog(bytes: number): void;
   encodeStatusMessage(message: string): string;
   /** The send budget is nearly exhausted, so the next response need not be produced. */

@@ -1,8 +1,8 @@
 /**
  * Connects a client's socket to an HTTP/2 `Connection`. It reads input, runs RPCs, and sends output in as few writes as possible.
- * `GrpcServer` decides when to write.
+ * `GrpcServer` (`server.ts`) decides when to write.
  *
- * The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -64,6 +64,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #pinned = 0;
   /** Buffered bytes of incomplete requests. */
   #partialBytes = 0;
+  /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   nowMs: number;
   pingedMs: number;
   /** When its last call ended. */

@@ -12,7 +12,7 @@ const prefixBytes = 5;
 const [uncompressed, compressed] = [0, 1];
 
 export interface MessageSink {
-  /** One whole message in `bytes[from, to)`, which the sink may keep. Returns whether it wants the next one. */
+  /** One whole message in `bytes[from, to)`, which the sink may keep. Returns whether it wants another message. */
   message(bytes: Uint8Array, from: number, to: number): boolean;
 }
 

@@ -18,7 +18,7 @@ const bufferedBytesMax = 2 * responsePartBytes;
 /** Larger responses are not compressed, because that needs the whole response in memory. */
 const compressedBytesMax = 4 * 1024 * 1024;
 
-/** The RPC that the response belongs to. `Call` implements it. */
+/** The RPC that the response belongs to. `Call` (`call.ts`) implements it. */
 export interface ResponseTarget extends Outgoing {
   /** The client's address. */
   readonly peer: string;
@@ -26,7 +26,7 @@ export interface ResponseTarget extends Outgoing {
   readonly hasEnded: boolean;
   /** A message is only partly written. */
   isMidMessage: boolean;
-  /** Charges `bytes` to the limit on buffered output (`SendBudget`). Returns false if they do not fit. */
+  /** Charges `bytes` to the limit on buffered output (`SendBudget` in `listener/send-budget.ts`). Returns false if they do not fit. */
   tryReserve(bytes: number): boolean;
   /** Resolves when at most `bytes` are buffered. */
   whenWritable(bytes?: number): Promise<void>;

@@ -6,7 +6,9 @@ import type { Socket } from 'node:net';
 import type { ConnectionLiveness } from '../../api/wire/transport.ts';
 
 interface OpenConnection {
+  /** When input was last read, by `performance.now()`. */
   readonly nowMs: number;
+  /** The client has acknowledged the last PING. */
   readonly alive: boolean;
   ping(nowMs: number): void;
 }

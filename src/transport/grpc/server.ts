@@ -1,6 +1,6 @@
 /**
- * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` accepts, using this project's HTTP/2 implementation
- * (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
+ * Serves a `ServiceTable` as gRPC on the connections that `ClientListener` (`listener/client-listener.ts`) accepts, using this project's
+ * HTTP/2 implementation (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
  */
 
 import { RpcError } from '../../api/wire/errors.ts';

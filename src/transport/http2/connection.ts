@@ -25,7 +25,7 @@ import type { RequestHeaders } from './request-headers.ts';
 import type { Stream } from './stream.ts';
 import { Streams, type StreamsHost } from './streams.ts';
 
-/** Owns the socket and serves the requests. `GrpcConnection` implements it. */
+/** Owns the socket and serves the requests. `GrpcConnection` (`src/transport/grpc/connection.ts`) implements it. */
 export type ConnectionHost = StreamsHost;
 
 /** Size of the writer that `write` needs. */

@@ -1,7 +1,7 @@
 /**
  * Queues the control frames of a connection: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM and GOAWAY. They are sent in order, ahead of all
- * responses. A few short DATA frames may be queued here too, because with a thousand streams, scheduling them in `SendQueue` costs more
- * than sending them.
+ * responses. A few short DATA frames may be queued here too, because with a thousand streams, scheduling them in `SendQueue`
+ * (`send-queue.ts`) costs more than sending them.
  */
 import { connectionWindowBytes, controlBytesMax, headerListBytesMax, streamWindowBytes } from '../../base/limits.ts';
 import { FrameWriter } from './frame-writer.ts';

@@ -9,7 +9,10 @@ import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
 
-/** Receives the events of a stream. `Call` implements it for gRPC, and `Http2Exchange` for other requests. */
+/**
+ * Receives the events of a stream. `Call` (`src/transport/grpc/call.ts`) implements it for gRPC, and `Http2Exchange`
+ * (`src/api/gateway/http2-exchange.ts`) for other requests.
+ */
 export interface StreamHandler {
   /** The handler may retain the bytes. It calls `consume` when it has processed them. */
   onData(bytes: Uint8Array, from: number, to: number): void;
@@ -21,7 +24,7 @@ export interface StreamHandler {
   onDrain(): void;
 }
 
-/** The connection-level operations that a stream needs. `Streams` implements them. */
+/** The connection-level operations that a stream needs. `Streams` (`streams.ts`) implements them. */
 export interface StreamOwner {
   /** Send window that all streams share. */
   sendWindow: number;
@@ -61,7 +64,7 @@ interface HttpOutput {
 
 const noMessage = new Uint8Array(0);
 const prefixBytes = 5;
-/** DATA frames that a stream may write before it yields to the next one. */
+/** DATA frames that a stream may write before it yields to the next queued stream. */
 const framesPerQuantum = 4;
 /** Space for one DATA frame and two HEADERS frames. */
 export const writeSpaceBytes = framePayloadBytesMax + 3 * frameHeaderBytes + 6 * 1024;

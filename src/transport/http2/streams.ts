@@ -14,7 +14,10 @@ import type { RequestHeaders } from './request-headers.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamOwner } from './stream.ts';
 
-/** Serves the requests of a connection. `Connection` implements it and forwards to `GrpcConnection`. */
+/**
+ * Serves the requests of a connection. `Connection` (`connection.ts`) implements it and forwards to `GrpcConnection`
+ * (`src/transport/grpc/connection.ts`).
+ */
 export interface StreamsHost {
   /** A request has arrived. The host must set the stream's handler or respond. */
   onRequest(stream: Stream, headers: RequestHeaders): void;
@@ -48,7 +51,7 @@ export class Streams implements StreamOwner {
   #receiveWindow = connectionWindowBytes;
   /** Received bytes that paused streams have not processed. */
   unconsumedBytes = 0;
-  /** Bytes of complete requests that wait for the member to admit them (`Admission`). */
+  /** Bytes of complete requests that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). */
   #backlogBytes = 0;
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;

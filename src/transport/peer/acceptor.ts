@@ -37,7 +37,7 @@ export interface AcceptorEvents {
   getHosts(member: MemberId): readonly string[] | undefined;
   /** The hello that the member sent on our outgoing connection, if that is open. */
   getRemoteHello(member: MemberId): Hello | undefined;
-  /** The encoded member list for a joining member, and this member's encoded status (see `PeersOptions`). */
+  /** The encoded member list for a joining member, and this member's encoded status (see `PeersOptions` in `peers.ts`). */
   membersForJoiner(): Promise<Uint8Array | undefined>;
   report(): Promise<Uint8Array>;
   onDiskDamage(member: MemberId): void;

@@ -82,6 +82,7 @@ export class Channel {
     return this.#closeReason;
   }
 
+  /** The time since data last arrived or the socket last drained. */
   get idleMs(): number {
     return performance.now() - this.#lastActivityMs;
   }

@@ -1,6 +1,6 @@
 /**
- * Dials a member and performs the dialing side of the handshake; `Acceptor` is the other side. If the handshake fails at one URL, the next
- * is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
+ * Dials a member and performs the dialing side of the handshake; `Acceptor` (`acceptor.ts`) is the other side. If the handshake fails at
+ * one URL, the next is tried. The result is an open channel, a rejection or a failure. Network errors are never thrown.
  * Invariants (docs/internals/invariants.md): S6.
  *
  * On the wire, `ask` is a bootstrap probe (a member without data asks whether it has run before), `refusal` a rejection, and `marks` the
@@ -47,7 +47,7 @@ export interface KnownBoots {
 export interface Dialer extends DialOptions {
   readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
-  /** Undefined before `Peers.start`, and if this member has no secret. */
+  /** Undefined before `Peers.start` (`peers.ts`), and if this member has no secret. */
   secrets(): PeerSecrets | undefined;
 }
 

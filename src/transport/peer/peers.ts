@@ -32,7 +32,7 @@ import { fetchPeerStatus } from './status.ts';
 import { defaultTimings, type PeerTimings } from './timings.ts';
 
 export interface PeerEvents {
-  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox`). */
+  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox` in `outbox.ts`). */
   onMessage(message: PeerMessage): void;
   /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
   onLinkLost(member: MemberId): void;

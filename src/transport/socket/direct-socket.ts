@@ -22,8 +22,8 @@ interface SocketInternals {
 }
 
 /**
- * After an event loop iteration has read this much, connections with large chunks wait for the next one. Node would read up to 2 MiB from
- * each.
+ * After an event loop iteration has read this much, connections with large chunks wait for the next iteration. Node would read up to 2 MiB
+ * from each connection.
  */
 export const readBytesPerIterationMax = 512 * 1024;
 export const largeChunkBytesMin = 16 * 1024;

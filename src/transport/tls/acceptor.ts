@@ -11,6 +11,7 @@ import { HandshakeScheduler } from './handshake-scheduler.ts';
 import { materialLoader, revocationLoader, type TlsMaterial } from './material.ts';
 import { TlsConfigError, type TlsSettings } from './settings.ts';
 
+/** The interval between checks for changed certificate files. */
 const reloadMs = 5_000;
 const rejectionLogIntervalMs = 10_000;
 const dayMs = 86_400_000;

@@ -38,7 +38,7 @@ interface Issuer {
 }
 
 const dayMs = 86_400_000;
-/** Allows for slow clocks on other machines. */
+/** How long before its creation a certificate becomes valid. This allows for slow clocks on other machines. */
 const backdateMs = 3_600_000;
 const commonNameOid = '2.5.4.3';
 

@@ -26,6 +26,7 @@ export interface ListenerOptions {
   readonly tls?: { readonly acceptor: TlsAcceptor; readonly only: boolean };
   /** Defaults are in base/limits.ts; tests set small ones. */
   readonly connectionsMax?: number;
+  /** The time allowed from accepting a connection to its first request. */
   readonly firstRequestMs?: number;
   readonly unreadBytesPerConnectionMax?: number;
   readonly unreadBytesMax?: number;

@@ -1,7 +1,9 @@
 /**
- * The interface between `ClientListener`, which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers (docs/decisions/0017).
+ * The interface between `ClientListener` (`client-listener.ts`), which manages sockets and deadlines, and the HTTP/1.1 and HTTP/2 servers
+ * (docs/decisions/0017).
  *
- * `Http1Server` and `GrpcServer` implement `ProtocolServer`. The send budget (`SendBudget`) limits the memory that is buffered for clients.
+ * `Http1Server` (`src/api/gateway/http1-server.ts`) and `GrpcServer` (`src/transport/grpc/server.ts`) implement `ProtocolServer`. The send
+ * budget (`SendBudget` in `send-budget.ts`) limits the memory that is buffered for clients.
  */
 import type { Socket } from 'node:net';
 

@@ -30,8 +30,9 @@ const releaseBytesMax = 64;
 const proofBytesMax = 64;
 
 /**
- * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe, `look` a status request,
- * and `damage` a report of disk damage. The names are input to `computeProof`, so they must not change.
+ * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe (a member without data
+ * asks whether it has run before), `join` a new member's request for the member list, `look` a status request, and `damage` a report of
+ * disk damage. The names are input to `computeProof` in `secrets.ts`, so they must not change.
  */
 export type Purpose = 'messages' | 'snapshot' | 'ask' | 'join' | 'look' | 'damage';
 const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'];
@@ -82,6 +83,7 @@ export interface Hello extends PeerInfo {
   readonly challenge?: bigint | undefined;
   /** The acceptor's response to the challenge, if it has a secret. */
   readonly proof?: string | undefined;
+  /** The sender accepts a connection with the purpose `look`, and responds with its status. */
   readonly servesStatus?: boolean | undefined;
   /** It reads the frame `snapshotPack`, which carries many key versions in one buffer. */
   readonly acceptsPacks?: boolean | undefined;

@@ -4,27 +4,31 @@ import type { MemberId } from '../../../storage/format/entry.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 
-/**
- * A reason's wire code is its position, from 1, so only append. Release 0.1 knows those up to `badMessage`. `emptyReturn` means that a
- * known member came back without data, `staleBoot` that it runs on an older copy of its data, and `mark` (the wire name of a peer secret)
- * that authentication failed.
- */
+/** A reason's wire code is its position, from 1, so only append. Release 0.1 knows those up to `badMessage`. */
 const reasons = [
+  // The other side does not speak the peer protocol.
   'notAPeer',
   'protocolVersion',
   'malformed',
   'clusterMismatch',
   'selfDial',
+  // The connection reached a different member than the dialer intended.
   'wrongTarget',
   'unknownMember',
+  // The rejecting member is still starting, or has no quorum for a join request.
   'notReady',
+  // A known member came back without its data.
   'emptyReturn',
+  // A member runs on an older copy of its data.
   'staleBoot',
+  // A condition that may pass, such as a failed disk write or another snapshot in progress.
   'busy',
   'badMessage',
+  // The member's release cannot read the cluster's data format.
   'dataFormat',
   'removed',
   'certificate',
+  // Authentication failed. "Mark" is the wire name of a peer secret.
   'mark',
 ] as const;
 export type RejectionReason = (typeof reasons)[number];
@@ -33,7 +37,7 @@ export type RejectionReason = (typeof reasons)[number];
 export interface Rejection {
   readonly reason: RejectionReason;
   readonly text: string;
-  /** Authenticates the rejecting member; see `computeProof`. */
+  /** Authenticates the rejecting member; see `computeProof` in `secrets.ts`. */
   readonly proof?: string | undefined;
 }
 

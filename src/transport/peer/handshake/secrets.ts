@@ -18,7 +18,7 @@ import { type HandshakeContext, hex } from './validate.ts';
 /** Secrets by member, as 32 hexadecimal digits each. */
 export type SecretMap = ReadonlyMap<MemberId, string>;
 
-/** The secrets that this member stores. `PeerSecretsFile` implements it. */
+/** The secrets that this member stores. `PeerSecretsFile` (`src/storage/datadir/peer-secrets.ts`) implements it. */
 export interface PeerSecrets {
   /** The first entry is this member's own. */
   readonly known: SecretMap;
@@ -33,8 +33,8 @@ const secretBytes = 16;
 /** Computes the acceptor's HMAC over the dialer's hello and, for a rejection, its reason. */
 export function computeProof(secret: string, dialerHello: Hello, reason: RejectionReason | '' = ''): string {
   const { clusterId, member, target, boot, token, purpose, challenge } = dialerHello;
-  // `checkBoot` returns `staleBoot`, which stops the dialer, if its earlier boot tokens contradict the acceptor's record. The proof covers
-  // them, or an attacker could alter them in transit and obtain a genuine fatal rejection.
+  // `checkBoot` in `validate.ts` returns `staleBoot`, which stops the dialer, if its earlier boot tokens contradict the acceptor's record.
+  // The proof covers them, or an attacker could alter them in transit and obtain a genuine fatal rejection.
   const earlier = reason === 'staleBoot' ? (dialerHello.earlierTokens ?? []) : [];
   const input = [clusterId, member, target, boot, token, purpose, challenge, reason, ...earlier].join(' ');
   return createHmac('sha256', secret)
@@ -67,7 +67,7 @@ export function checkProof(
  * Whether a rejection comes from the dialed member. Until another member's secret is known, any responder at its address is trusted. After
  * that, a member whose secret is unknown is trusted only for `emptyReturn` (this member has lost its data). The secrets were lost with that
  * data, so the claim cannot be verified, and ignoring it could let this member vote twice. That rejection stops a member only on its first
- * boot (`isFatal`).
+ * boot (`isFatal` in `validate.ts`).
  */
 export function isAuthenticRejection(
   dialerHello: Hello,

@@ -1,6 +1,7 @@
 /**
- * Reads the output of `ByteWriter` from untrusted bytes, with bounds checks. After the first failure every read returns a zero value, so a
- * decoder needs to check `ok` only at its end and in loops. It never throws, and never allocates based on a length in the input.
+ * Reads the output of `ByteWriter` (`byte-writer.ts`) from untrusted bytes, with bounds checks. After the first failure every read returns
+ * a zero value, so a decoder needs to check `ok` only at its end and in loops. It never throws, and never allocates based on a length in
+ * the input.
  */
 
 import { uint64From } from '../../../base/binary/int64.ts';

@@ -17,25 +17,30 @@ import { ByteWriter } from './byte-writer.ts';
 export const frameHeaderBytes = 9;
 export const typeOffset = 8;
 
-/**
- * Neither the wire numbers nor the names, which appear in rejections, may change. `refusal` carries a `Rejection`, `askAnswer` a
- * `ProbeResponse`, `part` a fragment, `marks` peer secrets, and `report` a member's status.
- */
+/** Neither the wire numbers nor the names, which appear in rejections, may change. */
 export type FrameType =
   | 'hello'
+  /** Why the connection is rejected (`../handshake/rejection.ts`). */
   | 'refusal'
   | 'message'
   | 'ping'
   | 'pong'
+  /** Tells a member without data whether it has run before (`../bootstrap-probe.ts`). */
   | 'askAnswer'
   | 'snapshotHead'
   | 'snapshotChunk'
   | 'snapshotEnd'
+  /** The receiver has verified the snapshot, and has installed or discarded it. */
   | 'snapshotTaken'
+  /** A fragment of a large frame (`fragments.ts`). */
   | 'part'
+  /** The cluster id and member list, for a newly added member. */
   | 'joinAnswer'
+  /** The secrets with which members authenticate each other (`../handshake/secrets.ts`). */
   | 'marks'
+  /** A member's status (`../status.ts`). */
   | 'report'
+  /** Like `snapshotChunk`, but with many key versions in one buffer instead of separate records. */
   | 'snapshotPack';
 
 const typeNumbers: Readonly<Record<FrameType, number>> = {
@@ -117,7 +122,7 @@ export class FrameWriter {
     return frame.bytes > peerFrameBytesMax ? undefined : seal(frame);
   }
 
-  /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter`. */
+  /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter` (`fragments.ts`). */
   unsealed(type: FrameType, fill: (writer: ByteWriter) => void): FrameBytes {
     this.#writer.begin();
     this.#writer.reserve(frameHeaderBytes);

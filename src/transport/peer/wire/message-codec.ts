@@ -367,7 +367,7 @@ function writeFormat2(writer: ByteWriter, message: Format2Message): void {
 
 /**
  * Reads a message added in data format 2: a comparison of state hashes, called digests (D6), or the remaining TTLs for a leadership
- * transfer (`handOver`).
+ * transfer (`ttlTransfer`).
  */
 function readFormat2(
   reader: ByteReader,
