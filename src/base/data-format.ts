@@ -27,10 +27,10 @@ export const dataFormats: readonly DataFormat[] = [
   { number: 6, release: '0.3.0', allows: 'revision bumps in the log' },
 ];
 
-/** Required once the backend has been migrated from an older backend format. Releases before 0.1.0 would delete it. */
+/** Required once the backend has been migrated from an older backend format. Releases before 0.1.0 would delete a migrated backend. */
 export const migratedBackendDataFormat = 2;
 
-/** Required for membership changes. Release 0.1.0 rejects such an entry in a message, and stops at one in its log. */
+/** Required for membership changes. Release 0.1.0 rejects a message with a membership change, and stops if its log has one. */
 export const membershipDataFormat = 2;
 
 /** Required for users and roles. A member that cannot read them would not enforce authentication. */
@@ -43,8 +43,8 @@ export const usersDataFormat = 3;
 export const extrasDataFormat = 4;
 
 /**
- * Required for a backend with version files, which store key versions outside LevelDB (see `VersionFiles`). It affects only the local disk
- * (docs/decisions/0041).
+ * Required for a backend with version files, which store key versions outside LevelDB (see `VersionFiles` in
+ * `storage/backend/version-files/version-files.ts`). It affects only the local disk (docs/decisions/0041).
  */
 export const versionFilesDataFormat = 5;
 
@@ -56,7 +56,7 @@ export const bumpDataFormat = 6;
 
 /**
  * Whether version files may be written. Writing them raises the directory to format 5. Formats 4 and 5 came in the same release, so from
- * format 4 on this prevents no downgrade.
+ * format 4 on, every release that can open the directory also reads version files.
  */
 export function allowsVersionFiles(format: number): boolean {
   return format >= extrasDataFormat;

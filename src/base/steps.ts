@@ -14,17 +14,17 @@ export const applyStepsPerTurnMax = 8;
 /** The first steps after startup are smaller, because V8 has not yet compiled their code. */
 export const coldSteps = 64;
 export const changesPerColdStep = 8;
-/** No new step starts after this much time in one turn. Counts alone do not bound the time of unoptimized code. */
+/** No new step starts once the steps of one turn have run for this long. The counts above do not bound the time of unoptimized code. */
 export const stepsMsMax = 1.5;
 
-/** Returns the cost of copying, hashing or comparing a value, relative to a small value. */
+/** Returns the cost of copying, hashing or comparing a value, relative to a value of less than 2 KiB. */
 export function valueCost(bytes: number): number {
   return 1 + (bytes >>> 11);
 }
 
 /**
  * A resumable computation. It yields true if the remaining steps still read the state, and false if they only process what is already
- * collected. `OpenRead` uses this to tell when compacted versions may be removed.
+ * collected. `OpenRead` (`state/mvcc/open-read.ts`) uses the yielded value to tell when compacted versions may be removed.
  */
 export type Steps<T> = Generator<boolean, T, void>;
 

@@ -9,7 +9,9 @@ export interface ProcessInfo {
   readonly group: number;
   /** The Unix session ID. `ps` on macOS does not report it, so the process group is used instead. */
   readonly session: number;
-  /** Start time in an unspecified unit. It distinguishes processes that had the same PID. */
+  /**
+   * When it started: clock ticks since boot from `/proc`, or Unix milliseconds from `ps`. It distinguishes processes that had the same PID.
+   */
   readonly started: number;
   /** Text that contains the initial environment, if this user may read it. */
   environment(): string;

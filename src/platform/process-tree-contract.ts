@@ -10,7 +10,7 @@ export interface TreeId {
   readonly leader?: number | undefined;
   /** The command's PID; undefined until it has started. */
   readonly root?: number | undefined;
-  /** The wall-clock time just before the command started. */
+  /** The Unix time (`Date.now()`) just before the command started. */
   readonly startedMs?: number;
 }
 
@@ -20,11 +20,14 @@ export interface TreeMember {
   readonly isDaemon: boolean;
 }
 
-/** A command and all its descendants. Implemented by `UnixProcessTree` and `WindowsProcessTree`. */
+/**
+ * A command and all its descendants. Implemented by `UnixProcessTree` (`process-tree-unix.ts`) and `WindowsProcessTree`
+ * (`process-tree-windows.ts`).
+ */
 export interface ProcessTree {
   /** Finds the processes that are running now. */
   scan(): readonly TreeMember[];
-  /** Asks the processes of the last scan to exit. Windows has no way to do that. */
+  /** Asks the processes of the last scan to exit. Absent on Windows, which has no equivalent of SIGTERM. */
   terminate?(): void;
   /** Kills the processes of the last scan. */
   kill(): void;

@@ -1,13 +1,14 @@
 /**
  * A process tree on Windows. `taskkill /T` reaches the descendants of a running process. The children of a process that has exited keep
- * its PID as their parent, so they are looked up in the process table. That starts PowerShell, and so is done only after the command exits.
+ * its PID as their parent, so they are looked up in the process table. Reading the table starts PowerShell, and so is done only after the
+ * command exits.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { ProcessInfo } from './process-table.ts';
 import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './process-tree-contract.ts';
 
-/** `started` is in milliseconds since 1970. */
+/** `started` is the process's creation time, in milliseconds since 1970. */
 type Row = Pick<ProcessInfo, 'pid' | 'parent' | 'started'>;
 
 /** The resolution of process start times, which can be this much too early. */

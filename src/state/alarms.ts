@@ -103,6 +103,7 @@ function isBlockedWhenCorrupt(command: Command): boolean {
       return true;
     case 'txn':
       return !isReadOnly(command);
+    // These change no live key and remove no lease. `commands/command.ts` describes them.
     case 'checkpoint':
     case 'clear':
     case 'publish':

@@ -95,6 +95,7 @@ function dispatch(
       return command.term === term ? applyExpire(lessor, kv, command, observer) : rejectWith('wrongTerm');
     case 'checkpoint':
       return command.term === term ? applyCheckpoint(lessor, command, observer) : rejectWith('wrongTerm');
+    // Clears the checkpointed TTLs of renewed leases.
     case 'clear':
       return command.term === term ? applyClear(lessor, command, observer) : rejectWith('wrongTerm');
     case 'publish':
@@ -108,6 +109,7 @@ function dispatch(
       return applySweep(kv, command, openReads);
     case 'bump':
       return bumpRevision(kv, scalars, command, openReads);
+    // A membership change takes effect only as a Raft configuration entry.
     case 'changeMember':
       return { type: 'done', touched: 0 };
     case 'authChange':
@@ -117,6 +119,7 @@ function dispatch(
     case 'freeze':
       raiseFormat(scalars, extrasDataFormat);
       return applyFreeze(scalars, command);
+    // Records the remaining duration of a freeze, which is a suspension of lease expiry.
     case 'frozen':
       return applyFreezeCheckpoint(scalars, command);
     default:

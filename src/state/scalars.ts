@@ -1,6 +1,6 @@
 /**
  * Named integers in the replicated state. Only nonzero values have a backend record, so a state without them has the same digest (state
- * hash) as in older releases. Those releases never see such a record, because the commands that create one require a newer data format.
+ * hash) as in older releases. Those releases never see a scalar's record, because the commands that create one require a newer data format.
  * Invariants (docs/internals/invariants.md): D1.
  */
 

@@ -3,11 +3,11 @@
  *
  * The state consists of the keys (`KvStore`), leases (`Lessor`), users and roles (`AuthStore`), alarms, member attributes and a few
  * scalars. `apply.ts` dispatches each command to one of them. Applying is deterministic (D1, D2): it uses no clock, configuration,
- * randomness or I/O. The proposer puts any such input into the command.
+ * randomness or I/O. The proposer puts any value that depends on those, such as a password hash, into the command.
  *
  * All state is in memory. Each part queues a backend record for every change, and the node periodically flushes them with
- * `takeBackendBatch`. At startup, `StateLoader` rebuilds the state from the backend, and the log after it is replayed. The hashes of all
- * records add up to a digest, which members compare to detect corruption.
+ * `takeBackendBatch`. At startup, `StateLoader` (`load/state-loader.ts`) rebuilds the state from the backend, and the log after it is
+ * replayed. The hashes of all records add up to a digest, which members compare to detect corruption.
  *
  * Long operations are generators (`Steps`), so that a large txn or range does not block heartbeats.
  *
@@ -272,7 +272,10 @@ export class StateMachine {
     return true;
   }
 
-  /** Runs one step of filling the key hash table after loading (see `KeyLookup`). Returns whether more steps are needed. */
+  /**
+   * Runs one step of filling the key hash table after loading (see `KeyLookup` in `mvcc/key-lookup.ts`). Returns whether more steps are
+   * needed.
+   */
   readonly hashMoreKeys = (): boolean => this.#kv.index.hashMore(this.#kv.keysPerStep);
 
   readonly restoreKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restore(loaded, sum);

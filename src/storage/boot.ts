@@ -212,6 +212,7 @@ async function listSmallFiles(
   return [
     { path: files.identity, title: 'identity', rewrite: () => storage.rewriteIdentity() },
     { path: files.peers, title: 'peers', rewrite: () => knownBoots.rewrite() },
+    // `marks` is the stored name of the secrets with which peers authenticate.
     { path: files.secrets, title: 'marks', rewrite: () => secrets.rewrite() },
     { path: files.members, title: 'members', rewrite: () => storage.rewriteMembers() },
     ...(forced === undefined ? [] : [{ path: files.forced, rewrite: () => replaceFile(files.forced, forced) }]),

@@ -112,7 +112,9 @@ function latestMembership({ entries, membership }: BootResult): Membership {
   return (last && decodeMembership(last.payload)) ?? membership;
 }
 
-/** Returns a membership of only this member. Its number exceeds all others in the directory, so that it takes precedence. */
+/**
+ * Returns a membership of only this member. Its version (`change.number`) exceeds all others in the directory, so that it takes precedence.
+ */
 function soleMembership(latest: Membership, knownVersion: number, self: MemberId): Membership | undefined {
   const members = latest.members.filter(({ id }) => id === self);
   if (members.length === 0) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). Small files are replaced one by one. Any damage
- * to log or backend is repaired by writing the next generation (a new directory with both), which takes effect with the rename of IDENTITY;
- * until then the old one stays in use. `server/maintenance/self-repair.ts` decides when this happens.
- * Invariants (docs/internals/invariants.md): S7, S10, S11.
+ * Finds damage in an open data directory and repairs it from memory (docs/decisions/0052). The small files (IDENTITY, MEMBERS and the
+ * others in `datadir/paths.ts`) are replaced one by one. Any damage to log or backend is repaired by writing the next generation (a new
+ * directory with both), which takes effect with the rename of IDENTITY; until then the old one stays in use.
+ * `server/maintenance/self-repair.ts` decides when this happens. Invariants (docs/internals/invariants.md): S7, S10, S11.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { walSegmentBytes } from '../base/limits.ts';
@@ -57,7 +57,7 @@ export class DiskRepair {
     return this.#storage.current.damage ?? this.#storage.smallFileDamage;
   }
 
-  /** Verifies all files, and reports damage to the host. Rejects if that was not possible for another reason. */
+  /** Verifies all files, and reports damage to the host. Rejects if an error other than damage prevents the verification. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // During a repair of these files, a finding could be outdated by the time it is reported.
     const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
@@ -117,7 +117,7 @@ export class DiskRepair {
 
   async #restoreDirectories(): Promise<void> {
     const { root, member } = this.#paths;
-    // It may have been moved or unmounted on purpose.
+    // Do not recreate the data directory itself, which may have been moved or unmounted on purpose.
     if (!(await pathExists(root))) throw new Error(`${root} does not exist; put it back or create it`);
     await this.#storage.assertOwned();
     // The old log is written until the new one takes over.

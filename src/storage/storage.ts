@@ -8,12 +8,12 @@
  * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB, and key versions are
  *   in append-only files next to it. The node writes it in atomic batches (D3), and then trims the WAL.
  *
- * At startup, `bootMember` loads the whole backend into memory, and the node replays the rest of the WAL. Everything is checksummed (S2). A
- * damaged backend is rebuilt from the WAL or from a peer. A damaged WAL stops the member from starting, because it may have lost a vote or
- * an acknowledged entry (R13).
+ * At startup, `bootMember` (`boot.ts`) loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
+ * checksummed (S2). A damaged backend is rebuilt from the WAL or from a peer. A damaged WAL stops the member from starting, because it may
+ * have lost a vote or an acknowledged entry (R13).
  *
  * A WAL and its backend form a generation, the directory `gen-<n>`. The IDENTITY file (`datadir/`) names the current one. Installing a
- * snapshot (`snapshot/`) or repairing damage (`scrub/`, `DiskRepair`) builds the next generation, and then commits it by atomically
+ * snapshot (`snapshot/`) or repairing damage (`scrub/`, `repair.ts`) builds the next generation, and then commits it by atomically
  * replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect (R11, S10).
  *
  * IDENTITY also records the data format. It is raised before anything in a newer format is written (D5), so that an older release refuses
@@ -22,8 +22,8 @@
  * Two folders do no I/O: `format/` has the WAL's encoding and recovery, the storage interfaces and their in-memory implementations for the
  * simulator, and `bbolt/` reads and writes etcd's file format for backups.
  *
- * `MemberStorage`, in this file, holds the open generation and switches to the next one. The node (`node/node.ts`) decides what to write. A
- * failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
+ * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node (`node/node.ts`) decides what to write.
+ * A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -173,7 +173,10 @@ export class MemberStorage {
     return this.#current;
   }
 
-  /** See `Wal.write`. Must not be called during an install. `dataFormat` is the highest format that any entry in the group needs. */
+  /**
+   * See `Wal.write` (`format/wal.ts`). Must not be called during an install. `dataFormat` is the highest format that any entry in the group
+   * needs.
+   */
   writeLog(group: WriteGroup, done: WriteCallback, dataFormat = oldestDataFormat): void {
     this.#assertNotInstalling();
     const onWritten: WriteCallback = (error) => {
@@ -205,8 +208,8 @@ export class MemberStorage {
   }
 
   /**
-   * See `Backend.write`. Must not be called during an install. If a damaged backend fails the write, it is abandoned and the log is kept
-   * instead.
+   * See `Backend.write` (`format/backend.ts`). Must not be called during an install. If a damaged backend fails the write, it is abandoned
+   * and the log is kept instead.
    */
   writeBackend(batch: BackendBatch, done: WriteCallback): void {
     this.#assertNotInstalling();

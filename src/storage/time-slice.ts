@@ -5,6 +5,7 @@ const itemsPerClockCheck = 64;
 
 export class TimeSlice {
   #items = 0;
+  /** When the current slice began. It is used up `stepsMsMax` later. */
   #startMs = performance.now();
 
   /** Counts processed items, and returns whether the slice is used up. */

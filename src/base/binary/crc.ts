@@ -8,7 +8,7 @@ import { buildCrcTables, computeCrc, tableLength } from './crc-tables.ts';
 
 /** Up to this length, table lookup is faster than creating a subarray and calling zlib. */
 const shortBytesMax = 256;
-/** The same threshold when the input is read through a DataView. */
+/** Like `shortBytesMax`, when the input is read through a DataView. */
 const viewBytesMax = 384;
 const tables = buildCrcTables(0xedb88320);
 

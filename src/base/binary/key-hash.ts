@@ -1,4 +1,7 @@
-/** The hash function of `SlotHashTable`. Its results are never stored, and each member has its own seed. */
+/**
+ * The hash function of `SlotHashTable` (`base/collections/slot-hash-table.ts`). Its results are never stored, and each member has its own
+ * seed.
+ */
 import { readInt32LE } from '../bytes.ts';
 
 /**

@@ -3,8 +3,8 @@
  * a lookup usually compares only one key. The table consists of segments that grow and split independently (extendible hashing), which
  * avoids long rehashing pauses.
  *
- * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable`, which implements `KeyMatcher`.
- * Invariants (docs/internals/invariants.md): S5.
+ * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`state/mvcc/memory/key-table.ts`), which
+ * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5.
  */
 import { assert } from '../assert.ts';
 import { hashKey } from '../binary/key-hash.ts';

@@ -1,7 +1,8 @@
 /**
  * A lazy hierarchical timing wheel that tracks a due time for each slot (a small integer). It is built for a million slots that are
  * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket. The caller supplies
- * the time. The wheel never moves backwards, and rounds up to whole milliseconds so that no slot is returned early.
+ * the time: `nowMs`, `dueMs` and `untilMs` are instants on its clock, not durations. The wheel never moves backwards, and rounds up to
+ * whole milliseconds so that no slot is returned early.
  *
  * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more than 2^32 ms ahead wait
  * in the farthest bucket and are rescheduled from there. Buckets are circular doubly linked lists stored in two columns. Nodes below

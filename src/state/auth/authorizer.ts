@@ -227,7 +227,10 @@ function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
 
 const emptyRangeEnd = new Uint8Array(0);
 
-/** Commands that members propose on their own, never for a client. */
+/**
+ * Commands that members propose on their own, never for a client. `clear` removes lease checkpoints, `sweep` removes compacted versions,
+ * `raise` raises the data format, `bump` skips revisions, and `frozen` records how long lease expiry stays suspended.
+ */
 const internalCommands: ReadonlySet<Command['type']> = new Set([
   'expire',
   'checkpoint',

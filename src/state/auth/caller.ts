@@ -3,8 +3,8 @@
 export interface Caller {
   readonly user: string;
   /**
-   * The auth revision at which the user's password was set. If the stored `User.since` differs, the password has changed or the user was
-   * recreated after this caller authenticated, and the request is denied.
+   * The auth revision at which the user's password was set. If the stored `User.since` (`codec.ts`) differs, the password has changed or
+   * the user was recreated after this caller authenticated, and the request is denied.
    */
   readonly since: number;
 }

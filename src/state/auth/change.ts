@@ -7,7 +7,7 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { type Tuple, text } from '../commands/msgpack.ts';
 import type { TupleReader } from '../commands/tuple-reader.ts';
 
-/** The indexes of this list and the next are stored and sent to peers. Only append to them. */
+/** The indexes of `authActions` and `accessTypes` are stored and sent to peers. Only append to them. */
 const authActions = [
   'enable',
   'disable',

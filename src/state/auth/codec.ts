@@ -31,7 +31,7 @@ export interface User {
   readonly hash: Uint8Array;
   /** The user was created without a password. As in etcd, setting one later has no effect. */
   readonly withoutPassword: boolean;
-  /** The auth revision at which the password was set. Credentials that carry another value (`Caller.since`) are stale. */
+  /** The auth revision at which the password was set. Credentials that carry another value (`Caller.since` in `caller.ts`) are stale. */
   readonly since: number;
   /** Ascending. */
   readonly roles: readonly string[];

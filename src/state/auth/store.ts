@@ -1,6 +1,6 @@
 /**
  * The replicated users, roles and auth settings (etcd: server/auth/store.go). Changes are validated in the same order as in etcd.
- * `Authorizer` checks permissions against this store.
+ * `Authorizer` (`authorizer.ts`) checks permissions against this store.
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes, emptyBytes } from '../../base/bytes.ts';
@@ -155,8 +155,8 @@ export class AuthStore {
     if (user === undefined) return rejectWith('rootUserMissing');
     if (!user.roles.includes(root)) return rejectWith('rootRoleMissing');
     this.#putSettings({ ...this.#settings, enabled: true, tokenKey: Uint8Array.from(tokenKey) });
-    // The authorizer's lease cache was not maintained while authentication was disabled. It compares these objects by identity, so
-    // replacing them invalidates its entries.
+    // The authorizer's lease cache was not maintained while authentication was disabled. It compares the ranges in `#permissionCache` by
+    // identity, so replacing them invalidates its entries.
     this.#permissionCache.clear();
     return done;
   }

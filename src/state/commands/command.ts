@@ -34,7 +34,7 @@ export interface StampedLease {
 export interface Grant {
   readonly type: 'grant';
   readonly id: LeaseId;
-  /** 1 … 9e12 ms; the proposer clamps and checks it. */
+  /** The granted TTL, 1 … 9e12 ms; the proposer clamps and checks it. */
   readonly ttlMs: number;
 }
 /** A lease that a txn grants if a put in the executed branch refers to it. It is removed with its last key. */
@@ -66,7 +66,7 @@ export interface Range {
   readonly rangeEnd: Uint8Array;
   /** 0 means no limit. */
   readonly limit: number;
-  /** 0 means the current revision. So does a negative value, except in a txn (see `checkTxnRange`). */
+  /** 0 means the current revision. So does a negative value, except in a txn (see `checkTxnRange` in `state/mvcc/reads.ts`). */
   readonly revision: number;
   readonly sortOrder: 'none' | 'ascend' | 'descend';
   readonly sortTarget: 'key' | 'version' | 'create' | 'mod' | 'value';
@@ -122,7 +122,9 @@ export interface Expire {
   readonly term: number;
   readonly leases: readonly StampedLease[];
 }
-/** Records the remaining TTL of unrenewed leases. 1 <= remainingMs <= granted (L6). */
+/**
+ * Records the remaining TTL of unrenewed leases. `remainingMs` is a duration between 1 and the granted TTL (L6). `term` is as in `Expire`.
+ */
 export interface Checkpoint {
   readonly type: 'checkpoint';
   readonly term: number;
@@ -130,7 +132,7 @@ export interface Checkpoint {
 }
 /**
  * Clears the checkpoints of renewed leases and gives them new stamps. The renewals may be acknowledged only afterwards, because until then
- * a new leader would resume from the shorter, checkpointed TTL.
+ * a new leader would resume from the shorter, checkpointed TTL. `term` is as in `Expire`.
  */
 export interface Clear {
   readonly type: 'clear';
@@ -166,6 +168,7 @@ export interface Compact {
 export interface Sweep {
   readonly type: 'sweep';
   readonly revision: number;
+  /** etcd's sub-revision: the number of a change within its revision, from 0. */
   readonly sub: number;
 }
 
@@ -176,28 +179,32 @@ export interface ChangeMember extends MemberChange {
 
 /**
  * Raises the state's data format, after which deletions record their cause. The leader of a new cluster proposes it. In an upgraded
- * cluster, the first command that needs the format has the same effect (docs/decisions/0037).
+ * cluster, the first command that needs the format raises it instead (docs/decisions/0037).
  */
 export interface RaiseFormat {
   readonly type: 'raise';
+  /** A number from `dataFormats` in `base/data-format.ts`. */
   readonly format: number;
 }
 
-/** An operator's request to suspend lease expiry for `forMs`. 0 resumes it. */
+/** An operator's request to suspend lease expiry. Every member logs the requester and the reason. */
 export interface Freeze {
   readonly type: 'freeze';
+  /** The duration of the freeze. It replaces that of a freeze in progress, and 0 resumes expiry. */
   readonly forMs: number;
-  /** The requester and the reason, which every member logs. */
+  /** Who requested the freeze. */
   readonly by: string;
+  /** The reason that the requester gave. */
   readonly why: string;
 }
 /**
- * Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock. It applies only if the
- * recorded time is still `beforeMs`. 0 ends the freeze.
+ * Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock.
  */
 export interface FreezeCheckpoint {
   readonly type: 'frozen';
+  /** The remaining duration stored in the state when this was proposed. The command is ignored if that value has changed since. */
   readonly beforeMs: number;
+  /** The new remaining duration. 0 ends the freeze. */
   readonly leftMs: number;
 }
 
@@ -208,7 +215,7 @@ export interface FreezeCheckpoint {
 export interface Bump {
   readonly type: 'bump';
   readonly revision: number;
-  /** Takes effect only in a restored state that has not been bumped yet. */
+  /** If true, the command takes effect only in a restored state that has not been bumped yet. */
   readonly onlyIfPending: boolean;
 }
 

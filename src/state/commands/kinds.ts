@@ -16,24 +16,32 @@ export const KIND = {
   txn: 5,
   expire: 6,
   checkpoint: 7,
+  /** Clears the checkpointed TTLs of renewed leases. */
   clear: 8,
+  /** Sets a member's name and client URLs. */
   publish: 9,
   range: 10,
   compact: 11,
   alarm: 12,
+  /** Removes a batch of the key versions that a compaction made obsolete. */
   sweep: 13,
   changeMember: 14,
   authChange: 15,
   // 16 and 17 are the caller tags below.
+  /** Raises the state's data format. */
   raise: 18,
+  /** Suspends or resumes lease expiry. */
   freeze: 19,
+  /** Records the remaining duration of a freeze. */
   frozen: 20,
+  /** A txn that also grants leases. */
   txnWithLeases: 21,
+  /** Skips to a higher revision during a recovery. */
   bump: 22,
 } as const;
 /**
- * These tags are followed by a caller (the authenticated user) and then the command's kind. The second is used for kinds above 17, which
- * need the newer `withExtras` format, so that the first tag of a command always determines its entry format.
+ * These tags are followed by a caller (the authenticated user) and then the command's kind. `CALLER_TAG_EXTRAS` is used for kinds above 17,
+ * which need the newer `withExtras` format, so that the first tag of a command always determines its entry format.
  */
 export const CALLER_TAG = 16;
 export const CALLER_TAG_EXTRAS = 17;

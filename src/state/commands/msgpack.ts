@@ -1,6 +1,6 @@
 /**
- * Encodes tuples with msgpackr, and normalizes their values so that `TupleReader` accepts whatever is encoded. The bytes are stored and
- * hashed, so the library's version is pinned and the tests contain golden copies.
+ * Encodes tuples with msgpackr, and normalizes their values so that `TupleReader` (`tuple-reader.ts`) accepts whatever is encoded. The
+ * bytes are stored and hashed, so the library's version is pinned and the tests contain golden copies.
  */
 import { Packr } from 'msgpackr/pack';
 

@@ -35,7 +35,9 @@ export type RejectionReason =
   | 'roleNotFound'
   | 'roleNotGranted'
   | 'permissionNotGranted'
+  /** A permission's range is invalid, or the change would remove the root user or its role while authentication is enabled. */
   | 'badAuthChange'
+  /** Any limit on users, roles, permissions or name length is exceeded (`authLimits` in `state/auth/store.ts`). */
   | 'tooManyUsers'
   /** Authorization errors. */
   | Denial
@@ -65,7 +67,7 @@ export interface VersionRefs {
 export interface RangeResult {
   readonly type: 'range';
   readonly kvs: readonly KeyValue[];
-  /** Set if the result is large. The same applies to the other result types. */
+  /** In every result type, `found` is set only if the result exceeds about 4 KiB. The key-values are then copied from it on access. */
   readonly found?: VersionRefs;
   readonly more: boolean;
   /** Number of keys in the range, regardless of the limit. */

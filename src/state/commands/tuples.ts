@@ -48,6 +48,7 @@ const shortTxnBytes = 2_048;
 
 export function packCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
   const kind = KIND[commandKind(command)];
+  // `boot` counts the proposing member's starts, and `seq` its proposals. `since` is the auth revision of the caller's password.
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
   if (caller !== undefined)
     tuple.push(kind > CALLER_TAG ? CALLER_TAG_EXTRAS : CALLER_TAG, text(caller.user), int(caller.since));
@@ -109,6 +110,7 @@ function commandFields(command: Command): Tuple {
       return [...opTuple(command).slice(1), ...newLeaseFields(command)];
     case 'expire':
     case 'clear':
+      // `clear` removes lease checkpoints. A stamp is a lease's version number, which detects stale commands.
       return [int(command.term), command.leases.flatMap(({ id, stamp }) => [int64(id), int(stamp)])];
     case 'checkpoint':
       return [
@@ -130,8 +132,10 @@ function commandFields(command: Command): Tuple {
     case 'bump':
       return [int(command.revision), Number(command.onlyIfPending)];
     case 'freeze':
+      // How long to suspend lease expiry, the requester, and the reason.
       return [int(command.forMs), text(command.by), text(command.why)];
     case 'frozen':
+      // The remaining duration of a freeze: the expected stored value, and its replacement.
       return [int(command.beforeMs), int(command.leftMs)];
     default:
       return unreachable(command);

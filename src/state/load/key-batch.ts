@@ -1,6 +1,6 @@
 /**
- * A batch of ascending keys that `KeyLoader` passes to the key index. Their slots (indexes in `KeyTable`) are consecutive, starting at
- * `first`.
+ * A batch of ascending keys that `KeyLoader` (`key-loader.ts`) passes to the key index. Their slots (indexes in `KeyTable`,
+ * `state/mvcc/memory/key-table.ts`) are consecutive, starting at `first`.
  */
 import { FLAG } from '../mvcc/memory/block.ts';
 import type { KeySlot } from '../mvcc/memory/key-version.ts';
@@ -8,7 +8,7 @@ import type { KeySlot } from '../mvcc/memory/key-version.ts';
 export class KeyBatch {
   first: KeySlot = 0;
   count = 0;
-  /** The address in `Blocks` of each key's newest version. */
+  /** The address in `Blocks` (`state/mvcc/memory/blocks.ts`) of each key's newest version. */
   readonly newest: Int32Array;
   /** Among the finished keys, those that are deleted and those that are attached to a lease. Both lists are ascending. */
   dead: KeySlot[] = [];

@@ -1,10 +1,10 @@
 /**
  * Builds the history, the key index and the lease attachments from loaded versions, and checks their consistency. It processes versions in
- * key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost in work units (one per small record).
+ * key order, so it needs no lookups and fills every leaf of the index. Each step yields its cost in work units (see `base/load-steps.ts`).
  *
- * The versions are already in memory (`Blocks`), and are referred to by address. They arrive in runs: batches of consecutive versions, each
- * also sorted by key. Merging the runs gives the key order, and each new key gets the next slot (index in `KeyTable`).
- * Invariants (docs/internals/invariants.md): K2, L9, S2.
+ * The versions are already in memory (`Blocks` in `state/mvcc/memory/blocks.ts`), and are referred to by address. They arrive in runs:
+ * batches of consecutive versions, each also sorted by key. Merging the runs gives the key order, and each new key gets the next slot
+ * (index in `KeyTable`, `state/mvcc/memory/key-table.ts`). Invariants (docs/internals/invariants.md): K2, L9, S2.
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
@@ -25,7 +25,7 @@ import { runBytes, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerWorkUnit = 512;
 const versionsPerWorkUnit = 2;
-/** Large enough for a step to span several `NumberQueue` chunks, which are appended in bulk. */
+/** Large enough for a step to span several `NumberQueue` (`base/collections/number-queue.ts`) chunks, which are appended in bulk. */
 const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;

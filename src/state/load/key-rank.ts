@@ -2,7 +2,8 @@
  * Offset-value coding: maps each key at or above a pivot to a numeric rank. A longer common prefix with the pivot gives a lower rank, and
  * the following bytes break ties. A lower rank implies a lower key. Keys with equal ranks must be compared in full.
  *
- * `KeyMerge` uses ranks to avoid most key comparisons. A key is given as the buffer (`Block`) and word offset of one of its versions.
+ * `KeyMerge` (`key-merge.ts`) uses ranks to avoid most key comparisons. A key is given as the buffer (`Block`) and word offset of one of
+ * its versions.
  */
 import { commonPrefixLength } from '../../base/binary/key-order.ts';
 import { type Block, keyLengthAt, keyStartAt } from '../mvcc/memory/block.ts';

@@ -1,6 +1,6 @@
 /**
- * The first phase of loading: copies version records into blocks (the store's off-heap buffers) in revision order. `KeyLoader` later
- * assigns them to keys.
+ * The first phase of loading: copies version records into blocks (the store's off-heap buffers) in revision order. `KeyLoader`
+ * (`key-loader.ts`) later assigns them to keys.
  *
  * The versions are divided into runs, batches of consecutive versions that are sorted by key separately and merged later.
  * Invariants (docs/internals/invariants.md): D3.

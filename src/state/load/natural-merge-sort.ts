@@ -1,7 +1,7 @@
 /**
  * A natural merge sort for versions whose keys mostly ascend, as with imports, timestamps or counters. It finds the ascending segments and
- * merges them. It aborts early if the segments are so short that `KeySort` is faster. Each step yields its cost, so that the caller can
- * pause.
+ * merges them. It aborts early if the segments are so short that `KeySort` (`key-sort.ts`) is faster. Each step yields its cost, so that
+ * the caller can pause.
  */
 import { itemsPerStep, itemsPerWorkUnit, numbersPerItem } from '../../base/load-steps.ts';
 import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';

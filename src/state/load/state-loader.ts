@@ -67,7 +67,7 @@ export class StateLoader {
     return undefined;
   }
 
-  /** Adds the next versions from a `VersionPartLoader`, and takes ownership of their memory. */
+  /** Adds the next versions from a `VersionPartLoader` (`version-part.ts`), and takes ownership of their memory. */
   addPart({ versions, sum }: VersionPart): void {
     this.#versions.adopt(versions);
     this.#verifier.sums.version.addSum(RecordSum.fromHex(sum));

@@ -1,6 +1,6 @@
 /**
- * Loads a range of version records independently of `StateLoader`, so that it can run on a worker thread. Like that loader, it verifies
- * each record's checksum, layout and order. Invariants (docs/internals/invariants.md): S2.
+ * Loads a range of version records independently of `StateLoader` (`state-loader.ts`), so that it can run on a worker thread. Like that
+ * loader, it verifies each record's checksum, layout and order. Invariants (docs/internals/invariants.md): S2.
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';

@@ -1,6 +1,6 @@
 /**
  * A run is a sequence of consecutive loaded versions, listed both in revision order and in key order. The thread that reads a run also
- * sorts it. `KeyMerge` then merges the runs.
+ * sorts it. `KeyMerge` (`key-merge.ts`) then merges the runs.
  */
 import { visitInSteps } from '../../base/load-steps.ts';
 import { allocBlockMemory } from '../mvcc/memory/block.ts';

@@ -29,7 +29,10 @@ export interface ObserveResult {
   readonly shouldYield?: true;
 }
 
-/** The applied state (`StateMachine`). Pass the current one at every pull, as a snapshot replaces it. */
+/**
+ * The applied state (`StateMachine` in `state/state-machine.ts`). Pass the member's current instance at every pull, as a snapshot replaces
+ * it.
+ */
 export interface ElectionState {
   readonly revision: number;
   openRange(range: Range): OpenRead<RangeResult | Rejection>;

@@ -16,7 +16,10 @@ import { defaultRange } from '../mvcc/range.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 
-/** The queue's view of the applied state (`StateMachine`). Pass the current one at every call, as a snapshot replaces it. */
+/**
+ * The queue's view of the applied state (`StateMachine` in `state/state-machine.ts`). Pass the member's current instance at every call, as
+ * a snapshot replaces it.
+ */
 export interface QueueState {
   readonly revision: number;
   range(range: Range): RangeResult | Rejection;

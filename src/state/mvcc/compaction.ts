@@ -20,7 +20,7 @@ import { isBefore, type Position, type Revisions } from './revision.ts';
 /** The first revision with a change. */
 const FIRST_REVISION = 2;
 
-/** Implemented by `KvStore`. */
+/** Implemented by `KvStore` (`kv-store.ts`). */
 export interface CompactableStore {
   readonly revisions: Revisions;
   readonly history: History;

@@ -26,7 +26,7 @@ type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
-  /** The addresses in `Blocks` of all changes, in (revision, sub) order. */
+  /** The addresses in `Blocks` (`memory/blocks.ts`) of all changes, in (revision, sub) order. */
   readonly #addresses = new NumberQueue();
   /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
   readonly #revisionStarts = new NumberQueue();

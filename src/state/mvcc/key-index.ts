@@ -55,10 +55,10 @@ export class KeyIndex {
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
   readonly queues = new QueueCache();
-  /** A running count of work, used to decide when to yield. A small change adds 1 and a read adds less. */
+  /** A running count of work, used to decide when to yield. Writing a value of less than 2 KiB adds 1, and a read adds less. */
   work = 0;
 
-  /** `seed` is the hash seed (see `SlotHashTable`). */
+  /** `seed` is the hash seed (see `SlotHashTable` in `base/collections/slot-hash-table.ts`). */
   constructor(keys: KeyTable, seed = 0) {
     this.keys = keys;
     this.#live = new SlotTree(keys);

@@ -1,7 +1,7 @@
 /**
  * Finds the slot (the index in `KeyTable`) of a live key, or of a dead one, whose newest version is a tombstone. After loading, the hash
  * table is filled in the background while the member serves requests. Until it is complete, lookups fall back to the ordered trees of
- * `KeyIndex` (docs/decisions/0046).
+ * `KeyIndex` (`key-index.ts`; docs/decisions/0046).
  */
 import { byteString } from '../../base/bytes.ts';
 import { SlotHashTable, slotsMax } from '../../base/collections/slot-hash-table.ts';

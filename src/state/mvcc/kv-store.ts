@@ -4,8 +4,8 @@
  * Every put or delete appends an immutable version, identified by (revision, sub). A delete appends a tombstone. Unlike in etcd, all
  * retained versions are in memory, so reads never touch the disk:
  *
- * - `Blocks` stores the versions off-heap and gives each a 32-bit address.
- * - `KeyTable` gives each key a slot (a small integer) and lists the addresses of its versions.
+ * - `Blocks` (`memory/blocks.ts`) stores the versions off-heap and gives each a 32-bit address.
+ * - `KeyTable` (`memory/key-table.ts`) gives each key a slot (a small integer) and lists the addresses of its versions.
  * - `KeyIndex` maps keys to slots, by hash for point lookups and by B+tree for ranges.
  * - `History` lists the addresses in revision order, for watchers.
  * - `Compaction` decides which old versions to remove.
@@ -40,7 +40,7 @@ import type { MemoryCheck } from './memory-check.ts';
 import { isSmallResult, toKeyValue, toKeyValues, withLazyKvs } from './results.ts';
 import type { Revisions } from './revision.ts';
 
-/** A deterministic error from the state machine. It becomes a failed `Outcome`. */
+/** A deterministic error from the state machine. It becomes a failed `Outcome` (`state/commands/outcome.ts`). */
 export interface Rejection {
   readonly type: 'rejected';
   readonly reason: RejectionReason;
@@ -175,7 +175,7 @@ export class KvStore {
     this.#queueWrite(this.#add(newest, content));
   }
 
-  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker`). */
+  /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker` in `bump.ts`). */
   addMarker(marker: VersionContent): void {
     this.#queueWrite(this.#add(undefined, marker));
   }

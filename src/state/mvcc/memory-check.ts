@@ -36,7 +36,10 @@ export class MemoryCheck {
     this.#expected = sum.copy();
   }
 
-  /** Hashes about `versionsMax` small versions. Returns undefined until the scan is complete, and then whether the sums match. */
+  /**
+   * Hashes about `versionsMax` key versions, counting each 2 KiB of a value as one more. Returns undefined until the scan is complete, and
+   * then whether the sums match.
+   */
   step(versionsMax: number): boolean | undefined {
     const { keys } = this.#index;
     for (let budget = versionsMax; budget > 0; ) {

@@ -2,7 +2,7 @@
  * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
  * in the range. Ties are broken by key, so every member returns the same result.
  *
- * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead`).
+ * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead` in `open-read.ts`).
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareByteStrings, emptyBytes } from '../../base/bytes.ts';

@@ -1,6 +1,7 @@
 /**
  * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision, however many steps
- * it takes (see `OpenRead`). It never sees later writes or a partly applied command. Invariants (docs/internals/invariants.md): K4, K6.
+ * it takes (see `OpenRead` in `open-read.ts`). It never sees later writes or a partly applied command.
+ * Invariants (docs/internals/invariants.md): K4, K6.
  */
 import { byteString } from '../../base/bytes.ts';
 import { readBytesMax, responseBytesMax } from '../../base/limits.ts';

@@ -16,7 +16,10 @@ export function isSmallResult(versions: Iterable<KeyVersion>): boolean {
   return true;
 }
 
-/** Copies the key and value, because views would keep alive the whole buffer (`Block`) that the version shares with others. */
+/**
+ * Copies the key and value, because views would keep alive the whole buffer (`Block` in `memory/block.ts`) that the version shares with
+ * others.
+ */
 export function toKeyValue(version: KeyVersion, withValue = true): KeyValue {
   const key = Buffer.allocUnsafe(version.keyLength);
   version.copyKey(key, 0);

@@ -67,7 +67,8 @@ export function* executeReadOnlyTxn(kv: KvStore, txn: Txn): Steps<TxnResult | Re
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    // Sorting a range yields false, which tells `OpenRead` that the store is no longer needed. Later ranges still read it, so yield true.
+    // Sorting a range yields false, which tells `OpenRead` (`open-read.ts`) that the store is no longer needed. Later ranges still read it,
+    // so yield true.
     yield true;
   }
 }
@@ -81,7 +82,7 @@ function isRange(op: TxnOp): boolean {
   return op.type === 'range';
 }
 
-/** The worst-case cost of finding the oldest key of a lock queue, where one small put costs 1. */
+/** The worst-case cost of finding the oldest key of a lock queue, where a put of less than 2 KiB costs 1. */
 const rangeWork = 48;
 
 class TxnExecutor {

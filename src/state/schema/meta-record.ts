@@ -7,7 +7,7 @@
  *                   | sweep revision · sweep sub u32 · swept 4×u32 · configuration
  *     format 2   00 | format u16 · index · term · revision · 0 · stamps · digest 4×u32 · configuration
  *
- * All other records are the same in both formats. Format 2 did not support compaction.
+ * `BackendMeta` below explains the fields. All other records are the same in both formats. Format 2 did not support compaction.
  *
  * The message for an unknown format calls the backend by its former name, "image".
  */
@@ -34,9 +34,12 @@ export interface BackendMeta {
   readonly sweep: Position | undefined;
   /** Sum of the hashes of the version records removed by sweeps, 32 hexadecimal digits. */
   readonly swept: string;
-  /** The newest lease stamp issued. Stamps are serial numbers that detect stale lease commands (see `StampedLease`). */
+  /**
+   * The newest lease stamp issued. Stamps are serial numbers that detect stale lease commands (see `StampedLease` in
+   * `state/commands/command.ts`).
+   */
   readonly stamps: number;
-  /** The hash of the whole state, from `StateMachine.digest()`. */
+  /** The hash of the whole state, from `StateMachine.digest()` (`state/state-machine.ts`). */
   readonly digest: string;
   /** The payload of the last applied configuration entry; empty before the first. */
   readonly configuration: Uint8Array;

@@ -6,15 +6,17 @@
  *     meta     00                     | see `meta-record.ts`
  *     leases   01 page u32            | slot bitmap u32 · (id · stamp · granted ms · remaining ms) per lease, in slot order
  *     version  02 revision · sub u32  | create · version · lease · key length u32 · key · value
- *                                     |   (a tombstone has version 0, and its `DeleteCause` in `create`)
+ *                                     |   (a tombstone has version 0, and its `DeleteCause` (`state/mvcc/delete-cause.ts`) in `create`)
  *     member   03 id                  | msgpack of [name, client urls]
  *     alarms   04                     | (member · etcd's AlarmType u8) per active alarm, ascending
  *     auth     05 …                   | see `state/auth/codec.ts`
  *     partial  06                     | see `partial-write-record.ts`
- *     scalar   07 id u8               | the value, see `Scalars`
+ *     scalar   07 id u8               | the value, see `Scalars` (`state/scalars.ts`)
  *
- * A slot is a lease's row in the lessor's table. A stamp is a serial number that detects stale lease commands (see `StampedLease`). The
- * digest is the hash of the whole state, which members compare (see `RecordSum`).
+ * `granted ms` is a lease's TTL, and `remaining ms` is the time that it had left at its last checkpoint, or 0 without one. `create` is the
+ * create revision. A slot is a lease's row in the lessor's table. A stamp is a serial number that detects stale lease commands (see
+ * `StampedLease` in `state/commands/command.ts`). The digest is the hash of the whole state, which members compare (see `RecordSum` in
+ * `record-sum.ts`).
  */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../base/binary/buffer-view.ts';
@@ -60,7 +62,7 @@ export const LEASE_BYTES = 32;
  */
 export const KEY_BOUND_FLAG = 2 ** 52;
 
-/** Returns the granted TTL without that flag. */
+/** Returns the granted TTL without `KEY_BOUND_FLAG`. */
 export function decodeGrantedMs(recorded: number): number {
   return recorded < KEY_BOUND_FLAG ? recorded : recorded - KEY_BOUND_FLAG;
 }

@@ -7,7 +7,10 @@
 import { BACKEND_FORMAT, type BackendMeta, LEGACY_BACKEND_FORMAT } from './meta-record.ts';
 import { RecordSum } from './record-sum.ts';
 
-/** The fields of the meta record that the digest covers. */
+/**
+ * The fields of the meta record that the digest covers. `stamps` is the last version number given to a lease. `sweep` is how far the
+ * removal of compacted key versions has progressed, and `swept` is the sum of the hashes of those removed.
+ */
 export type StateCounters = Pick<
   BackendMeta,
   'revision' | 'compactRevision' | 'stamps' | 'sweep' | 'swept' | 'configuration'

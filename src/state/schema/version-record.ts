@@ -19,6 +19,7 @@ export class VersionRecord implements VersionContent {
   readonly type = 'version';
   readonly modRevision: number;
   readonly sub: number;
+  /** In a tombstone (`version` 0), this holds the cause of the deletion instead (`state/mvcc/delete-cause.ts`). */
   readonly createRevision: number;
   readonly version: number;
   readonly leaseHigh: number;

@@ -4,7 +4,7 @@
  *
  * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New versions are laid
  * out as packs (consecutive length-prefixed records), which the backend copies as they are. Other operations are split out lazily as the
- * batch is read, since doing that at once would block for 10 to 40 ms.
+ * batch is read, since splitting out all of them at once would block for 10 to 40 ms.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../base/binary/buffer-view.ts';

@@ -1,11 +1,11 @@
 /**
  * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
- * `WatchHub` delivers its events. Invariants (docs/internals/invariants.md): W7, W8.
+ * `WatchHub` (`hub.ts`) delivers its events. Invariants (docs/internals/invariants.md): W7, W8.
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import type { KvEvent, RevisionChanges } from '../mvcc/events.ts';
 
-/** All events since the compact revision. `History` implements it. */
+/** All events since the compact revision. `History` (`state/mvcc/history.ts`) implements it. */
 export interface EventHistory {
   /** The newest revision; may grow between two calls of the hub. */
   readonly revision: number;

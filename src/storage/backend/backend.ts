@@ -21,7 +21,7 @@ export class DiskBackend implements Backend {
   readonly level: LevelStore;
   /**
    * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has them, which keeps
-   * older releases from starting. A backend that has such files always uses them.
+   * older releases from starting. A backend that already has version files always uses them.
    */
   mayUseFiles = false;
   owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
@@ -99,7 +99,7 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** Like `chunks`, but expands each `RecordPack` into single records. */
+  /** Like `chunks`, but expands each `RecordPack` (`storage/format/record-pack.ts`) into single records. */
   async *scan(): AsyncIterable<BackendRecord[]> {
     for await (const chunk of this.chunks()) yield unpackRecords(chunk);
   }

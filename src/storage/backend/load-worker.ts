@@ -1,4 +1,4 @@
-/** The entry point of a `LoadThreads` worker. It runs one job at a time, and exits on an error. */
+/** The entry point of a `LoadThreads` (`load-threads.ts`) worker. It runs one job at a time, and exits on an error. */
 import { parentPort } from 'node:worker_threads';
 import { type Jobs, jobs } from './load-jobs.ts';
 

@@ -119,7 +119,10 @@ export class LeaseRange {
     return order;
   }
 
-  /** Encodes the lease with an index from `sort`. TTLs are rounded up to seconds, so that no lease expires early. */
+  /**
+   * Encodes the lease with an index from `sort`. TTLs are rounded up to seconds, so that no lease expires early. `withKeys` marks a lease
+   * that is revoked with its last key; the backend stores that flag in the granted TTL.
+   */
   itemAt(i: number): Item {
     const [high, low] = [this.#highs.get(i), this.#lows.get(i)];
     const id = (BigInt(high) << 32n) | BigInt(low >>> 0);

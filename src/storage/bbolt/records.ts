@@ -26,7 +26,7 @@ export interface StoredKeyValue {
 export interface StoredLease {
   readonly id: bigint;
   readonly ttlSeconds: number;
-  /** 0 if the lease has no checkpoint. */
+  /** The time that the lease had left at its last checkpoint, or 0 if it has none. */
   readonly remainingSeconds: number;
   /** A leasehold extension: the lease is revoked with its last key. etcd ignores and preserves the field. */
   readonly withKeys: boolean;

@@ -12,7 +12,10 @@ import { NewestChanges } from './newest-changes.ts';
 import { type EtcdFile, EtcdFileError } from './reader.ts';
 import { readKeyValue, readLease, readRevisionKey } from './records.ts';
 
-/** `remainingMs` is 0 if the lease has no checkpoint. `withKeys` means that it is revoked with its last key. */
+/**
+ * `grantedMs` is the lease's TTL. `remainingMs` is the time that it had left at its last checkpoint, or 0 if it has none. `withKeys` means
+ * that it is revoked with its last key.
+ */
 export interface EtcdLease {
   readonly id: LeaseId;
   readonly grantedMs: number;

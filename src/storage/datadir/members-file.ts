@@ -24,7 +24,10 @@ import {
 
 const MEMBERS_FORMAT = 1;
 
-/** Encodes the file with one line per member: its ID, URLs and name. Spaces and non-ASCII characters are percent-encoded. */
+/**
+ * Encodes the file with one line per member: its ID, URLs and name. Spaces and non-ASCII characters are percent-encoded. The `number` line
+ * holds the version of the member list, which starts at 1 and increases with each change.
+ */
 export function formatMembers(membership: Membership): string {
   const { configuration, members } = membership;
   const lines = members.map(({ id, name, peerUrls }): TextLine => {
@@ -57,6 +60,7 @@ export function parseMembers(bytes: Buffer): Membership | undefined {
   const selectIds = (isVoter: boolean) => members.filter((item) => voters.has(item) === isVoter).map(({ id }) => id);
   const configuration = { voters: selectIds(true), learners: selectIds(false) };
   if (!isValidConfiguration(configuration)) return undefined;
+  // The file does not store which learners await promotion or which request made the change, so those fields are empty.
   const change = { number, autoPromote: [], origin: { member: NO_MEMBER, boot: 0, seq: 0 } };
   return { configuration, members, ...(number > 1 ? { change } : {}) };
 }

@@ -5,7 +5,7 @@
  * periodically during continuous writes, and before a rename or a removal.
  *
  * No check can stop a write that is in flight when the process is suspended. The new owner makes it harmless by replacing the file
- * (`SegmentFiles.fence`), and this process checks again before it acknowledges the write.
+ * (`SegmentFiles.fence` in `storage/wal/segment-files.ts`), and this process checks again before it acknowledges the write.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -13,7 +13,7 @@ import { isNotFoundError } from '../fs/durable.ts';
 import { DataDirError } from './error.ts';
 import { type Identity, parseIdentity } from './identity.ts';
 
-/** A takeover requires this process to be suspended for longer than this. */
+/** A write rereads IDENTITY if the last write or check is older than this. A takeover needs a longer suspension of this process. */
 const checkIntervalMs = 1_000;
 
 export class Ownership {
@@ -21,8 +21,10 @@ export class Ownership {
   readonly #path: string;
   readonly #bootId: Pick<Identity, 'boot' | 'bootToken'>;
   readonly #root: string;
+  /** When `ifOwned` was last called, by `performance.now()`. */
   #lastWriteMs = performance.now();
   #isLost = false;
+  /** When `assertOwned` last began to read IDENTITY, on the same clock. */
   #lastCheckMs = this.#lastWriteMs;
   /** A pending or failed check; writes wait for it. */
   #check: Promise<void> | undefined;

@@ -24,7 +24,9 @@ export const changeRejections = [
   'tooManyLearners',
   'memberNotLearner',
   'learnerNotReady',
+  /** A promotion would leave no available quorum, or a removal would leave no voter. */
   'notEnoughStarted',
+  /** A removal would leave no healthy quorum, or the member to remove is the leader and could not transfer its leadership. */
   'unhealthy',
   /** A connected member runs a release that cannot read changed member lists. */
   'oldMember',

@@ -42,7 +42,7 @@ export interface ChangeOrigin {
 }
 
 export interface LatestChange {
-  /** 2 for the first change, as the first membership counts as 1. */
+  /** The version of the member list: 2 after the first change, as the first membership counts as 1. */
   readonly number: number;
   /** Learners that the leader promotes once they are in sync, ascending. */
   readonly autoPromote: readonly MemberId[];

@@ -22,7 +22,10 @@ type NameChange = { readonly name: string; readonly file: MemoryFile | undefined
 
 /** The probabilities that a crash loses a page of an unsynced write. One is picked per write. */
 const LOSS_CHANCES = [0, 0.5, 1] as const;
-/** Contents of a lost page after a crash. Older bytes in the page are lost too. */
+/**
+ * Contents of a lost page after a crash: its previous bytes (`old`), a mix of old and new `sectors`, `zeros` or `noise`. The last two also
+ * destroy bytes that were synced earlier.
+ */
 const LOSSES = ['old', 'sectors', 'zeros', 'noise'] as const;
 
 /** The files in one directory. All calls are synchronous; `sync` and `syncDirectory` make changes durable. */

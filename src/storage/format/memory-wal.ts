@@ -1,6 +1,7 @@
 /**
- * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal`. A write is durable once `completeSync` is
- * called; a crash before that may leave any part of it. Invariants (docs/internals/invariants.md): S1, R6, R13.
+ * A deterministic in-memory WAL for simulations, with the same encoding and recovery as `FsWal` (`storage/wal/fs-wal.ts`). A write is
+ * durable once `completeSync` is called; a crash before that may leave any part of it.
+ * Invariants (docs/internals/invariants.md): S1, R6, R13.
  *
  * `WalTail` plans the steps (file operations) of each write. The spare is the next segment, created in advance.
  */
@@ -27,7 +28,7 @@ export interface MemoryWalCreateOptions {
   readonly salt?: bigint;
 }
 
-/** Requirements on the opened log; see `WalExpectation`. */
+/** Requirements on the opened log; see `WalExpectation` (`wal-recovery.ts`). */
 export interface MemoryWalOpenOptions {
   readonly identity: WalIdentity;
   readonly lastAtLeast?: Index;

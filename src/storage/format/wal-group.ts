@@ -33,7 +33,7 @@ const FILLER_DISTANCE_SHIFT = 8;
 
 /** The fields of a group's header, apart from sizes and checksums. */
 export interface GroupFields {
-  /** The CRC of the segment's header, which seeds this header's CRC; see `segmentKey`. */
+  /** The CRC of the segment's header, which seeds this header's CRC; see `segmentKey` in `wal-segment.ts`. */
   readonly key: number;
   readonly segment: number;
   /** The offset in the segment. It detects misdirected writes. */
@@ -42,12 +42,13 @@ export interface GroupFields {
   readonly firstSegment: number;
   /** Groups have consecutive numbers across all segments. */
   readonly number: number;
+  /** The running CRC at the end of the previous group. It seeds the CRCs of this group's records. */
   readonly chainBefore: number;
   /** The log's last entry before this group. */
   readonly base: LogBase;
   /** In force once this group is on disk; `commit` is at most the log's last index after it. */
   readonly hardState: HardState;
-  /** The segment ends here: the next one exists and continues the log. */
+  /** The segment ends here: the next segment exists and continues the log. */
   readonly seal: boolean;
   /** Term or vote changed: write them a second time. */
   readonly voteCopy: boolean;
@@ -59,6 +60,7 @@ export interface GroupFields {
 export interface GroupHeader extends GroupFields {
   /** Start of the write that contains the group: before the group itself if that is a filler. */
   readonly writeOffset: number;
+  /** The running CRC after this group's last record, and so the next group's `chainBefore`. */
   readonly chainAfter: number;
   readonly entryCount: number;
   readonly recordBytes: number;
@@ -66,6 +68,7 @@ export interface GroupHeader extends GroupFields {
   readonly sizeBytes: number;
 }
 
+/** `number` and `chainBefore` repeat the fields of the group that this copy belongs to. */
 export interface VoteCopy {
   readonly number: number;
   readonly chainBefore: number;

@@ -82,11 +82,14 @@ export class WalRecovery {
   #base: LogBase | undefined;
   #last: LogBase = { index: 0, term: 0 };
   #hardState: HardState = { term: 0, vote: 0n, commit: 0 };
+  /** The random number that all segments of one log share. */
   #salt: bigint | undefined;
+  /** The CRC of the current segment's header, which seeds the CRCs of its group headers. */
   #key = 0;
   #lastSegment = 0;
   #sealed = false;
   #nextGroup = 0;
+  /** The running CRC after the last accepted group. The next group must store it as `chainBefore`. */
   #chain = 0;
   #firstSegment = 0;
   /** The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim left behind. */

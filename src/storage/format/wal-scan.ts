@@ -31,15 +31,17 @@ export interface TrailingData {
   readonly dirtyEnd: number;
   /** Term and vote of the torn group, if a copy of them is valid. */
   readonly vote: Vote | undefined;
-  /** Number of a group written after the bad one was synced; undefined in a healthy log. */
+  /** Number of a group written after the invalid group at the log's end was synced; undefined in a healthy log. */
   readonly laterGroup: number | undefined;
 }
 
 /** The end of the log, and the expected values of the next group. */
 export interface EndOfLog {
   readonly position: number;
+  /** The CRC of the segment's header, which seeds the CRCs of its group headers. */
   readonly key: number;
   readonly nextGroup: number;
+  /** The running CRC after the last valid group. The next group stores it as `chainBefore`. */
   readonly chain: number;
   /** The header at `position`, if it is valid and only its records are bad. */
   readonly badGroup: GroupHeader | undefined;

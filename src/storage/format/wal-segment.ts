@@ -7,8 +7,8 @@
  * segment or log is never mistaken for a group of this one.
  *
  * Drives and page caches write whole 4 KiB pages, and a power failure may damage a whole page. Each write therefore starts at a page
- * boundary and is padded to the next one, so that it never shares a page with an earlier write. The exception is a segment's first write,
- * which follows the header; the header can be recomputed.
+ * boundary and is padded to the next boundary, so that it never shares a page with an earlier write. The exception is a segment's first
+ * write, which follows the header; the header can be recomputed.
  */
 import { assert } from '../../base/assert.ts';
 import { crc32 } from '../../base/binary/crc.ts';

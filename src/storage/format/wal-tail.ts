@@ -1,7 +1,7 @@
 /**
  * The append position of a log. It tracks the segments, group numbers and CRC chain, and plans the file operations for each write, which
- * `FsWal` or `MemoryWal` executes. Invariants (docs/internals/invariants.md): S1 (a segment is sealed only after its successor is durable,
- * and deleted only after a synced group records that), R6.
+ * `FsWal` (`storage/wal/fs-wal.ts`) or `MemoryWal` (`memory-wal.ts`) executes. Invariants (docs/internals/invariants.md): S1 (a segment is
+ * sealed only after its successor is durable, and deleted only after a synced group records that it is no longer needed), R6.
  *
  * A rollover has three steps, each synced before the next:
  * 1. Create the next segment. It usually exists already, as the spare.
@@ -43,6 +43,7 @@ export interface SegmentInfo {
 /** The state of a `WalTail`, created by `freshTail` or by recovery. */
 export interface TailState {
   readonly identity: WalIdentity;
+  /** A random number in every segment header. It distinguishes two logs with the same identity. */
   readonly salt: bigint;
   /** Size of new segments, unless a group needs more. */
   readonly segmentBytes: number;
@@ -55,6 +56,7 @@ export interface TailState {
   /** The last segment has its seal and accepts no more groups. */
   sealed: boolean;
   nextGroup: number;
+  /** The running CRC after the last group, from which the next group's CRCs continue. */
   chain: number;
   last: LogBase;
   hardState: HardState;
@@ -173,7 +175,7 @@ export class WalTail {
     return [{ type: 'write', segment: current.number, offset, bytes }];
   }
 
-  /** Marks entries up to `index` as unneeded; the next group records that. Idempotent. */
+  /** Marks entries up to `index` as unneeded; the next group records the oldest segment still needed. Idempotent. */
   dropUpTo(index: Index): void {
     const state = this.#state;
     let lowestIndex: Index = Number.POSITIVE_INFINITY;

@@ -1,6 +1,6 @@
 /**
- * The interface of the write-ahead log. `FsWal` and `MemoryWal` implement it with the same format, and share one test suite.
- * Invariants (docs/internals/invariants.md): S1, R6, R13.
+ * The interface of the write-ahead log. `FsWal` (`storage/wal/fs-wal.ts`) and `MemoryWal` (`memory-wal.ts`) implement it with the same
+ * format, and share one test suite. Invariants (docs/internals/invariants.md): S1, R6, R13.
  */
 import type { Entry, HardState, Index, LogBase, WriteGroup } from './entry.ts';
 

@@ -4,7 +4,7 @@
  */
 import { open } from 'node:fs/promises';
 
-/** Extra capacity of a new buffer. Files of one kind have similar sizes, so the next one usually fits. */
+/** Extra capacity of a new buffer. Files of one kind have similar sizes, so the next file usually fits. */
 const headroomRatio = 1 / 4;
 
 function allocateWithHeadroom(size: number): ArrayBufferLike {

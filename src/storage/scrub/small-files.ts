@@ -1,4 +1,7 @@
-/** Verifies the small files of a member's directory. They are replaced atomically, so they can be read at any time. */
+/**
+ * Verifies the small files of a member's directory, such as IDENTITY and MEMBERS (see `storage/datadir/paths.ts`). They are replaced
+ * atomically, so they can be read at any time.
+ */
 import { parseChecksummed } from '../datadir/checksummed-text.ts';
 import { describeReadError } from './read-error.ts';
 import { ScrubReader } from './reader.ts';

@@ -16,7 +16,7 @@ import { runInSlices } from '../time-slice.ts';
 /** How long a successful check is cached. Snapshots for an unreachable member are retried often. */
 const cacheTtlMs = 60_000;
 
-/** The time of the last successful check of each table. */
+/** The `performance.now()` time of the last successful check of each table. */
 const verifiedTables = new WeakMap<DiskBackend, Map<string, number>>();
 
 /** Describes the first unreadable or damaged table, if there is one. With `read`, no cached result is used. */

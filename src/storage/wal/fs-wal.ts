@@ -28,7 +28,7 @@ import { isNoSpace, realWalSyscalls, SegmentFiles, type WalSyscalls } from './se
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;
-/** Delay and number of retries for a descriptor when a write needs the next segment. */
+/** The delay between attempts to create a segment that a write is waiting for, and the most attempts while no file descriptor is free. */
 const DESCRIPTOR_RETRY_MS = 100;
 const DESCRIPTOR_ATTEMPTS_MAX = 100;
 
@@ -119,7 +119,7 @@ export class FsWal implements Wal {
     return new FsWal(files, tail, fd, undefined, options);
   }
 
-  /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` if it is damaged. */
+  /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` (`open.ts`) if it is damaged. */
   static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
     const files = new SegmentFiles(directory, options.calls ?? realWalSyscalls);
     const expected = { segmentBytes: walSegmentBytes, ...options };

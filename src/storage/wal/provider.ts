@@ -1,6 +1,6 @@
 /**
- * The interfaces through which startup and snapshot installs create and open a WAL. `fsWalProvider` and `FsWal` implement them. Tests
- * substitute logs that fail.
+ * The interfaces through which startup and snapshot installs create and open a WAL. `fsWalProvider` and `FsWal` (`fs-wal.ts`) implement
+ * them. Tests substitute logs that fail.
  */
 import type { Index, LogBase, WriteGroup } from '../format/entry.ts';
 import type { LoadedLog, Wal } from '../format/wal.ts';
@@ -37,8 +37,8 @@ export interface WalProvider {
   /** Creates a log in `directory` that starts at `base` and contains `initial`. Resolves when all is on disk. */
   create(directory: string, identity: WalIdentity, base: LogBase, initial: WriteGroup): Promise<ClosableWal>;
   /**
-   * Opens a WAL. Throws a `DataDirError` that names the file if it is damaged, belongs to another member, or ends before `lastIndexMin`.
-   * Set `shouldFence` to fence off a previous process that may still be writing to it.
+   * Opens a WAL. Throws a `DataDirError` (`storage/datadir/error.ts`) that names the file if it is damaged, belongs to another member, or
+   * ends before `lastIndexMin`. Set `shouldFence` to fence off a previous process that may still be writing to it.
    */
   open(directory: string, identity: WalIdentity, lastIndexMin: Index, shouldFence?: boolean): Promise<OpenedWal>;
 }

@@ -122,8 +122,8 @@ export class SegmentFiles {
   }
 
   /**
-   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file. This is skipped on a
-   * full disk, where a member must still be able to start.
+   * Replaces a segment with a new file of the same `bytes`, so that writes by another process go to an unlinked file. The replacement is
+   * skipped on a full disk, where a member must still be able to start.
    */
   async fence(name: string, bytes: Buffer): Promise<void> {
     const segment = parseSegmentName(name);

@@ -1,8 +1,9 @@
 /**
  * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed` flag changes. A
- * reader can therefore keep using a version after the store has dropped it, by holding its block. `Blocks` is the allocator.
+ * reader can therefore keep using a version after the store has dropped it, by holding its block. `Blocks` (`blocks.ts`) is the allocator.
  *
- * A version consists of native-endian 32-bit words. This layout is never written to disk. The key slot is the key's index in `KeyTable`.
+ * A version consists of native-endian 32-bit words. This layout is never written to disk. The key slot is the key's index in `KeyTable`
+ * (`key-table.ts`).
  *
  *     key slot | mod revision, low | flags u8 · mod revision, high u24
  *     value length u16 · sub u7 · key length u9     if `wide`: only the key length
@@ -18,7 +19,7 @@ import { allocStateMemory, allocStatePages, type ByteString, readInt32LE } from 
 
 /** The values of `lease` and `counters` equal the number of words that they add. */
 export const FLAG = { wide: 1, lease: 2, counters: 4, largeValue: 8, deletion: 16, freed: 128 } as const;
-/** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause`. */
+/** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause` (`state/mvcc/delete-cause.ts`). */
 export const CAUSE_SHIFT = 5;
 export const CAUSE_MAX = 3;
 /** Size of the fixed part of a version's header. */
@@ -127,7 +128,7 @@ export function wordsAt(block: Block, at: number): number {
   return (((end + 3) >>> 2) - at + 1) & ~1;
 }
 
-/** Compares the version's key with `key`. See `SlotKeys.compare` for the contract. */
+/** Compares the version's key with `key`. See `SlotKeys.compare` (`base/collections/slot-tree-leaf.ts`) for the contract. */
 export function compareKeyAt(block: Block, at: number, key: ByteString, knownPrefix: number): number {
   const { bytes } = block;
   const start = keyStartAt(block, at);

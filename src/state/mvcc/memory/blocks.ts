@@ -74,7 +74,10 @@ export class Blocks {
     return makeAddress(number, writeVersion(this.#blocks[number] as Block, slot, content, this.#scratch));
   }
 
-  /** Adds a version from a backend record. `KeyLoader` later fills in its slot (its key's index in `KeyTable`). */
+  /**
+   * Adds a version from a backend record. `KeyLoader` (`state/load/key-loader.ts`) later fills in its slot (its key's index in `KeyTable`,
+   * `key-table.ts`).
+   */
   addRecord(record: VersionRecord): VersionAddress {
     const number = this.#blockWithSpace(recordWords(record));
     return makeAddress(number, writeRecord(this.#blocks[number] as Block, UNKNOWN_SLOT, record));

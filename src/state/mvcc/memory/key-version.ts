@@ -24,9 +24,9 @@ import {
   valueLengthAt,
 } from './block.ts';
 
-/** An index into `KeyTable`. It is reused once its key has no versions left. */
+/** An index into `KeyTable` (`key-table.ts`). It is reused once its key has no versions left. */
 export type KeySlot = number;
-/** The slot of a loaded version until `KeyLoader` assigns it to its key. */
+/** The slot of a loaded version until `KeyLoader` (`state/load/key-loader.ts`) assigns it to its key. */
 export const UNKNOWN_SLOT = -1;
 
 /** The fields of a version. The store copies `key` and `value`. */

@@ -3,7 +3,7 @@
  * growing string, so a single write of a million records blocks the event loop for 60 ms and needs three times their size in memory.
  *
  * A marker record identifies the range written ahead until the final write deletes it. After a crash in between, the next start deletes
- * that range. Release 0.1.0 does not know the marker and treats such a backend as damaged.
+ * that range. Release 0.1.0 does not know the marker and treats a backend that contains it as damaged.
  * Invariants (docs/internals/invariants.md): D3, S1.
  */
 

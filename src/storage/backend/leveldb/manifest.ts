@@ -45,7 +45,10 @@ export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet
   return manifest;
 }
 
-/** Applies one version edit, which is a sequence of tagged fields. */
+/**
+ * Applies one version edit, which is a sequence of tagged fields. The tags are 1 (comparator name), 2 (log number), 5 (compaction pointer),
+ * 6 (deleted table) and 7 (new table). The last three start with a level. Every other field is one number.
+ */
 function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> | undefined): void {
   const { tables } = manifest;
   const reader = new VarintReader(edit, 0, edit.length);

@@ -33,7 +33,7 @@ export interface VersionFile {
   length: number;
   /** Size of the records that are not swept. */
   liveBytes: number;
-  /** Number of its lists of swept versions. */
+  /** Number of its `swept` records. Each backend write that sweeps versions from the file adds one. */
   listCount: number;
 }
 

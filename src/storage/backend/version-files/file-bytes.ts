@@ -1,4 +1,4 @@
-/** Gives `RunReader` access to a file of key versions, either entirely in memory or through a sliding window. */
+/** Gives `RunReader` (`runs.ts`) access to a file of key versions, either entirely in memory or through a sliding window. */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { BufferView, ensureCapacity } from '../../../base/binary/buffer-view.ts';
 

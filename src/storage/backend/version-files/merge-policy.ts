@@ -2,7 +2,7 @@
  * Chooses adjacent version files to merge. This bounds the number of files, and their size to twice their live data.
  *
  * Version files are append-only, so a key version that compaction has swept (deleted) takes up space until a merge rewrites its file.
- * `listCount > 0` means that a file has such versions.
+ * `listCount > 0` means that a file contains swept versions.
  */
 import type { VersionFile } from './catalog.ts';
 

@@ -136,7 +136,7 @@ class LiveVersions {
     this.#swept = swept;
   }
 
-  /** Returns false if `visit` stopped the scan. Each step yields its cost, in units of small records. */
+  /** Returns false if `visit` stopped the scan. Each step yields its cost: 1, plus 1 per 2 KiB read. */
   *visitInSteps(visit: PackVisitor): Generator<number, boolean> {
     for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow)) {
       if (typeof pack !== 'number' && !visit(pack)) return false;

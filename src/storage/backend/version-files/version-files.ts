@@ -47,7 +47,7 @@ const defaultFileBytes = 4 * 1024 * 1024;
  * deleted.
  */
 const freeBytesMin = { withoutReaders: diskReserveBytes / 8, withReaders: 2 * diskReserveBytes };
-/** The delay after a merge ran out of space or descriptors. */
+/** How long merging pauses after a merge ran out of space or descriptors. */
 export const mergeRetryMs = 10_000;
 
 /** Callbacks to the member that uses the backend. */
@@ -68,7 +68,9 @@ export class VersionFiles {
   /** Appends to the last file until it is full. */
   #appender: Appender | undefined;
   #lastNumber = 0;
+  /** Files with lower numbers are rewritten if they contain any swept version. */
   #cleanBelow = 0;
+  /** The `performance.now()` time before which no merge starts. */
   #nextMergeMs = 0;
   /** Files that a merge could not read. The member continues to serve from memory. */
   #damaged = new WeakSet<VersionFile>();
