@@ -14,7 +14,7 @@ export const applyStepsPerTurnMax = 8;
 /** The first steps after startup are smaller, because V8 has not yet compiled their code. */
 export const coldSteps = 64;
 export const changesPerColdStep = 8;
-/** No new step starts once the steps of one turn have run for this long. The counts above do not bound the time of unoptimized code. */
+/** No new step starts once this much time has passed since the turn began. The counts above do not bound the time of unoptimized code. */
 export const stepsMsMax = 1.5;
 
 /** Returns the cost of copying, hashing or comparing a value, relative to a value of less than 2 KiB. */
