@@ -248,11 +248,7 @@ export class Metrics {
       'Time since the current lease freeze began; 0 without a freeze.',
       (stats) => stats.frozenForMs / 1000,
     );
-    gauge(
-      'space_heap_used_bytes',
-      'JavaScript heap in use after the last full garbage collection.',
-      (stats) => stats.heapUsedBytes,
-    );
+    gauge('space_heap_used_bytes', 'JavaScript heap in use.', (stats) => stats.heapUsedBytes);
     gauge('space_heap_limit_bytes', 'JavaScript heap limit.', (stats) => stats.heapLimitBytes);
     const forecast = 'Time until the quota is full at the recent growth rate; +Inf without growth.';
     gauge('space_quota_full_in_seconds', forecast, (stats) => stats.quotaFullInMs / 1000);

@@ -100,7 +100,7 @@ test('a member of another cluster at a dead member’s address does not disturb 
   const list = cluster.members.map(({ name, peerPort }) => `${name}=http://127.0.0.1:${peerPort}`).join(',');
   const misconfigured = startForeignMember(join(cluster.directory, 'mistaken'), third, list);
   const rejection =
-    /"warn".*another --initial-cluster or --initial-cluster-token \(cluster id mismatch: .*\); give all/;
+    /"warn".*another --initial-cluster or --initial-cluster-token \(cluster id mismatch: .*\); use identical values/;
   await until(() => rejection.test(misconfigured.logTail(50)), 'it logs the rejection');
   await misconfigured.stop('SIGTERM');
   expect(misconfigured.exits).toEqual(['0']);
