@@ -4,7 +4,7 @@
  * needs the log, a quorum round (a majority confirms the leader, as in ReadIndex) or only local state.
  * Invariants (docs/internals/invariants.md): D1, D6.
  *
- * A turn is one iteration of the node's loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
+ * A turn is one iteration of the Raft loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */
 
 import type { Sequence } from '../base/collections/paged-list.ts';

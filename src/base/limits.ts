@@ -1,8 +1,9 @@
 /**
  * User-visible limits, and limits that several modules share. Each name includes its unit, and each limit is covered by a test. A turn is
- * one iteration of the node loop. A shared limit is one that `SharedLimit` divides among clients.
+ * one iteration of the Raft loop (`node/node.ts`), unless a comment names the event loop. A shared limit applies to all clients together:
+ * when it is nearly reached, the clients that use the most are rejected first (`SharedLimit`).
  *
- * As in etcd, the primary is the leader's lessor. The commands named below are described in `state/commands/command.ts`.
+ * A command is an operation in a Raft entry (`state/commands/command.ts`). The backend is the on-disk copy of the applied state.
  */
 
 /** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */
@@ -11,7 +12,7 @@ export const entryPayloadBytesMax = 1024 * 1024;
 export const uncommittedBytesMax = 128 * 1024 * 1024;
 /** Entry payload bytes in one append message. */
 export const appendBytesMax = 1024 * 1024;
-/** Followers learn a higher commit index with the next append, or after this long. Those with waiting clients learn it at once. */
+/** Longest wait for an append to carry a new commit index to a follower. A follower with waiting clients is told at once. */
 export const commitNoticeMsMax = 1;
 /** Unacknowledged appends to one follower. */
 export const appendsInFlightMax = 256;
@@ -24,18 +25,21 @@ export const applyBytesPerTurnMax = 16 * 1024;
 export const leaderEntryBytesMax = 16 * 1024;
 /** Payload bytes of decoded entries that a follower keeps until they are committed; entries beyond it are decoded again. */
 export const decodedBytesMax = 8 * 1024 * 1024;
-/** A turn is delayed while polling the sockets keeps producing input, for at most this many polls and this long. */
+/** To batch input, a turn is delayed while each event loop iteration brings more, for at most this many iterations and this long. */
 export const turnPollsMax = 4;
 export const turnGatherMsMax = 1;
 /**
- * After the leader responds, it briefly holds new commands to batch them with those likely to follow. The wait is bounded by time, by turns
- * (in case the clock does not advance) and by batch size. It applies only if the response is at most `gatherFreshMsMax` old.
+ * Group commit: clients that get responses together tend to send their next commands together, so the leader waits up to this long to
+ * propose those commands in one entry.
  */
 export const gatherMsMax = 1;
+/** Turns after which the group commit wait ends, in case the clock does not advance. */
 export const gatherTurnsMax = 100;
+/** Most commands that a group commit waits for. */
 export const gatherCommandsMax = 64;
+/** A group commit wait starts only if the leader responded to clients at most this long ago. */
 export const gatherFreshMsMax = 4;
-/** Work units per turn. A renewal counts as one and a command as several. */
+/** Queued inputs handled per turn, weighted by cost: a lease renewal counts as one, and a command as several. */
 export const inputsPerTurnMax = 2_000;
 /** Entries retained below the backend's applied index, so that a slightly lagging member needs no snapshot. */
 export const logTrailingEntriesMax = 10_000;
@@ -52,11 +56,14 @@ export const logWaitingEntriesMax = 1_000_000;
 export const digestCompareEveryMs = 5_000;
 export const digestCompareIdleMs = 60_000;
 /**
- * A new leader sends no snapshot until its digest is confirmed, so that it does not spread corruption. After this long, it is enough that
- * the digest has not been contradicted.
+ * To avoid spreading corruption, a new leader sends no snapshot until a majority reports the same digest as its own. After this long, it is
+ * enough that no report contradicts its digest.
  */
 export const unverifiedSnapshotDelayMs = 2_000;
-/** Interval between checks of the keys in memory, and versions checked per heartbeat interval. A million versions take minutes. */
+/**
+ * Interval between checksum verifications of the keys in memory, and key versions verified per heartbeat interval. A million versions take
+ * minutes.
+ */
 export const memoryCheckEveryMs = 600_000;
 export const memoryCheckVersionsMax = 500;
 /** Interval between log messages about a digest mismatch in which no digest has a majority. */
@@ -84,7 +91,7 @@ export const leaseTtlSecondsMax = 9_000_000_000;
  * before the table is allocated.
  */
 export const leasesMax = 2 ** 24;
-/** Leases in one `expire`, `checkpoint` or `clear` command. */
+/** Leases in one command that expires them, checkpoints them (records their remaining TTLs) or clears their checkpoints. */
 export const leasesPerCommandMax = 1_000;
 /** Keys deleted by one `expire` command, unless a single lease has more. */
 export const expireKeysPerCommandMax = 4_000;
@@ -94,9 +101,12 @@ export const expireCommandsInFlightMax = 8;
 export const checkpointLeasesPerSecondMax = 10_000;
 /** Interval between checkpoint batches. Each batch is as large as the rate limit allows, because every entry has a fixed cost. */
 export const checkpointEveryMs = 100;
-/** Lease slots that the primary scans at a time while it assigns deadlines after a promotion. */
+/** Rows of the lease table that a newly elected leader scans at a time to assign deadlines. */
 export const promotionSliceLeasesMax = 10_000;
-/** Largest step of the lessor clock in one turn; the rest of a longer stall does not count. */
+/**
+ * A longer gap between two turns is treated as a process stall. The clock that triggers lease expiry then advances by only this much, and
+ * catches up gradually, so that renewals sent during the stall can be handled first.
+ */
 export const lessorClockStepMsMax = 250;
 
 /** Changes examined by one `sweep` command, which removes a batch of the versions that a compaction made obsolete. */
@@ -108,20 +118,20 @@ export const sweepEveryMs = 10;
 
 /** Pending changes are flushed to the backend after this long. */
 export const backendFlushMsMax = 1_000;
-/** They are flushed earlier once they reach this size. */
+/** Pending changes are flushed before `backendFlushMsMax` once they reach this size. */
 export const backendFlushBytesMax = 1024 * 1024;
 /** Backend operations built and passed to LevelDB per event loop iteration. Each takes 1 to 2 µs. */
 export const backendOpsPerStepMax = 250;
 
-/** Requests from local clients that are waiting for an outcome, a heartbeat round or a leader. */
+/** Requests from this member's clients that wait for a command's result, a ReadIndex confirmation or a leader election. */
 export const waitingRequestsMax = 100_000;
-/** Total command bytes of those requests. One command counts for at most a quarter, so it cannot exclude all others. */
+/** Total command bytes of waiting requests. One command is charged at most a quarter of this limit, so it cannot exclude all others. */
 export const waitingBytesMax = 64 * 1024 * 1024;
-/** Bytes queued to one peer before messages are dropped; one message never counts more than half of it. */
+/** Bytes queued to one peer before messages are dropped. One message is charged at most half of this limit. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;
-/** One frame between peers. */
+/** Size of one frame of the protocol between members. */
 export const peerFrameBytesMax = 8 * 1024 * 1024;
-/** Larger frames are split into parts of this size, which are interleaved with other frames. */
+/** Peer frames above this size are split into parts of this size, which are interleaved with other frames. */
 export const peerPartBytes = 128 * 1024;
 /** Size of a reassembled frame. An entry may be twice as large as its request. */
 export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
@@ -130,7 +140,7 @@ export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackByt
 export const pendingRequestBytesMax = 320 * 1024 * 1024;
 /** Received bytes that may wait on one HTTP/2 connection, for admission or on paused streams, before flow control stops the client. */
 export const connectionBacklogBytesMax = 32 * 1024 * 1024;
-/** Shared limit on waiting Lock and Campaign requests on one member. Each 16 KiB of a request counts as another one. */
+/** Shared limit on waiting Lock and Campaign requests on one member. A request is charged 1, plus 1 per 16 KiB of its size. */
 export const lockWaitersMax = 12_500;
 /**
  * Attempts, one election timeout apart, to delete the key of a cancelled Lock or Campaign request. After that, the key remains until its
@@ -140,7 +150,7 @@ export const queueLeaveAttemptsMax = 5;
 
 /** Watchers per stream. */
 export const watchersPerStreamMax = 10_000;
-/** Shared limit on watchers on one member. Each KiB of a watcher's keys counts as another one. */
+/** Shared limit on watchers on one member. A watcher is charged 1, plus 1 per KiB of its key and range end. */
 export const watchersMax = 250_000;
 /** Encoded event bytes buffered per watch stream before the stream is paused. */
 export const watchStreamBufferBytesMax = 4 * 1024 * 1024;
@@ -155,12 +165,12 @@ export const streamsMax = 100_000;
 export const streamHeaderBytes = 2_048;
 /** Commands forwarded by followers that a leader holds before it proposes them. */
 export const forwardedCommandsMax = 100_000;
-/** Total bytes of those commands, counted as for `waitingBytesMax`. */
+/** Total bytes of forwarded commands that a leader holds. One command is charged at most a quarter of this limit. */
 export const forwardedBytesMax = 64 * 1024 * 1024;
 /** Forwarded batches that the leader remembers per follower to detect duplicates. Older batches are ignored. */
 export const forwardBatchesRememberedMax = 1_024;
 
-/** Revisions read by one `WatchHub.pull`. A longer history takes several pulls. */
+/** Revisions covered by one pull, which is a read of a watcher's next events from the history (`WatchHub.pull`). */
 export const watchRevisionsPerPullMax = 4_096;
 
 /**
@@ -185,20 +195,20 @@ export const peerSocketBytesMax = 256 * 1024;
 /** Payload bytes of one frame of a snapshot stream, unless a single record is larger. */
 export const snapshotFrameBytesMax = 256 * 1024;
 
-/** `clear` commands proposed and not yet applied. */
+/** `clear` commands, which remove the checkpoints of renewed leases, proposed and not yet applied. */
 export const clearCommandsInFlightMax = 64;
-/** Slots that one turn moves or examines in a timing wheel; the next turn follows at once and continues. */
+/** Leases that one turn moves or examines in the timer wheel for expiry or checkpoints. The next turn continues at once. */
 export const leaseMovesPerTurnMax = 20_000;
-/** Slots examined in one search for the next deadline. */
+/** Leases examined in one search of the timer wheel for the next expiry deadline. */
 export const deadlineScanSlotsMax = 64;
 
 /** Pending keep-alives per stream before the server stops reading from it. */
 export const keepAlivesPerStreamMax = 10_000;
 /** Leases per message of leasehold's batched keep-alive stream, in either direction. */
 export const leasesPerKeepAliveMax = 1_000;
-/** Approximate bytes returned by one pull. A stream serves its unsynced watchers round-robin in batches of this size. */
+/** Approximate event bytes read for one watcher at a time. A stream serves its unsynced watchers round-robin in batches of this size. */
 export const watchPullBytesMax = 256 * 1024;
-/** Consecutive pulls, across all watch streams, before yielding to the event loop. */
+/** Batches of events read for watchers, across all streams, per event loop iteration (the "turn" in this name). */
 export const watchPullsPerTurnMax = 64;
 /** Default and minimum interval of watch progress notifications. */
 export const watchProgressMsDefault = 600_000;
@@ -237,13 +247,13 @@ export const settingsPerSecondMax = 100;
 /** RPCs that a client may cancel before they get a response: burst size and rate. */
 export const cancelledCallsMax = 10_000;
 export const cancelledCallsPerSecondMax = 1_000;
-/** Unread responses to PING, SETTINGS and other control frames per HTTP/2 connection. One socket read can cause this many. */
+/** Bytes of unsent replies to PING, SETTINGS and other control frames per HTTP/2 connection. It fits the replies to one socket read. */
 export const controlBytesMax = 96 * 1024;
 /** Bytes written to a client socket that the kernel has not yet accepted. Further responses wait in their streams. */
 export const clientSocketBytesMax = 256 * 1024;
 /** Encoded size of a gRPC status message. */
 export const statusTextBytesMax = 4_096;
-/** The same limit for a client that has reached its limit of unread responses. */
+/** Encoded size of a gRPC status message to a client that has reached its limit of unread responses. */
 export const statusTextCongestedBytesMax = 256;
 /**
  * Bytes of unread responses and incomplete requests, per connection (a single response may exceed it) and in total. When the total is
@@ -251,19 +261,19 @@ export const statusTextCongestedBytesMax = 256;
  */
 export const unreadBytesPerConnectionMax = 64 * 1024 * 1024;
 export const unreadBytesMax = 256 * 1024 * 1024;
-/** Memory overhead charged per queued message: two list entries, a view and usually its backing buffer. */
+/** Bytes added to the size of each queued message to account for the objects that hold it in memory. */
 export const waitingMessageBytes = 256;
 /** Timeout for a client that stops reading a large response. */
 export const responseStallMsMax = 60_000;
 /** Bytes of a large response encoded at a time. */
 export const responsePartBytes = 64 * 1024;
-/** Bytes of unary responses encoded before yielding to the event loop. A single response may be larger. */
+/** Bytes of unary responses encoded per event loop iteration (the "turn" in this name). A single response may be larger. */
 export const responseBytesPerTurnMax = 128 * 1024;
-/** Reads executed before yielding. They need their own limit because a response's size is unknown until it is built. */
+/** Reads executed per event loop iteration. A byte limit is not enough, because a response's size is unknown until it is built. */
 export const readsPerTurnMax = 64;
 /**
- * Size of the keys and values in the response to a command, and to a read, with etcd's per-key quota overhead. A txn can request the same
- * range many times.
+ * Size of the keys and values in the response to a write, and to a read, including the overhead per key that the storage quota charges. The
+ * quota alone does not bound it, because a txn can request the same range many times.
  */
 export const responseBytesMax = 640 * 1024 * 1024;
 export const readBytesMax = 2 ** 31 - 1;
@@ -285,7 +295,7 @@ export const backendScanRecordsMax = 250;
 export const snapshotStepsPerTurnMax = 500;
 /** Delay before retrying a failed snapshot transfer, because each attempt opens the backend. */
 export const snapshotRetryMs = 500;
-/** Received snapshot bytes written to the staging backend in one synced batch. */
+/** Received snapshot bytes written in one synced batch to the temporary backend that holds them until installation. */
 export const snapshotStageBytesMax = 4 * 1024 * 1024;
 /**
  * Free disk space reserved for deletes, revokes and expiry. It fits the next WAL segment (16 MiB), the current and next backend write

@@ -2,7 +2,7 @@
  * Cooperative scheduling for long computations. They are written as generators (`Steps`) that yield about once per millisecond, so that the
  * caller can do other work between steps. Short computations never yield. The caller decides when to resume.
  *
- * A turn is one iteration of the member's main loop (`node/node.ts`), and may run several steps.
+ * A turn is one iteration of the Raft loop (`node/node.ts`), and may run several steps.
  */
 
 import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';

@@ -15,14 +15,14 @@
  * - Renew: `Primary.submit` queues the request, and `Primary.#renew` acknowledges it once a quorum has confirmed the leader.
  * - Checkpoint: `CheckpointScheduler` (`primary/checkpoints.ts`) proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
- * - The expiry loop: in each node loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases` (`primary/expiry.ts`), and
+ * - The expiry loop: in each Raft loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases` (`primary/expiry.ts`), and
  *   `applyExpire` later revokes them.
  *
  * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32 MB, plus 20 MB with
  * keys and checkpoints, and add no garbage collection work.
  *
- * A *stamp* identifies one incarnation of a lease. Every grant and every cleared checkpoint issues a new one. The primary's commands carry
- * the stamp, so a stale command cannot affect a later incarnation.
+ * A *stamp* is a lease's version number, which changes when the id is granted or its checkpoint is cleared. The primary's commands carry
+ * the stamp, so a stale command cannot affect a later version.
  *
  * A *key-bound* lease is granted by a transaction and revoked with its last key (`txn-leases.ts`).
  *

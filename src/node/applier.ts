@@ -2,7 +2,7 @@
  * Applies committed entries in a bounded number of steps per turn, because heartbeats must continue while a command changes a million keys.
  * While an entry is partly applied, the node only exchanges peer messages and renews leases.
  *
- * A turn is one iteration of the node loop, and a step is the work between two yields of a `Steps` generator.
+ * A turn is one iteration of the Raft loop, and a step is the work between two yields of a `Steps` generator.
  * Invariants (docs/internals/invariants.md): L19.
  */
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';

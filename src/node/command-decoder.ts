@@ -1,6 +1,6 @@
 /**
  * Decodes and validates the commands in appends and forwarded batches before they reach Raft, to which payloads are opaque. Large messages
- * are decoded over several iterations (turns) of the node loop, and later ones wait in order. The commands of an entry are cached until it
+ * are decoded over several iterations (turns) of the Raft loop, and later ones wait in order. The commands of an entry are cached until it
  * is applied. Invariants (docs/internals/invariants.md): D1, D4.
  */
 import { emptyBytes } from '../base/bytes.ts';

@@ -1,5 +1,5 @@
 /**
- * Queues the node's inputs in order. Each turn (iteration of the node loop) takes a bounded amount of work. While a *long command*, one
+ * Queues the node's inputs in order. Each turn (iteration of the Raft loop) takes a bounded amount of work. While a *long command*, one
  * that takes several turns, is being applied, only inputs that do not touch the state machine are taken. Lease queries and their responses
  * have a separate queue, which every turn serves. Invariants (docs/internals/invariants.md): L19.
  */

@@ -1,4 +1,4 @@
-/** The events that drive a node. They are queued, and a turn (one iteration of the node loop) handles them in order. */
+/** The events that drive a node. They are queued, and a turn (one iteration of the Raft loop) handles them in order. */
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { Caller } from '../state/auth/caller.ts';
 import type { Command, LeaseId } from '../state/commands/command.ts';

@@ -39,7 +39,7 @@ export type Incident =
   | { readonly type: 'installed'; readonly atMs: number };
 
 export class LeaseHistory {
-  /** `LessorClock.hostMs` at the last turn (iteration of the node loop). */
+  /** `LessorClock.hostMs` at the last turn (iteration of the Raft loop). */
   nowMs = 0;
   /** The same instant on the monotonic clock that the API layer reads. Undefined before the first turn. */
   monoMs: number | undefined;

@@ -4,7 +4,8 @@
  * It is deterministic. Every event enters as an `Input`, every effect leaves through `Ports`, and the host passes in the time. The server,
  * the simulator and the tests therefore run the same code.
  *
- * The host calls `turn` whenever the node asks for it. A *turn* is one synchronous iteration of the node's loop:
+ * The host calls `turn` whenever the node asks for it. These calls form the *Raft loop*, which is distinct from Node.js's event loop. A
+ * *turn* is one synchronous iteration of the Raft loop:
  *
  * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
  * 2. Request one quorum round for all new reads and lease renewals.

@@ -1,5 +1,5 @@
 /**
- * Batches the waiting requests once per turn (iteration of the node loop). The leader packs commands into log entries and proposes them. A
+ * Batches the waiting requests once per turn (iteration of the Raft loop). The leader packs commands into log entries and proposes them. A
  * follower forwards commands and lease queries to the leader. Invariants (docs/internals/invariants.md): L19.
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';

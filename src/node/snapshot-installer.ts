@@ -1,5 +1,5 @@
 /**
- * Installs a received snapshot. It is first loaded into a new state machine, over several iterations (turns) of the node loop. Once no
+ * Installs a received snapshot. It is first loaded into a new state machine, over several iterations (turns) of the Raft loop. Once no
  * write is outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose
  * installation has not begun. Invariants (docs/internals/invariants.md): R11.
  */

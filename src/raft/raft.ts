@@ -271,7 +271,7 @@ export class Raft {
   }
 
   /**
-   * Returns the pending work, if any. Call it once per iteration of the node loop. Committed entries are held back unless `mayApply` is
+   * Returns the pending work, if any. Call it once per iteration of the Raft loop. Committed entries are held back unless `mayApply` is
    * set.
    */
   takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {

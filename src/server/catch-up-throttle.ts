@@ -1,5 +1,5 @@
 /**
- * Throttles a member that is catching up, by pausing for as long as its turns (iterations of the node loop) took. The other members serve
+ * Throttles a member that is catching up, by pausing for as long as its turns (iterations of the Raft loop) took. The other members serve
  * without it and may share its CPU cores, so catching up at full speed would slow their clients. A leader never pauses, nor does a member
  * that replays its own log after a restart.
  */

@@ -15,7 +15,7 @@ import { growthBytes } from '../state/quota.ts';
 export const backlogBytesMax = 16 * 1024 * 1024;
 /**
  * Bytes released at a time. A write counts toward the backlog only once it is applied, so releasing all at once would overshoot the limit.
- * It would also block the node loop, which copies each batch several times.
+ * It would also block the Raft loop, which copies each batch several times.
  */
 export const batchBytes = 256 * 1024;
 const pollIntervalMs = 1;

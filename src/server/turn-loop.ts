@@ -1,9 +1,9 @@
 /**
- * Drives the node from the event loop. A turn is one call of `Node.turn`, which handles the queued input as a batch. libuv's poll phase
- * collects input, and the check phase processes all of it in one turn. Clients that get responses in the same turn send their next requests
- * microseconds apart, so a turn is delayed by up to a millisecond while each poll brings more input, and those requests share one WAL write
- * (docs/decisions/0026). `CatchUpThrottle` (`catch-up-throttle.ts`) may add pauses. There is one timer for ticks and one for the next
- * deadline, never one per lease. An exception in the node is fatal.
+ * Drives the member's *Raft loop* from Node.js's event loop. A turn is one iteration of the Raft loop: a call of `Node.turn`, which handles
+ * the queued input as a batch. libuv's poll phase collects input, and the check phase processes all of it in one turn. Clients that get
+ * responses in the same turn send their next requests microseconds apart, so a turn is delayed by up to a millisecond while each poll
+ * brings more input, and those requests share one WAL write (docs/decisions/0026). `CatchUpThrottle` (`catch-up-throttle.ts`) may add
+ * pauses. There is one timer for ticks and one for the next deadline, never one per lease. An exception in the node is fatal.
  */
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';

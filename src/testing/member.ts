@@ -82,7 +82,7 @@ export class TestMember implements CallAcceptor {
   node: Node | undefined;
   #server: ServerContext | undefined;
   /**
-   * True if the current turn (one iteration of the node loop) applied an entry or sent a response. Either may settle promises, which
+   * True if the current turn (one iteration of the Raft loop) applied an entry or sent a response. Either may settle promises, which
    * `Driver` (testing/driver.ts) must then let run before time advances. `markQuiet` tells `Driver` that a turn did neither.
    */
   #hadEffects = false;

@@ -2,7 +2,7 @@
  * A `Node` (a member's Raft and state machine loop) that calls `onResponse` whenever it responds to a request.
  *
  * A response may settle a promise, whose callbacks must run before virtual time advances. `Driver` (testing/driver.ts) lets them run by
- * yielding to the event loop, which is slow. `TestMember` (testing/member.ts) uses `onResponse` to find the iterations of the node's loop
+ * yielding to the event loop, which is slow. `TestMember` (testing/member.ts) uses `onResponse` to find the iterations of the Raft loop
  * that sent no response and applied no log entry. After those iterations, `Driver` need not yield.
  */
 

@@ -19,7 +19,7 @@ export interface PortsOwner {
   readonly up: boolean;
   /** How often the member has started. It identifies the current run of its process. */
   readonly boot: number;
-  /** Runs one iteration of the node loop, unless the member has restarted since `boot`. */
+  /** Runs one iteration of the Raft loop, unless the member has restarted since `boot`. */
   turn(boot: number): void;
   enqueue(boot: number, input: Input): void;
 }
@@ -30,7 +30,7 @@ export interface PeerSender {
   sendSnapshot(to: MemberId, term: number): void;
 }
 
-/** Bounds of the random delays, in virtual time: before an iteration of the node loop, for a WAL fsync, and for a backend write. */
+/** Bounds of the random delays, in virtual time: before an iteration of the Raft loop, for a WAL fsync, and for a backend write. */
 const turnMsMax = 0.05;
 const syncMsMin = 0.2;
 const syncMsMax = 0.8;

@@ -77,7 +77,7 @@ export class Ticket implements Linked<Ticket> {
     this.#onRelease = onRelease;
   }
 
-  /** Only the first call counts. Starts no task synchronously, so it is safe to call from the node's loop. */
+  /** Only the first call counts. Starts no task synchronously, so it is safe to call from the Raft loop. */
   release(succeeded: boolean): void {
     this.#onRelease?.(this, succeeded);
     this.#onRelease = undefined;

@@ -1,7 +1,7 @@
 /**
  * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the node in batches. A
  * renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a proposed expiry.
- * It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration of the node's
+ * It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration of the Raft
  * loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
  * Invariants (docs/internals/invariants.md): L2, L3.
  */

@@ -1,5 +1,5 @@
 /**
- * Lets the keep-alive streams of a method share one batch of queries per turn (an iteration of the node's loop), and one microtask that
+ * Lets the keep-alive streams of a method share one batch of queries per turn (an iteration of the Raft loop), and one microtask that
  * flushes their responses. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the renewal.
  */
 import { append } from '../../base/collections/append.ts';

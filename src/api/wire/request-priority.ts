@@ -1,5 +1,5 @@
 /**
- * Gives small requests priority over large responses. A write or renewal needs several turns (iterations of the node's loop) on several
+ * Gives small requests priority over large responses. A write or renewal needs several turns (iterations of the Raft loop) on several
  * members. In each it would wait for a chunk of the large response, and also for a CPU if the members run on one small host. Large
  * responses therefore pause until such requests complete, for at most half of the time. An uninterrupted series of requests gets only one
  * pause: more would slow the large responses for little gain.

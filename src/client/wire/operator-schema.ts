@@ -22,6 +22,7 @@ const etcdWatchFields =
 /** Each field is `name=number:type`; `*` marks a repeated field. */
 // biome-ignore format: a table
 export const operatorSchema = {
+  // `action`: 0 get, 1 activate, 2 deactivate. `alarm`: 0 none, 1 NOSPACE, 2 CORRUPT.
   AlarmRequest: 'action=1:int32 memberID=2:uint64 alarm=3:int32',
   AlarmMember: 'memberID=1:uint64 alarm=2:int32',
   AlarmResponse: 'header=1:ResponseHeader alarms=2:*AlarmMember',
@@ -33,11 +34,13 @@ export const operatorSchema = {
   SnapshotResponse: 'header=1:ResponseHeader remainingBytes=2:uint64 blob=3:bytes version=4:string',
   MoveLeaderRequest: 'targetID=1:uint64',
   MoveLeaderResponse: 'header=1:ResponseHeader',
+  // `action`: 0 validate, 1 enable, 2 cancel.
   DowngradeRequest: 'action=1:int32 version=2:string',
   DowngradeResponse: 'header=1:ResponseHeader version=2:string',
   // `shortcut`: the client can fall back to LeaseGrant, so the member may reject the request as unimplemented.
   LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease shortcut=3:bool',
   // For each event: why its key was deleted, and the lease whose expiry or revocation deleted it.
+  // `causes`: 0 unknown or a put, 1 deleted by a request, 2 lease expired, 3 lease revoked.
   WatchCausesResponse: `${etcdWatchFields} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
   RangeStreamResponse: 'rangeResponse=1:RangeResponse',
 
@@ -57,6 +60,7 @@ export const operatorSchema = {
   AuthStatusRequest: '',
   AuthStatusResponse: 'header=1:ResponseHeader enabled=2:bool authRevision=3:uint64',
   UserAddOptions: 'noPassword=1:bool',
+  // `permType`: 0 read, 1 write, 2 both.
   Permission: 'permType=1:int32 key=2:bytes rangeEnd=3:bytes',
   AuthUserAddRequest: 'name=1:string password=2:string options=3:UserAddOptions hashedPassword=4:string',
   AuthUserAddResponse: 'header=1:ResponseHeader',
@@ -85,14 +89,18 @@ export const operatorSchema = {
   AuthRoleRevokePermissionRequest: 'role=1:string key=2:bytes rangeEnd=3:bytes',
   AuthRoleRevokePermissionResponse: 'header=1:ResponseHeader',
 
+  // `history`: also return each member's `Totals`, sampled every five seconds over the last five minutes.
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
+  // `tokenActivity`: when etcd's "simple" auth tokens were last used on streams. Only members exchange it; it is empty for clients.
   MemberReport: `${reportStateFields} ${reportTotalFields} ${reportTimeFields} tokenActivity=17:bytes ${reportHealthFields}`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
   ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 ${clientUsage}`,
+  // `kind`: for example `slow_disk` or `one_way_link`.
   Problem: 'member=1:uint64 kind=2:string',
   RoundTrip: 'member=1:uint64 microseconds=2:int64',
+  // `fields`: the line's other fields, as JSON.
   LogLine: 'timeMs=1:int64 level=2:string text=3:string fields=4:string',
   // `forMs`: how long to suspend lease expiry; 0 resumes it. `why`: a reason for the members' logs.
   FreezeRequest: 'forMs=1:int64 why=2:string',
@@ -105,13 +113,18 @@ export const operatorSchema = {
   // `remembersMs`: the member's uptime. `life`: the lease, if it still exists. `incidents`: events such as leader changes and pauses.
   ExplainResponse:
     'header=1:ResponseHeader remembersMs=2:int64 life=3:LeaseLife end=4:LeaseEnd renewals=5:LeaseRenewals incidents=6:*Incident',
+  // `grantedMs`, `leftMs`: the granted and remaining TTL. `key`: the most recently attached key.
   LeaseLife: 'grantedMs=1:int64 leftMs=2:int64 keyCount=3:int64 key=4:bytes',
   // `agoMs`: the time since the lease ended. `grantedMs`: its TTL. `lateMs`: the delay from its deadline to its expiry.
+  // `cause`: 0 unknown, 1 expired, 2 revoked, 3 removed with its last key. `revision` deleted its keys, of which `key` is the first.
   LeaseEnd:
     'cause=1:int32 agoMs=2:int64 grantedMs=3:int64 lateMs=4:int64 revision=5:int64 keyCount=6:int64 key=7:bytes revokedBy=8:string',
   // `lastAgoMs`: the time since the last renewal, or since the grant if `onlyGranted`. `client`: the result of pinging the client at
   // expiry. `backAgoMs`: the time since the client responded again, or tried to renew, after the lease had ended.
+  // `client` codes: 0 unknown, 1 responded, 2 connection closed, 3 its host got the ping but the process did not respond, 4 the ping did
+  // not reach its host, 5 no response, and unknown whether the ping arrived.
   LeaseRenewals: 'lastAgoMs=1:int64 address=2:string user=3:string client=4:int32 backAgoMs=5:int64 onlyGranted=6:bool',
+  // `kind`: 0 `member` became the leader, 1 process paused, 2 snapshot installed, 3 lease expiry suspended, 4 lease expiry resumed.
   Incident: 'kind=1:int32 agoMs=2:int64 member=3:uint64 lastedMs=4:int64',
 } as const satisfies Readonly<Record<string, string>>;
 

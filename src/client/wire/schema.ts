@@ -8,8 +8,10 @@ import { operatorCalls, operatorSchema } from './operator-schema.ts';
 const coreSchema = {
   ResponseHeader: 'clusterId=1:uint64 memberId=2:uint64 revision=3:int64 raftTerm=4:uint64',
   KeyValue: 'key=1:bytes createRevision=2:int64 modRevision=3:int64 version=4:int64 value=5:bytes lease=6:int64',
+  // `type`: 0 put, 1 delete.
   Event: 'type=1:int32 kv=2:KeyValue prevKv=3:KeyValue',
 
+  // `sortOrder`: 0 none, 1 ascending, 2 descending. `sortTarget`: 0 key, 1 version, 2 create revision, 3 mod revision, 4 value.
   RangeRequest:
     'key=1:bytes rangeEnd=2:bytes limit=3:int64 revision=4:int64 sortOrder=5:int32 sortTarget=6:int32 serializable=7:bool ' +
     'keysOnly=8:bool countOnly=9:bool minModRevision=10:int64 maxModRevision=11:int64 minCreateRevision=12:int64 ' +
@@ -23,6 +25,7 @@ const coreSchema = {
     'requestRange=1:?RangeRequest requestPut=2:?PutRequest requestDeleteRange=3:?DeleteRangeRequest requestTxn=4:?TxnRequest',
   ResponseOp:
     'responseRange=1:?RangeResponse responsePut=2:?PutResponse responseDeleteRange=3:?DeleteRangeResponse responseTxn=4:?TxnResponse',
+  // `result`: 0 equal, 1 greater, 2 less, 3 not equal. `target`: 0 version, 1 create revision, 2 mod revision, 3 value, 4 lease.
   Compare:
     'result=1:int32 target=2:int32 key=3:bytes version=4:?int64 createRevision=5:?int64 modRevision=6:?int64 value=7:?bytes ' +
     'lease=8:?int64 rangeEnd=64:bytes',
@@ -33,6 +36,7 @@ const coreSchema = {
 
   WatchRequest:
     'createRequest=1:?WatchCreateRequest cancelRequest=2:?WatchCancelRequest progressRequest=3:?WatchProgressRequest',
+  // `filters`: 0 omits puts, 1 omits deletes.
   WatchCreateRequest:
     'key=1:bytes rangeEnd=2:bytes startRevision=3:int64 progressNotify=4:bool filters=5:*int32 prevKv=6:bool watchId=7:int64 ' +
     'fragment=8:bool',
@@ -59,6 +63,7 @@ const coreSchema = {
   NewLease: 'id=1:int64 ttlMs=2:int64',
   GrantResponse: 'header=1:ResponseHeader id=2:int64 ttlMs=3:int64',
   // `after`: the `next` cursor of the previous page. `leftBelowMs`: list only leases whose remaining TTL is lower.
+  // `withoutKeys`: list only leases that have no keys. `keysMax`: the most keys to return per lease.
   ListRequest:
     'key=1:bytes rangeEnd=2:bytes after=3:int64 limit=4:int64 leftBelowMs=5:int64 withoutKeys=6:bool keysMax=7:int64',
   ListResponse: 'header=1:ResponseHeader leases=2:*LeaseInfo next=3:int64',

@@ -1,5 +1,5 @@
 /**
- * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the node loop. They differ in how they treat
+ * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the Raft loop. They differ in how they treat
  * a stall of this process:
  *
  * - `leaseMs` follows the host's clock. It timestamps grants and renewals, so no deadline is ever early.

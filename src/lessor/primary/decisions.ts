@@ -3,7 +3,8 @@
  * from the moment it is made, before it is proposed, until it is applied or dropped, and it concerns one stamp. A lease has at most one
  * (L7), except that a clear may follow a checkpoint.
  *
- * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp identifies one incarnation of it (see `../lessor.ts`).
+ * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp is the lease's version number, which changes when the id
+ * is granted or its checkpoint is cleared (see `../lessor.ts`).
  * Invariants (docs/internals/invariants.md): L2, L7.
  */
 import { assert } from '../../base/assert.ts';

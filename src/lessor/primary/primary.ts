@@ -8,7 +8,7 @@
  * delays no other lease), L19.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
- * is one iteration of the node loop. `../lessor.ts` explains slots, stamps and key-bound leases.
+ * is one iteration of the Raft loop. `../lessor.ts` explains slots, stamps and key-bound leases.
  */
 import { assert } from '../../base/assert.ts';
 import type { Command, LeaseId } from '../../state/commands/command.ts';

@@ -1,6 +1,7 @@
 /**
  * Encodes the remaining TTLs that a leader sends to its successor (see `RemainingTtls` in `src/lessor/primary/remaining-ttls.ts`). Each
- * lease is an id (i64), a stamp that identifies its incarnation (u48) and the remaining milliseconds (u48), all big-endian.
+ * lease is an id (i64), a stamp (u48) and the remaining milliseconds (u48), all big-endian. A stamp is a lease's version number, which
+ * changes when the id is granted or its checkpoint is cleared.
  */
 import type { LeaseTable } from '../../lessor/primary/lease-table.ts';
 import type { RemainingTtl } from '../../lessor/primary/remaining-ttls.ts';

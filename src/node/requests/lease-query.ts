@@ -9,7 +9,7 @@ import type { PeerQuery } from '../peer-message.ts';
 import type { ClientLeaseResponse } from './response.ts';
 
 export interface QuerySource {
-  /** Called once per query, from inside the node loop. It may only store the response for later processing. */
+  /** Called once per query, from inside the Raft loop. It may only store the response for later processing. */
   onResponse(query: ClientLeaseQuery, response: ClientLeaseResponse): void;
 }
 

@@ -58,7 +58,7 @@ export interface MemberConfig extends Addresses {
   readonly streamsMax: number;
   readonly requestTimeoutMs: number;
   readonly watchProgressMs: number;
-  /** Thresholds above which one iteration of the node loop (a turn) or a unary RPC is logged as slow. */
+  /** Thresholds above which one iteration of the Raft loop (a turn) or a unary RPC is logged as slow. */
   readonly slowTurnMs: number;
   readonly slowRequestMs: number;
   /** Interval of background checks for damaged data files; 0 disables them. */

@@ -26,7 +26,7 @@ export function readScrubInterval(flagText: FlagText): number {
   return parseDurationMs(flagText(flag)) === 0 ? 0 : (readDuration(flagText, flag, 21 * dayMs) ?? dayMs);
 }
 
-/** Thresholds above which one iteration of the node loop (a turn) or an RPC is logged as slow. */
+/** Thresholds above which one iteration of the Raft loop (a turn) or an RPC is logged as slow. */
 export function readSlowThresholds(flagText: FlagText): {
   readonly slowTurnMs: number;
   readonly slowRequestMs: number;

@@ -48,7 +48,7 @@ export interface NodeStats {
   readonly stalledMs: number;
   /** How long lease expiry has been suspended by `leasectl lease freeze`; 0 if it is not. */
   readonly frozenForMs: number;
-  /** Counts of node loop iterations (turns) longer than --warning-apply-duration, and of heartbeats sent late as the leader. */
+  /** Counts of Raft loop iterations (turns) longer than --warning-apply-duration, and of heartbeats sent late as the leader. */
   readonly slowTurns: number;
   readonly lateHeartbeats: number;
   /** True while this member needs a snapshot to catch up. */

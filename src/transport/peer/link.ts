@@ -109,7 +109,7 @@ export class Link {
   }
 
   /**
-   * Queues a message. A microtask sends it together with the others from the same iteration of the node loop. Messages that the member does
+   * Queues a message. A microtask sends it together with the others from the same iteration of the Raft loop. Messages that the member does
    * not support are skipped and not counted.
    */
   send(message: PeerMessage): void {

@@ -1,5 +1,5 @@
 /**
- * Records that a turn (one iteration of the node loop, which runs Raft and applies entries) was slow. Sockets and timers each have their
+ * Records that a turn (one iteration of the Raft loop, which runs Raft and applies entries) was slow. Sockets and timers each have their
  * own time budget, and these would add up, so bulk work, such as large socket reads and writes, is kept to a minimum until the node has run
  * again.
  */
