@@ -1,5 +1,5 @@
 /**
- * Like `push`, for hot lists that are recreated in each iteration of the member's main loop. V8 creates an empty array as an array of small
+ * Like `push`, for hot lists that are recreated in each iteration of the Raft loop. V8 creates an empty array as an array of small
  * integers, and permanently stops inlining a `push` call that has had to convert one to an array of objects. An indexed store avoids the
  * call.
  */
