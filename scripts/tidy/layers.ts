@@ -41,7 +41,7 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['transport/tls', impure(['base', 'platform', 'client'])],
   ['transport/peer', impure([...state, ...sockets, 'raft', 'node'])],
   ['ops', impure([...formats, 'platform', 'transport/tls'], ['node', 'state', 'raft'])],
-  ['api/wire', impure([...state, 'state/watch', 'ops'], ['node', 'client'])],
+  ['api/wire', impure([...state, 'state/watch', 'ops', 'platform'], ['node', 'client'])],
   ['api', impure([...state, ...api, 'state/watch', 'state/lock', 'node'], ['raft'])],
   ['transport/grpc', impure([...sockets, 'base', 'transport/http2', 'ops', 'api/wire'])],
   ['api/gateway', impure([...state, ...api, ...grpc, 'node', 'platform'], ['transport/tls'])],

@@ -14,7 +14,7 @@ export interface Counters {
   /** Peer traffic, including framing. */
   peerMessages: number;
   peerBytes: number;
-  /** Iterations of the node loop. */
+  /** Iterations of the Raft loop. */
   turns: number;
   /** Responses to clients, excluding HTTP/2 framing. */
   responses: number;

@@ -5,6 +5,7 @@
 import { relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
+import { packageUrl } from '../../../platform/package-files.ts';
 import { describeFiles, type SerializedDescriptors } from './build-descriptors.ts';
 
 /** The gRPC method type, as used in metric labels. */
@@ -28,7 +29,7 @@ export interface Protos {
   readonly descriptors: SerializedDescriptors;
 }
 
-const protoFolder = new URL('../../../../proto/', import.meta.url);
+const protoFolder = packageUrl('proto/');
 const protoFiles = [
   'etcd/rpc.proto',
   'etcd/auth_service.proto',
