@@ -1,7 +1,8 @@
 /**
  * Delays serializable reads and new watches until a restarted member has caught up. Its disk may lack its last commits and everything
  * since, so it would serve an older state than before, and a watch from the current revision would receive old events as new ones. The
- * delay is bounded, so that a partitioned or last surviving member can still be read (K5). Invariants (docs/internals/invariants.md): K5.
+ * delay is bounded, so that a partitioned or last surviving member can still be read (K5).
+ * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
 import { NO_MEMBER } from '../storage/format/entry.ts';
 import type { Member } from './member.ts';

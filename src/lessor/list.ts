@@ -1,6 +1,6 @@
 /**
  * Lists leases, or the keys of a lease, in steps (`Steps`) between which commands may be applied. A listing restarts if the lessor changes
- * between steps, so its result is consistent. Invariants (docs/internals/invariants.md): L10.
+ * between steps, so its result is consistent. Invariants (docs/internals/invariants.md): L10 (unique lease IDs).
  */
 
 import { assert } from '../base/assert.ts';

@@ -1,7 +1,7 @@
 /**
  * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, in steps between which leases may be granted and
  * revoked. A lease that exists throughout keeps its slot (its row in `Lessor`) and id, so it is returned exactly once.
- * Invariants (docs/internals/invariants.md): L15.
+ * Invariants (docs/internals/invariants.md): L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../base/steps.ts';

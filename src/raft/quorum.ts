@@ -1,5 +1,6 @@
 /**
- * Computes vote results and the commit index for a configuration. Learners never count. Invariants (docs/internals/invariants.md): R7, R10.
+ * Computes vote results and the commit index for a configuration. Learners never count.
+ * Invariants (docs/internals/invariants.md): R7 (committed entries are durable), R10 (quorums use the latest configuration).
  */
 import type { Index, MemberId } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';

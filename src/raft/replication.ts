@@ -1,6 +1,7 @@
 /**
  * Sends a leader's appends, probes and heartbeats. Messages that no client waits for can be deferred; the caller has the clock and decides
- * when to flush them. Invariants (docs/internals/invariants.md): R9, R12.
+ * when to flush them.
+ * Invariants (docs/internals/invariants.md): R9 (replication never regresses), R12 (a quorum confirms linearizable reads).
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesMax } from '../base/limits.ts';

@@ -1,7 +1,8 @@
 /**
  * The types of the state in `Core` (`core.ts`): campaign, leadership, read tickets, snapshot installation and pending messages.
  *
- * `read-index.ts` explains rounds and tickets. Invariants (docs/internals/invariants.md): R12, R14, R15.
+ * `read-index.ts` explains rounds and tickets. Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads),
+ * R14 (no commands during leadership transfer), R15 (one voter change at a time).
  */
 import type { Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { Message, SnapshotHeader } from './message.ts';

@@ -1,7 +1,8 @@
 /**
  * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks stay in memory and
  * are replayed at startup. Large writes therefore wait before they are proposed while the backend is far behind or the node has a full
- * batch queued. Small writes never wait. Admission control limits the number of waiters. Invariants (docs/internals/invariants.md): V6.
+ * batch queued. Small writes never wait. Admission control limits the number of waiters.
+ * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
  */
 
 import type { HostClock } from '../api/host-clock.ts';

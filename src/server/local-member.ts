@@ -41,8 +41,9 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   readonly requestTimeoutMs: number;
   readonly diskDamage?: () => string | undefined;
   readonly maintenance: Pick<BackendMaintenance, 'defragment' | 'snapshot'>;
-  /** See `Member` for both. By default they return nothing. */
+  /** Fetches a peer's encoded status report. The default resolves with undefined. */
   readonly fetchReport?: Member['fetchReport'];
+  /** Returns this member's most recent log messages. The default returns none. */
   readonly recentLines?: Member['recentLines'];
   readonly clock?: HostClock;
   /** Initial 48-bit counter for generated lease IDs. Random by default. */

@@ -11,8 +11,8 @@ import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
 /**
- * With only one client, extra polls add latency and bring no input. After this many turns in a row without input from an extra poll, a turn
- * with one input runs without extra polls. One turn in this many still polls, to notice further clients.
+ * With only one client, extra polls add latency and bring no input. Once they have brought none for this many consecutive turns, a turn
+ * with a single queued input starts immediately. One turn in this many still polls again, to detect new clients.
  */
 export const emptyPollsMax = 16;
 
@@ -36,7 +36,7 @@ export class TurnLoop {
   #ticker: NodeJS.Timeout | undefined;
   #timer: NodeJS.Timeout | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
-  /** Wake-up time requested by the latest turn. Under load, most requests are superseded before the timer fires. */
+  /** Wake-up time requested by the latest turn. Under load, a later turn usually replaces it before the timer fires. */
   #wakeAtMs = Number.POSITIVE_INFINITY;
 
   /** `pauseMs` returns how long to pause after a turn that began at `startMs`. */

@@ -2,7 +2,7 @@
  * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by create revision. A call
  * joins by creating its key, and holds the lock when that key is first. It uses callbacks because thousands may wait, and a suspended async
  * function costs a kilobyte. After a wait, success is reported only when the key is found to be first after a linearizable read barrier
- * (F3). Invariants (docs/internals/invariants.md): A1, F3.
+ * (F3). Invariants (docs/internals/invariants.md): A1 (roles limit access), F3 (one owner per lock).
  */
 import { byteString, compareBytes } from '../../base/bytes.ts';
 import type { ShardedMap } from '../../base/collections/sharded-map.ts';

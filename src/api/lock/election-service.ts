@@ -1,7 +1,7 @@
 /**
  * etcd's Election service, built on `LockQueues`. "Leader" here means the client that won the election, not the Raft leader. Its key is the
  * oldest and holds the proclaimed value, which a former leader cannot change (F5). Every error has code Unknown, as in etcd.
- * Invariants (docs/internals/invariants.md): F5.
+ * Invariants (docs/internals/invariants.md): F5 (former election leaders cannot proclaim).
  */
 
 import { type LeaseId, NO_LEASE } from '../../state/commands/command.ts';

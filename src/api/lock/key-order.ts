@@ -1,7 +1,7 @@
 /**
  * Orders the creations (joins) and deletions (leaves) of one lock key on this member (F3). A client that retries with the same lease reuses
  * its key, possibly on another connection and so in another admission queue. A late leave of the abandoned call must not delete the key of
- * the new holder. Invariants (docs/internals/invariants.md): F3.
+ * the new holder. Invariants (docs/internals/invariants.md): F3 (one owner per lock).
  */
 
 interface PendingOps {

@@ -1,6 +1,6 @@
 /**
  * etcd's Lock service, built on `LockQueues`. The create revision of the lock key is the fencing token (F1, F3). Every error has code
- * Unknown, as in etcd. Invariants (docs/internals/invariants.md): F1, F3.
+ * Unknown, as in etcd. Invariants (docs/internals/invariants.md): F1 (fencing tokens increase), F3 (one owner per lock).
  */
 
 import { emptyBytes } from '../../base/bytes.ts';

@@ -1,7 +1,8 @@
 /**
  * Limits the work that all watch streams together do per event loop iteration, so that thousands of streams or watchers cannot delay a
  * heartbeat or an apply (W12). `WatchScheduler` lets the streams send events round-robin. `WatchTaskQueue` paces the other work per
- * watcher: creation, cancellation and progress notifications. Invariants (docs/internals/invariants.md): W12.
+ * watcher: creation, cancellation and progress notifications.
+ * Invariants (docs/internals/invariants.md): W12 (slow watchers use bounded memory).
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';

@@ -1,7 +1,7 @@
 /**
  * A fast, non-cryptographic hash with four 32-bit lanes, used for the state digest, which members compare to detect corruption. The
  * algorithm must never change: members compare its results and store them on disk. The tests contain golden values.
- * Invariants (docs/internals/invariants.md): D1.
+ * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
  */
 import { readInt32LE } from '../bytes.ts';
 

@@ -4,7 +4,7 @@
  * avoids long rehashing pauses.
  *
  * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`state/mvcc/memory/key-table.ts`), which
- * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5.
+ * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
 import { assert } from '../assert.ts';
 import { hashKey } from '../binary/key-hash.ts';

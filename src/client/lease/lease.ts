@@ -1,7 +1,7 @@
 /**
  * A lease that is kept alive, with a signal that aborts before the cluster can expire it. `held()`, `signal`, `remaining`, `lost` and every
  * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
- * Invariants (docs/internals/invariants.md): F7.
+ * Invariants (docs/internals/invariants.md): F7 (loss is detected after pauses).
  */
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
@@ -113,8 +113,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   /**
    * Aborts with a `LeaseError` (`lease_lost`) when the lease is lost or released. At the latest, that is shortly before the TTL elapses,
-   * measured from when the last successful renewal was sent. Reading this property checks the clocks; a signal obtained before a process
-   * pause aborts shortly after the pause.
+   * measured from when the last successful renewal was sent. Reading this property aborts the signal if that time has passed; a signal
+   * obtained before a process pause aborts shortly after the pause.
    */
   get signal(): AbortSignal {
     this.held();

@@ -1,6 +1,7 @@
 /**
  * An acquired lock or term (a period of leadership in an election). It is held until it is released, its session's lease is lost, or its
- * key is deleted. Every query checks the clocks instead of relying on a timer, so the result is correct immediately after a process pause.
+ * key is deleted. Every query compares elapsed time with the lease's TTL instead of relying on a timer, so the result is correct
+ * immediately after a process pause.
  */
 import { onAbort } from '../abort.ts';
 import { elapsedMs, readClocks } from '../clock.ts';
@@ -45,7 +46,7 @@ export class Held implements AsyncDisposable {
 
   /**
    * Aborts before another client can own the lock, and when it is released. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if
-   * the key was deleted or the lock released. Reading it checks the clocks.
+   * the key was deleted or the lock released. Reading it checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
     return this.lost();
@@ -56,7 +57,7 @@ export class Held implements AsyncDisposable {
     return this.place.revision;
   }
 
-  /** Whether the lock is still held. Checks the clocks and sends no request. */
+  /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
   held(): boolean {
     return !this.lost().aborted && this.place.handle.session.held();
   }

@@ -46,12 +46,15 @@ export class Session implements AsyncDisposable {
     return this.lease.ttl;
   }
 
-  /** Aborts before the cluster can expire the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it checks the clocks. */
+  /**
+   * Aborts before the cluster can expire the lease. Its reason is a `LeaseError` with code `lease_lost`. Reading it checks whether the
+   * lease has timed out.
+   */
   get signal(): AbortSignal {
     return this.lease.signal;
   }
 
-  /** Whether the lease is still held. Checks the clocks and sends no request, and is correct even after a process pause. */
+  /** Whether the lease is still held. Compares elapsed time with the TTL, sends no request, and is correct even after a process pause. */
   held(): boolean {
     return this.lease.held();
   }
@@ -70,7 +73,9 @@ export class Session implements AsyncDisposable {
     return this.close();
   }
 
-  /** @internal Names the next key as etcd's own clients do, without a number. Only for a session with a single key. */
+  /**
+   * @internal Names the next key `<name>/<hex lease ID>` as etcd's clients do, with no `-<serial>` suffix. For single-key sessions only.
+   */
   nameAsEtcd(): void {
     this.#lastSerial = -1n;
   }

@@ -76,7 +76,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     return registration;
   }
 
-  /** Whether the key is registered, as far as this process knows. Checks the clocks of its lease and sends nothing. */
+  /** Whether the key is registered, as far as this process knows. Checks whether its lease has timed out and sends nothing. */
   get registered(): boolean {
     return this.#registrar.current !== undefined;
   }

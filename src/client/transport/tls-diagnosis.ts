@@ -1,7 +1,7 @@
 /**
  * Finds out why a TLS connection failed. A server rejects a client certificate after the client has finished its handshake, and grpc-js
- * then reports only a closed connection. A second connection that sends no data reads the reason: a TLS alert from etcd or a proxy, or a
- * line of text from a member.
+ * then reports only a closed connection. A second connection that sends no data reads the reason: a TLS alert from etcd or a proxy, or the
+ * message that a leasehold member sends instead, which starts with `rejectionPrefix`.
  */
 import { isIP } from 'node:net';
 import { connect } from 'node:tls';

@@ -48,7 +48,7 @@ export class DeleteEvent<T = Uint8Array> {
   /** The deleted key and value, if requested with `prevKv` and not compacted. */
   readonly prev: KeyValue<T> | undefined;
   readonly revision: bigint;
-  /** Why it was deleted. Undefined if the cluster does not report causes, as with etcd; that does not indicate a crash. */
+  /** Why it was deleted. Undefined means unknown: the cluster does not report causes, as with etcd. */
   readonly cause: DeletionCause | undefined;
   /** The lease whose expiry or revocation deleted the key, if any. */
   readonly endedLease: bigint | undefined;

@@ -8,7 +8,8 @@
  *
  * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze, in which an
  * operator suspends expiry, stops `leaseMs` and `dueMs`, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which
- * cannot expire a lease early (L1). Invariants (docs/internals/invariants.md): L1, L4, L12.
+ * cannot expire a lease early (L1).
+ * Invariants (docs/internals/invariants.md): L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
  */
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 

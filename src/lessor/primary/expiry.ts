@@ -1,7 +1,7 @@
 /**
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
- * promotion, only ever extended, and discarded at demotion (L3). Invariants (docs/internals/invariants.md): L1 (no lease expires early),
- * L4, L14 (deadline order, bounded batches).
+ * promotion, only ever extended, and discarded at demotion (L3).
+ * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L14 (deadline order, bounded batches).
  *
  * `../lessor.ts` explains slots and stamps. A *decision* is a command for a lease that the primary has issued but not yet applied.
  */

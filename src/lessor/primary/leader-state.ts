@@ -1,7 +1,8 @@
 /**
  * The primary's state for one term: deadlines, the checkpoint schedule and pending decisions (commands issued but not yet applied). It is
  * created at promotion and discarded at demotion, so nothing carries over to another term. Promotion assigns deadlines in slices, over
- * several iterations (turns) of the Raft loop. `../lessor.ts` explains slots and stamps. Invariants (docs/internals/invariants.md): L3.
+ * several iterations (turns) of the Raft loop. `../lessor.ts` explains slots and stamps.
+ * Invariants (docs/internals/invariants.md): L3 (only confirmed leaders expire leases).
  */
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
 import type { Checkpoint, Clear, Expire } from '../../state/commands/command.ts';

@@ -1,6 +1,7 @@
 /**
  * The primary's read-only view of the replicated leases. `Lessor` (`src/lessor/lessor.ts`) implements it.
- * Invariants (docs/internals/invariants.md): L8, L18.
+ * Invariants (docs/internals/invariants.md): L8 (outdated lease commands are ignored), L18 (transaction-created leases end with their
+ * keys).
  */
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { Keyed } from '../list.ts';

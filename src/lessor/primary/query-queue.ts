@@ -2,7 +2,7 @@
  * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round, the ReadIndex heartbeat exchange that
  * confirms the leader. `Primary` (`primary.ts`) may then *defer* it until the round's read index is applied, or *block* it while a command
  * for its lease is pending. A waiting query delays no other lease, and the renewals of one lease keep their order.
- * Invariants (docs/internals/invariants.md): L14.
+ * Invariants (docs/internals/invariants.md): L14 (expiry in bounded batches).
  */
 import { assert } from '../../base/assert.ts';
 import { inputsPerTurnMax } from '../../base/limits.ts';

@@ -8,7 +8,8 @@
  * Leadership transfer: the old leader sends the remaining TTL of every lease, and acknowledges no renewal until it has committed another
  * entry. The values are therefore valid only for a successor whose log ends where the sender's did.
  *
- * Invariants (docs/internals/invariants.md): L1, L7. `test/model` checks both rules in every order of events.
+ * Invariants (docs/internals/invariants.md): L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in
+ * every order of events.
  *
  * `../lessor.ts` explains slots and stamps.
  */

@@ -3,7 +3,7 @@
  * the leader, where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own report. If
  * it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a
  * snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must disarm.
- * Invariants (docs/internals/invariants.md): D6.
+ * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
  */
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';

@@ -1,7 +1,7 @@
 /**
  * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is that of its disk plus
  * its round trip to a majority, which together bound how fast it could commit as the leader.
- * Invariants (docs/internals/invariants.md): V13.
+ * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';

@@ -1,6 +1,6 @@
 /**
  * Writes the remaining duration of a freeze to the log, so that restarted members can continue the countdown, and ends the freeze on time.
- * `LessorClock` stops lease time meanwhile. Invariants (docs/internals/invariants.md): L17.
+ * `LessorClock` stops lease time meanwhile. Invariants (docs/internals/invariants.md): L17 (no expiry during a freeze).
  *
  * A freeze is a period, requested by an operator, during which no lease expires. Its checkpoints are `frozen` commands, and are unrelated
  * to lease checkpoints.

@@ -1,6 +1,6 @@
 /**
  * Admits the requests of this member's clients and passes each to its queue: proposals, read barriers, lease queries or compaction waits.
- * Every request gets a response. Invariants (docs/internals/invariants.md): V3.
+ * Every request gets a response. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 import type { Raft } from '../../raft/raft.ts';
 import type { Command } from '../../state/commands/command.ts';

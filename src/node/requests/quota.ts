@@ -2,7 +2,7 @@
  * Rejects commands that grow the state, and raises this member's NOSPACE alarm, when the quota is reached, free disk space is below a
  * reserved minimum or memory is nearly full. The check precedes the proposal, so that the replicated state does not depend on local
  * settings. Deletes, revokes and expiry always pass. Alarms are never disarmed automatically.
- * Invariants (docs/internals/invariants.md): S5.
+ * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
 import { diskLowMsMax } from '../../base/limits.ts';
 import { internalCaller } from '../../state/auth/caller.ts';

@@ -1,7 +1,7 @@
 /**
  * Validates a membership change and computes the resulting membership. A change adds or removes at most one voter. Every new member starts
  * as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The checks are etcd's, in a fixed order.
- * Invariants (docs/internals/invariants.md): R15.
+ * Invariants (docs/internals/invariants.md): R15 (one voter change at a time).
  */
 import { assert } from '../../base/assert.ts';
 import type { MemberId } from '../../storage/format/entry.ts';

@@ -1,6 +1,6 @@
 /**
  * Schedules passes that verify the data directory, and limits their rate. `DiskRepair` (`src/storage/repair.ts`) does the reading.
- * Invariants (docs/internals/invariants.md): S11.
+ * Invariants (docs/internals/invariants.md): S11 (periodic checks find file damage).
  */
 import type { Logger } from '../../ops/log/logger.ts';
 

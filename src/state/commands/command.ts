@@ -1,6 +1,7 @@
 /**
  * The commands of the state machine. Applying them depends on no clock or configuration: the proposer enforces its own settings (minimum
- * TTL, limits, quota) and puts the resulting values into the command. Invariants (docs/internals/invariants.md): L6, L8, L13.
+ * TTL, limits, quota) and puts the resulting values into the command. Invariants (docs/internals/invariants.md): L6 (checkpoints never add
+ * lease time), L8 (outdated lease commands are ignored), L13 (expiry applies only in its term).
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 import type { MemberChange } from '../../storage/format/member-change.ts';

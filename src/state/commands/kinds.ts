@@ -1,6 +1,6 @@
 /**
  * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
- * format. Invariants (docs/internals/invariants.md): D4, D5.
+ * format. Invariants (docs/internals/invariants.md): D4 (all releases decode commands identically), D5 (formats are declared before use).
  *
  * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
  */

@@ -4,7 +4,8 @@
  *
  * The versions are already in memory (`Blocks` in `state/mvcc/memory/blocks.ts`), and are referred to by address. They arrive in runs:
  * batches of consecutive versions, each also sorted by key. Merging the runs gives the key order, and each new key gets the next slot
- * (index in `KeyTable`, `state/mvcc/memory/key-table.ts`). Invariants (docs/internals/invariants.md): K2, L9, S2.
+ * (index in `KeyTable`, `state/mvcc/memory/key-table.ts`). Invariants (docs/internals/invariants.md): K2 (one revision per modifying
+ * command), L9 (the last put determines the lease), S2 (corrupt data is never used).
  */
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';

@@ -1,6 +1,6 @@
 /**
  * Loads a range of version records independently of `StateLoader` (`state-loader.ts`), so that it can run on a worker thread. Like that
- * loader, it verifies each record's checksum, layout and order. Invariants (docs/internals/invariants.md): S2.
+ * loader, it verifies each record's checksum, layout and order. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';

@@ -1,6 +1,7 @@
 /**
  * Counts the keys in an interval at a past revision by adjusting the current count for later changes. This speeds up pagination, where
- * every page is read at the same revision and reports the number of remaining keys. Invariants (docs/internals/invariants.md): K6.
+ * every page is read at the same revision and reports the number of remaining keys.
+ * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions).
  */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { History } from './history.ts';

@@ -1,6 +1,7 @@
 /**
  * Invalidates a backend by deleting its meta record. It then fails verification at startup, and the member requests a snapshot. This is
- * used when the state has diverged although its records are intact. Invariants (docs/internals/invariants.md): D6.
+ * used when the state has diverged although its records are intact.
+ * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
  */
 
 import type { BackendBatch } from '../../storage/format/backend.ts';

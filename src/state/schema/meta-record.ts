@@ -1,7 +1,7 @@
 /**
  * The backend's meta record, which holds its format and the last applied entry. Format 3 is current. Format 2, from before release 0.1.0,
  * is only read. An unknown format is not corruption, and such a backend must be left unmodified.
- * Invariants (docs/internals/invariants.md): S7, D5.
+ * Invariants (docs/internals/invariants.md): S7 (data is kept until durably replaced), D5 (formats are declared before use).
  *
  *     format 3   00 | format u16 · index · term · revision · compacted · stamps · digest 4×u32 ·
  *                   | sweep revision · sweep sub u32 · swept 4×u32 · configuration

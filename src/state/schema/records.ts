@@ -1,7 +1,8 @@
 /**
  * The backend schema. The first byte of a key is its record family. Integers are big-endian, so keys sort numerically, and have 64 bits
  * unless noted. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
- * contain golden copies. Invariants (docs/internals/invariants.md): S2, D1, D3.
+ * contain golden copies. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D1 (replicas have identical state),
+ * D3 (replay is idempotent).
  *
  *     meta     00                     | see `meta-record.ts`
  *     leases   01 page u32            | slot bitmap u32 · (id · stamp · granted ms · remaining ms) per lease, in slot order

@@ -1,7 +1,8 @@
 /**
  * Verifies a complete backend or snapshot. It checks each record's checksum, order and layout, and finally that the records' hashes add up
  * to the digest (state hash) in the meta record. On corruption, callers discard the data and rebuild it from the log or from peers.
- * Invariants (docs/internals/invariants.md): D1, S2, S7.
+ * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), S2 (corrupt data is never used), S7 (data is kept until
+ * durably replaced).
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';

@@ -1,6 +1,6 @@
 /**
  * Parses, verifies and unpacks `RecordPack`s, which are contiguous runs of length-prefixed version records.
- * Invariants (docs/internals/invariants.md): S2.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
 import type { BufferView } from '../../base/binary/buffer-view.ts';

@@ -1,7 +1,8 @@
 /**
  * Caches the last read from the history. When many clients watch the same prefix, they share one scan and one event list, which the encoder
  * recognizes by identity. A hit requires the same range, filters and prev_kv option. Compaction invalidates the cache because it may hide
- * previous values. `WatchHub` (`hub.ts`) caches only batches of up to 1 MiB. Invariants (docs/internals/invariants.md): W7, W8, W9, W12.
+ * previous values. `WatchHub` (`hub.ts`) caches only batches of up to 1 MiB. Invariants (docs/internals/invariants.md): W7 (only matching
+ * events), W8 (exact previous values), W9 (no watches below the compacted revision), W12 (slow watchers use bounded memory).
  */
 import type { EventView } from '../mvcc/events.ts';
 import type { Watcher } from './watcher.ts';

@@ -1,6 +1,7 @@
 /**
  * Errors for a data directory that must not be used, for example because it is corrupt, belongs to another member, or may have lost
- * acknowledged data. Invariants (docs/internals/invariants.md): S2, S6, R13.
+ * acknowledged data. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S6 (wrong data directories are rejected),
+ * R13 (no participation after data loss).
  */
 
 /** Classifies the error for exit codes and tests, so that no caller has to parse the message. */

@@ -1,7 +1,7 @@
 /**
  * Rejects a generation (a WAL and its backend) that contains an unknown format. This runs before the backend and the WAL are opened,
  * because opening writes to both. Another release can read such data, so not a byte of it may change.
- * Invariants (docs/internals/invariants.md): D5, S7.
+ * Invariants (docs/internals/invariants.md): D5 (formats are declared before use), S7 (data is kept until durably replaced).
  */
 
 import { peekMeta } from '../backend/leveldb/peek-meta.ts';

@@ -1,5 +1,6 @@
 /**
- * Encodes the member list as the payload of a configuration entry. Invariants (docs/internals/invariants.md): R10, D1.
+ * Encodes the member list as the payload of a configuration entry.
+ * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration), D1 (replicas have identical state).
  *
  * Layout, little-endian: format u8 · voters (u16 count, u64 each) · learners (same) · members (u16 count; each has id u64, name, u8 count
  * of peer URLs, the URLs). A string is a u16 length and UTF-8. Lists are sorted by ID, so the encoding is canonical.

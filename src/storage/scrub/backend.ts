@@ -1,6 +1,6 @@
 /**
  * Verifies an open backend as a start would: LevelDB's files first, then every record against the stored hash of the whole state.
- * Invariants (docs/internals/invariants.md): S2, S11.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S11 (periodic checks find file damage).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DiskBackend } from '../backend/backend.ts';

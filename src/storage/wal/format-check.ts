@@ -1,4 +1,7 @@
-/** Reads the segment headers to reject a WAL in an unknown format before it is opened. Invariants (docs/internals/invariants.md): D5. */
+/**
+ * Reads the segment headers to reject a WAL in an unknown format before it is opened.
+ * Invariants (docs/internals/invariants.md): D5 (formats are declared before use).
+ */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from '../../base/binary/crc.ts';

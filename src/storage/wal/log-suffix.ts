@@ -1,6 +1,7 @@
 /**
  * The synced part of the log that the backend does not cover yet. A repair writes its new log from this, because Raft's log in memory may
- * already differ from what is on disk. The entries are shared with Raft. Invariants (docs/internals/invariants.md): R6, S10.
+ * already differ from what is on disk. The entries are shared with Raft.
+ * Invariants (docs/internals/invariants.md): R6 (persist before sending), S10 (safe disk repair from memory).
  */
 import { assert } from '../../base/assert.ts';
 import type { Entry, HardState, Index, WriteGroup } from '../format/entry.ts';

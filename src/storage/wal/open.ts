@@ -1,6 +1,7 @@
 /**
  * Opens a WAL's files: passes each segment to `WalRecovery`, and then applies the repairs that it plans.
- * Invariants (docs/internals/invariants.md): S4 (a page cache that a failed sync marked clean is never trusted), S6, R13.
+ * Invariants (docs/internals/invariants.md): S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories
+ * are rejected), R13 (no participation after data loss).
  */
 import { join } from 'node:path';
 import { allocStateMemory } from '../../base/bytes.ts';

@@ -42,7 +42,7 @@ export class JsonText {
 
   string(offset: number): string {
     const raw = this.raw(offset);
-    // Lone surrogates are invalid; Go replaces them.
+    // Replace unpaired surrogates with U+FFFD, as Go's encoding/json does.
     return raw.includes('\\') ? String(JSON.parse(`"${raw}"`)).replace(/\p{Surrogate}/gu, '\ufffd') : raw;
   }
 

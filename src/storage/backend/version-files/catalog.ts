@@ -1,7 +1,8 @@
 /**
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
  * each. The records sort after the versions that LevelDB holds itself, and never leave the member. A golden test freezes their layouts.
- * Each ends in a CRC-32, like those of `state/schema/records.ts`. Invariants (docs/internals/invariants.md): S2, D3.
+ * Each ends in a CRC-32, like those of `state/schema/records.ts`.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
  *
  *     swept   02 ff first · n u32        | (revision u64 · sub u32) for each; n counts the file's lists from 0
  *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · lists u32

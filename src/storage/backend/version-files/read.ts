@@ -1,6 +1,6 @@
 /**
  * Reads the live versions from version files. A file that is missing, short or unreadable counts as damage.
- * Invariants (docs/internals/invariants.md): S2.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  *
  * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
  * (`catalog.ts`). Versions are returned in packs: consecutive records in one buffer.
@@ -22,7 +22,7 @@ import { type CatalogEntry, CatalogReader, fileName, isCatalogRecord, POSITION_B
 import { type FileBytes, FileWindow, ShortFileError, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
-/** Some files of a backend, in the order of their keys. */
+/** Some of a backend's version files, in revision order. */
 export interface VersionFileSet {
   readonly directory: string;
   readonly files: readonly CatalogEntry[];

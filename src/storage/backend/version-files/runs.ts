@@ -4,7 +4,7 @@
  *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
  * The versions are encoded as in a `RecordPack`. No write touches a page of an earlier one, which a power cut could damage.
- * Invariants (docs/internals/invariants.md): S2.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
