@@ -81,7 +81,18 @@ async function runGoClient(
 }
 
 function toolWorkload(args: string, operations: number): Workload {
-  return { measure: (cluster) => runTool(cluster, args, operations) };
+  return { measure: (cluster) => retryOnEtcd(cluster, () => runTool(cluster, args, operations)) };
+}
+
+/** etcd sometimes rejects a token that it has just issued, which makes its `benchmark` tool panic. */
+async function retryOnEtcd(cluster: Cluster, measure: () => Promise<Sample>, attemptsLeft = 20): Promise<Sample> {
+  try {
+    return await measure();
+  } catch (error) {
+    if (cluster.target !== 'etcd' || attemptsLeft === 1 || !String(error).includes('invalid auth token')) throw error;
+    progress('etcd rejected a new token; repeating its round');
+    return retryOnEtcd(cluster, measure, attemptsLeft - 1);
+  }
 }
 
 async function runTool(cluster: Cluster, args: string, operations: number): Promise<Sample> {
