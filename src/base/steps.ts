@@ -7,8 +7,10 @@
 
 import { type GrowingList, PagedList, type Sequence } from './collections/paged-list.ts';
 
+/** Keys that a read visits in one step. */
 export const keysPerStep = 256;
 const comparesPerStep = 2_048;
+/** Keys or leases that a command changes in one step. */
 export const changesPerStep = 48;
 export const applyStepsPerTurnMax = 8;
 /** The first steps after startup are smaller, because V8 has not yet compiled their code. */
@@ -23,8 +25,8 @@ export function valueCost(bytes: number): number {
 }
 
 /**
- * A resumable computation. It yields true if the remaining steps still read the state, and false if they only process what is already
- * collected. `OpenRead` (`state/mvcc/open-read.ts`) uses the yielded value to tell when compacted versions may be removed.
+ * A resumable computation. It yields true if the remaining steps still read the key-value store, and false if they only process what is
+ * already collected. `OpenRead` (`state/mvcc/open-read.ts`) uses the yielded value to tell when compacted versions may be removed.
  */
 export type Steps<T> = Generator<boolean, T, void>;
 

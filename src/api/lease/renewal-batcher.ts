@@ -1,6 +1,7 @@
 /**
- * Lets the keep-alive streams of a method share one batch of queries per turn (an iteration of the Raft loop), and one microtask that
- * flushes their responses. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the renewal.
+ * Passes the renewals of many keep-alive streams to the node as one batch per iteration of the Raft loop, and flushes their responses in
+ * one microtask. Most streams renew one lease at a time, and a batch and a microtask for each would cost more than the renewal. The node
+ * treats a renewal as a lease *query*, because it normally needs no log entry.
  */
 import { append } from '../../base/collections/append.ts';
 import type { ClientLeaseQuery, LeaseQueryBatch } from '../../node/requests/lease-query.ts';

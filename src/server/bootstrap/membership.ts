@@ -78,9 +78,9 @@ export function restartingMember(config: MemberConfig, { identity, membership }:
 }
 
 /**
- * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 created such directories,
- * which never served requests, for single members with two spellings of their address. Also throws if the member needs a snapshot and there
- * is no other voter to send it.
+ * Throws if the member is not in its own member list, because it could neither lead nor follow. Release 0.1.0 left a data directory in that
+ * state if a single member's flags gave its peer URL in two different forms; that member never served requests. Also throws if the member
+ * needs a snapshot and there is no other voter to send it.
  */
 export function checkCanParticipate(
   root: string,
