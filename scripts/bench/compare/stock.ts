@@ -19,6 +19,8 @@ const leasectl = fileURLToPath(new URL('../../../dist/bin/leasectl.js', import.m
 const timeoutMs = 300_000;
 /** The sessions' TTL of 10 s, plus the time that etcd needs to revoke them at 1,000 per second. */
 const sessionExpiryMs = 15_000;
+/** A lock that the tool held when it panicked is released after its session's TTL of 60 s. */
+const abandonedLockMs = 62_000;
 
 const [user, password] = ['app', 'bench'];
 const enableAuth = [
@@ -85,12 +87,13 @@ function toolWorkload(args: string, operations: number): Workload {
 }
 
 /** etcd sometimes rejects a token that it has just issued, which makes its `benchmark` tool panic. */
-async function retryOnEtcd(cluster: Cluster, measure: () => Promise<Sample>, attemptsLeft = 20): Promise<Sample> {
+async function retryOnEtcd(cluster: Cluster, measure: () => Promise<Sample>, attemptsLeft = 10): Promise<Sample> {
   try {
     return await measure();
   } catch (error) {
     if (cluster.target !== 'etcd' || attemptsLeft === 1 || !String(error).includes('invalid auth token')) throw error;
-    progress('etcd rejected a new token; repeating its round');
+    progress('etcd rejected a new token; repeating its round in a minute');
+    await sleep(abandonedLockMs);
     return retryOnEtcd(cluster, measure, attemptsLeft - 1);
   }
 }
