@@ -26,6 +26,17 @@ function startLoop(inTurn = (_loop: TurnLoop): void => {}): { readonly loop: Tur
   return { loop, turns };
 }
 
+test('a periodic task runs at its period until the loop stops', async () => {
+  const { loop } = startLoop();
+  const task = vi.fn();
+  loop.every(5 * tickMs, task);
+  await vi.advanceTimersByTimeAsync(12 * tickMs);
+  expect(task).toHaveBeenCalledTimes(2);
+  loop.stop();
+  await vi.advanceTimersByTimeAsync(12 * tickMs);
+  expect(task).toHaveBeenCalledTimes(2);
+});
+
 test('the earliest requested wake-up causes one turn before the next tick', async () => {
   const { loop, turns } = startLoop();
   loop.wakeIn(12);

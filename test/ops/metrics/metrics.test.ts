@@ -226,10 +226,17 @@ test.for(['process_open_fds', 'os_fd_used'])('%s counts the open files', async (
   expect(text.split('\n').at(-1)).toBe(`${name} ${listed}`);
 });
 
+test('the event loop lag excludes the sampling interval of 50 ms', async () => {
+  const metrics = new Metrics({ processMetrics: true });
+  const minLag = async () => Number(/^nodejs_eventloop_lag_min_seconds (\S+)/m.exec((await metrics.page()).text)?.[1]);
+  await expect.poll(minLag, { interval: 200, timeout: 10_000 }).toBeLessThan(0.025);
+});
+
 test('the first of two concurrent scrapes reports an event loop stall', async () => {
   const metrics = new Metrics({ processMetrics: true });
-  for (let ticks = 0; ticks < 3; ticks++) await pause(15);
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+  // The lag is sampled every 50 ms. It needs an earlier sample, and can miss that much of a stall.
+  for (let samples = 0; samples < 3; samples++) await pause(55);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 350);
   await pause(15);
   let nowMs = 0;
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => (nowMs += 10));
