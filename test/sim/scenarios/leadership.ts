@@ -224,20 +224,22 @@ export function transferWhilePartitioned(seed: number): void {
 
 /**
  * A follower forwards a renewal for a missing lease, restarts, and forwards one for a live lease with the same sequence number. The
- * leader's disk is stalled, so both responses are sent together. Each must be matched to the request from its own boot.
+ * response to the first arrives while the second is pending, and must not complete it.
  */
 export function requestsFromTwoBoots(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
   grant(sim, leader, 7n, 60_000);
   const follower = sim.members.find((member) => member !== leader) as SimMember;
-  leader.diskStalledUntilMs = sim.nowMs + 700;
-  // The followers commit this entry, so that responses wait until the leader has applied it.
-  sim.clients.call(0, leader, put('unapplied'), 5_000);
-  sim.run(50);
+  // The leader receives the first renewal, but cannot confirm its leadership and respond until after the restart.
+  const followers = sim.members.filter((member) => member !== leader);
+  for (const { index } of followers) sim.network.clog(leader.index, index);
   sim.clients.call(0, follower, renewal(8n), 5_000);
-  sim.run(100 + (seed % 10) * 10);
+  sim.run(50 + (seed % 10) * 10);
   follower.crash();
   follower.start();
+  sim.timeline.after(50, () => {
+    for (const { index } of followers) sim.network.unclog(leader.index, index);
+  });
   const record = callAndWait(sim, follower, renewal(7n));
   if (!isAlive(record)) throw new Violation('L2-mirror', 'a live lease was reported as not found');
 }
