@@ -8,15 +8,15 @@ import { code, codeBlock, prose, type Sections, table } from './markdown.ts';
 export function serverSections(): Sections {
   return {
     flags: table(['Flag and variable', 'Default', 'Description'], flagsWith('used').map(flagRow)),
-    'ignored flags': tableByReason(flagsWith('silent', 'warned')),
+    'ignored flags': tableByReason(flagsWith('ignored')),
     'rejected flags': tableByReason(flagsWith('rejected')),
     restore: help('dist/bin/leasehold.js', 'restore'),
     launcher: help('dist/bin/cluster.js'),
   };
 }
 
-function flagsWith(...levels: readonly MemberFlag['support'][]): readonly MemberFlag[] {
-  return memberFlags.filter(({ support }) => levels.includes(support));
+function flagsWith(level: MemberFlag['support']): readonly MemberFlag[] {
+  return memberFlags.filter(({ support }) => support === level);
 }
 
 function flagRow({ name, alias, defaultValue, text, isExtension }: MemberFlag): readonly string[] {

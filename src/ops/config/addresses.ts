@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import { ConfigError } from './error.ts';
-import { readClientTls, readPeerTls, tlsWarnings } from './tls.ts';
+import { clientSide, peerSide, readTls, tlsWarnings } from './tls.ts';
 import {
   isLocal,
   isWildcard,
@@ -27,12 +27,8 @@ export interface Addresses {
   readonly peerTls: TlsSettings | undefined;
 }
 
-/** `allowInsecurePeers` suppresses the warning about unauthenticated peer ports on non-loopback addresses. */
-export function readAddresses(
-  values: FlagValues,
-  allowInsecurePeers: boolean,
-  dataDir: string,
-): Addresses & { readonly warnings: readonly string[] } {
+export function readAddresses(values: FlagValues, dataDir: string, warnings: string[]): Addresses {
+  const allowInsecurePeers = values.boolean('insecure-peer-transport');
   const listenPeerUrls = requiredUrls(values, 'listen-peer-urls');
   const listenClientUrls = requiredUrls(values, 'listen-client-urls');
   const listenClientHttpUrls = parseListenUrls('listen-client-http-urls', values.text('listen-client-http-urls'));
@@ -44,18 +40,15 @@ export function readAddresses(
     ['listen-metrics-urls', listenMetricsUrls],
   ]);
   const advertised = advertisedClientUrls(values, listenClientUrls);
-  const peerTls = readPeerTls(values, listenPeerUrls, dataDir);
-  const isInsecurePeer = (url: ListenUrl): boolean =>
-    !isLocal(url) && !(url.secure && peerTls?.requiresClientCert === true);
+  const peerTls = readTls(values, peerSide, listenPeerUrls, dataDir);
   checkMetricsTls(values, listenMetricsUrls);
-  const clientTls = readClientTls(
-    values,
-    [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls],
-    dataDir,
-  );
-  const isInsecureClient = (url: ListenUrl): boolean =>
-    !isLocal(url) && !(url.secure && clientTls?.requiresClientCert === true);
-  const advertiseWarning = advertised.map(unreachableReason).find((reason) => reason !== undefined);
+  const clientUrls = [...listenClientUrls, ...listenClientHttpUrls];
+  const clientTls = readTls(values, clientSide, [...clientUrls, ...listenMetricsUrls], dataDir);
+  if (!allowInsecurePeers) warnings.push(...insecureUrls(listenPeerUrls, peerTls).map(insecurePeerWarning));
+  warnings.push(...insecureUrls(clientUrls, clientTls).map(insecureClientWarning));
+  warnings.push(...tlsWarnings(clientTls, clientUrls), ...tlsWarnings(peerTls, listenPeerUrls));
+  const unreachable = advertised.map(unreachableReason).find((reason) => reason !== undefined);
+  if (unreachable !== undefined) warnings.push(`${values.sourceOf('advertise-client-urls')}: ${unreachable}`);
   return {
     listenPeerUrls,
     listenClientUrls,
@@ -64,13 +57,6 @@ export function readAddresses(
     advertiseClientUrls: advertised.map(({ text }) => text),
     clientTls,
     peerTls,
-    warnings: [
-      ...(allowInsecurePeers ? [] : listenPeerUrls.filter(isInsecurePeer).map(insecurePeerWarning)),
-      ...[...listenClientUrls, ...listenClientHttpUrls].filter(isInsecureClient).map(insecureClientWarning),
-      ...tlsWarnings(clientTls, [...listenClientUrls, ...listenClientHttpUrls]),
-      ...tlsWarnings(peerTls, listenPeerUrls),
-      ...(advertiseWarning === undefined ? [] : [`${values.sourceOf('advertise-client-urls')}: ${advertiseWarning}`]),
-    ],
   };
 }
 
@@ -80,6 +66,11 @@ function checkMetricsTls(values: FlagValues, urls: readonly ListenUrl[]): void {
   if (secure === undefined || values.text('cert-file') !== '' || values.text('auto-tls') === 'true') return;
   const message = 'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url';
   throw new ConfigError('listen-metrics-urls', `${message} ${secure.text}`);
+}
+
+/** The URLs at which other hosts can connect without a certificate. */
+function insecureUrls(urls: readonly ListenUrl[], tls: TlsSettings | undefined): readonly ListenUrl[] {
+  return urls.filter((url) => !isLocal(url) && !(url.secure && tls?.requiresClientCert === true));
 }
 
 function insecurePeerWarning({ text, secure }: ListenUrl): string {
@@ -106,6 +97,7 @@ function checkCollisions(lists: readonly (readonly [string, readonly ListenUrl[]
   const seen: { readonly url: ListenUrl; readonly flag: string }[] = [];
   for (const [flag, urls] of lists) {
     for (const url of urls) {
+      // One flag may list an address with both http and https.
       const isBothSchemes = (one: (typeof seen)[number]): boolean => one.flag === flag && sameAddress(one.url, url);
       const other = seen.find((one) => collide(one.url, url) && !isBothSchemes(one));
       if (other !== undefined)

@@ -6,6 +6,7 @@
 import { isIP } from 'node:net';
 import { ConfigError } from './error.ts';
 import { type ListenUrl, parseUrls, sameUrl, sameUrls, unreachableReason } from './urls.ts';
+import { type FlagValues, splitList } from './values.ts';
 
 /** An entry of --initial-cluster. */
 export interface InitialMember {
@@ -14,18 +15,18 @@ export interface InitialMember {
   readonly peerUrls: readonly string[];
 }
 
-/** Settings that apply only when the data directory is empty. */
+/** The `initial…` settings apply only at bootstrap, when the data directory is empty. */
 export interface BootstrapConfig {
   /** Sorted by name; empty if the list cannot be read, or comes from discovery. */
-  readonly members: readonly InitialMember[];
+  readonly initialCluster: readonly InitialMember[];
   /** This member's peer URLs, without those that other members could not reach. */
-  readonly advertised: readonly string[];
+  readonly advertisePeerUrls: readonly string[];
   /** Why bootstrap must fail, in one line that names the flag and the fix. */
-  readonly errorMessage: string | undefined;
+  readonly initialError: string | undefined;
   /** Set if this member's listed and advertised URLs differ as text. Bootstrap fails unless they resolve to the same addresses. */
-  readonly urlMismatch: UrlMismatch | undefined;
+  readonly initialUrlMismatch?: UrlMismatch | undefined;
   /** Logged at bootstrap. */
-  readonly warnings: readonly string[];
+  readonly initialWarnings: readonly string[];
 }
 
 export interface UrlMismatch {
@@ -34,76 +35,58 @@ export interface UrlMismatch {
   readonly errorMessage: string;
 }
 
-/** Access to unparsed flag values. */
-export interface FlagSource {
-  /** The flag's text, or its default. */
-  text(flag: string): string;
-  /** The flag's name for messages, including the environment variable if the value came from one. */
-  sourceOf(flag: string): string;
-}
-
 const flag = 'initial-cluster';
 const advertiseFlag = 'initial-advertise-peer-urls';
 
 /** `listenUrls` are this member's peer listen URLs. With `usesDiscovery`, the members come from discovery. */
 export function readBootstrapConfig(
-  flags: FlagSource,
+  values: FlagValues,
   name: string,
   listenUrls: readonly ListenUrl[],
-  dial: ReadonlyMap<string, string>,
+  peerDial: ReadonlyMap<string, string>,
   usesDiscovery: boolean,
 ): BootstrapConfig {
   let members: readonly InitialMember[] = [];
-  let advertised: readonly string[] = [];
-  const withFlagName = (errorMessage: string): string => `${flags.sourceOf(flag)}: ${errorMessage}`;
+  let advertisePeerUrls: readonly string[] = [];
   try {
-    const list = flags.text(flag);
-    if (list !== '') members = parseInitialCluster(list, flags.text('initial-cluster-state') === 'existing');
-    const own = parseUrls(advertiseFlag, flags.text(advertiseFlag));
-    const urls = own.length > 0 ? own : listenUrls.slice(0, 1);
-    const texts = urls.map(({ text }) => text);
-    advertised = urls.filter((url) => unreachableReason(url) === undefined).map(({ text }) => text);
-    if (list === '' && !usesDiscovery) members = [{ name, peerUrls: texts }];
-    const warnings = checkReachable(
-      urls,
-      members.length > 1 || usesDiscovery,
-      own.length > 0 ? advertiseFlag : 'listen-peer-urls',
-    );
-    for (const one of ['name', 'data-dir', 'initial-cluster-token']) checkStrayCharacters(one, flags.text(one));
-    if (usesDiscovery) return { members, advertised, errorMessage: undefined, urlMismatch: undefined, warnings };
-    const mismatch = checkInitialCluster(members, name, texts);
-    checkPeerDial(dial, members);
-    const evenSizeWarnings =
-      members.length % 2 === 0
-        ? [withFlagName(`${members.length} members tolerate no more failures than one fewer; use an odd number`)]
-        : [];
-    const urlMismatch =
-      mismatch === undefined ? undefined : { ...mismatch, errorMessage: withFlagName(mismatch.errorMessage) };
-    return { members, advertised, errorMessage: undefined, urlMismatch, warnings: [...warnings, ...evenSizeWarnings] };
+    const list = values.text(flag);
+    if (list !== '') members = parseInitialCluster(list, values.text('initial-cluster-state') === 'existing');
+    const explicitUrls = parseUrls(advertiseFlag, values.text(advertiseFlag));
+    const urls = explicitUrls.length > 0 ? explicitUrls : listenUrls.slice(0, 1);
+    const self = { name, peerUrls: urls.map(({ text }) => text) };
+    advertisePeerUrls = urls.filter((url) => unreachableReason(url) === undefined).map(({ text }) => text);
+    if (list === '' && !usesDiscovery) members = [self];
+    const sourceFlag = explicitUrls.length > 0 ? advertiseFlag : 'listen-peer-urls';
+    const initialWarnings = checkReachable(urls, members.length > 1 || usesDiscovery, sourceFlag);
+    for (const one of ['name', 'data-dir', 'initial-cluster-token']) checkStrayCharacters(values, one);
+    const config = { initialCluster: members, advertisePeerUrls, initialError: undefined, initialWarnings };
+    if (usesDiscovery) return config;
+    const source = values.sourceOf(flag);
+    const initialUrlMismatch = checkListed(self, members, source);
+    checkPeerDial(peerDial, members);
+    const evenSizeWarning = `${members.length} members tolerate no more failures than one fewer; use an odd number`;
+    if (members.length % 2 === 0) initialWarnings.push(`${source}: ${evenSizeWarning}`);
+    return { ...config, initialUrlMismatch };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const errorMessage = `${flags.sourceOf(error.flag)}: ${error.message}`;
-    return { members, advertised, errorMessage, urlMismatch: undefined, warnings: [] };
+    const initialError = `${values.sourceOf(error.flag)}: ${error.message}`;
+    return { initialCluster: members, advertisePeerUrls, initialError, initialWarnings: [] };
   }
 }
 
 /** Rejects stray quotes, whitespace and control characters, which often come from environment files and manifests. */
-function checkStrayCharacters(flagName: string, text: string): void {
-  const found = /^["']|["']$/.test(text)
-    ? 'a leading or trailing quote'
-    : text !== text.trim()
-      ? 'leading or trailing whitespace'
-      : /\p{Cc}/u.test(text)
-        ? 'a control character'
-        : undefined;
-  if (found !== undefined) throw new ConfigError(flagName, `${JSON.stringify(text)} has ${found}; remove it`);
+function checkStrayCharacters(values: FlagValues, flagName: string): void {
+  const text = values.text(flagName);
+  if (/^["']|["']$/.test(text)) throw values.invalid(flagName, 'has a leading or trailing quote; remove it');
+  if (text !== text.trim()) throw values.invalid(flagName, 'has leading or trailing whitespace; remove it');
+  if (/\p{Cc}/u.test(text)) throw values.invalid(flagName, 'has a control character; remove it');
 }
 
 /** A single member may advertise an unreachable address. It only gets a warning to change it before the cluster grows. */
-function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFlag: string): readonly string[] {
+function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFlag: string): string[] {
   const reason = urls.map(unreachableReason).find((each) => each !== undefined);
   if (reason === undefined) return [];
-  if (hasPeers) throw new ConfigError(sourceFlag === advertiseFlag ? sourceFlag : advertiseFlag, reason);
+  if (hasPeers) throw new ConfigError(advertiseFlag, reason);
   return [`--${sourceFlag}: ${reason} in --${advertiseFlag} before other members join`];
 }
 
@@ -114,9 +97,7 @@ function checkReachable(urls: readonly ListenUrl[], hasPeers: boolean, sourceFla
 export function parseInitialCluster(text: string, isJoining = false): readonly InitialMember[] {
   const members = new Map<string, string[]>();
   const seen: { readonly name: string; readonly url: ListenUrl }[] = [];
-  for (const part of text.split(',').map((one) => one.trim())) {
-    // From a trailing comma.
-    if (part === '') continue;
+  for (const part of splitList(text)) {
     const { name, url } = parseMember(part, isJoining);
     const duplicate = seen.find((other) => sameUrl(other.url.text, url.text));
     if (duplicate?.name === name) continue;
@@ -125,11 +106,8 @@ export function parseInitialCluster(text: string, isJoining = false): readonly I
     seen.push({ name, url });
     members.set(name, [...(members.get(name) ?? []), url.text]);
   }
-  const urlError =
-    members.size === 1
-      ? undefined
-      : seen.map(({ url }) => unreachableReason(url)).find((reason) => reason !== undefined);
-  if (urlError !== undefined) throw new ConfigError(flag, urlError);
+  const urlError = seen.map(({ url }) => unreachableReason(url)).find((reason) => reason !== undefined);
+  if (urlError !== undefined && members.size > 1) throw new ConfigError(flag, urlError);
   return [...members].map(([name, peerUrls]) => ({ name, peerUrls })).sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -140,11 +118,11 @@ function parseMember(part: string, isJoining: boolean): { readonly name: string;
   return { name: part.slice(0, equals).trim(), url };
 }
 
-/** Throws if the list is certainly wrong. Returns a mismatch if only DNS resolution can decide. */
-function checkInitialCluster(
+/** Throws unless `members` has this member at its advertised URLs. Returns a mismatch if only DNS resolution can decide. */
+function checkListed(
+  { name, peerUrls: advertised }: InitialMember,
   members: readonly InitialMember[],
-  name: string,
-  advertised: readonly string[],
+  flagSource: string,
 ): UrlMismatch | undefined {
   const self = members.find((member) => member.name === name);
   if (self === undefined) {
@@ -155,7 +133,7 @@ function checkInitialCluster(
   const message = `says ${name} is at ${self.peerUrls.join(',')}, but this member advertises ${advertised.join(',')}`;
   const errorMessage = `${message}; make it and --${advertiseFlag} (or --listen-peer-urls) agree`;
   if (![...self.peerUrls, ...advertised].some(hasHostName)) throw new ConfigError(flag, errorMessage);
-  return { listed: self.peerUrls, advertised, errorMessage };
+  return { listed: self.peerUrls, advertised, errorMessage: `${flagSource}: ${errorMessage}` };
 }
 
 function hasHostName(url: string): boolean {

@@ -2,38 +2,37 @@
  * Builds a member's configuration from the command line, the environment and the configuration file (`FlagValues` defines their
  * precedence). Each error is reported in one line that names the flag and the fix, before anything is created.
  */
-import { type FlagSpec, type ParsedArgv, parseArgv, parseBool } from '../../base/argv.ts';
+import { type ArgvError, type FlagSpec, type ParsedArgv, parseArgv, parseBool } from '../../base/argv.ts';
 import { streamsPerConnectionMax } from '../../base/limits.ts';
 import type { LogFormat, LogLevel } from '../log/logger.ts';
 import { etcdVersion, leaseholdVersion } from '../version.ts';
 import { type Addresses, readAddresses } from './addresses.ts';
 import { type JwtSettings, parseAuthToken } from './auth-token.ts';
-import { type InitialMember, parsePeerDial, readBootstrapConfig, type UrlMismatch } from './cluster.ts';
-import { type AutoCompactionFlags, readAutoCompaction } from './compaction.ts';
+import { type BootstrapConfig, parsePeerDial, readBootstrapConfig } from './cluster.ts';
 import { type Discovery, readDiscovery } from './discovery.ts';
-import { readRequestTimeout, readScrubInterval, readSlowThresholds, readWatchProgressInterval } from './durations.ts';
 import { ConfigError } from './error.ts';
 import { readConfigFile } from './file.ts';
 import { type MemberFlag, namesAndAliases } from './flags/definition.ts';
 import { gateWarnings } from './flags/feature-gates.ts';
 import { memberFlags, memberHelp } from './flags/flags.ts';
-import { IntegerFlags } from './integers.ts';
-import { FlagValues } from './values.ts';
+import {
+  type AutoCompactionRule,
+  readAutoCompaction,
+  readDuration,
+  readQuota,
+  readRaftTimings,
+  readRequestBytesMax,
+  readScrubInterval,
+  readTxnOpsMax,
+  readWatchProgressInterval,
+} from './numbers.ts';
+import { type Environment, FlagValues, splitList } from './values.ts';
 
-export interface MemberConfig extends Addresses {
+export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly name: string;
   readonly dataDir: string;
   /** `dataDir` before quotes or whitespace were stripped, if it had any. Earlier releases created directories with such names. */
   readonly rawDataDir: string | undefined;
-  /** This member's peer URLs, without those that other members could not reach. */
-  readonly advertisePeerUrls: readonly string[];
-  /** Sorted by name; empty if the list is invalid. Like all `initial…` settings, it applies only at bootstrap. */
-  readonly initialCluster: readonly InitialMember[];
-  /** If set, bootstrap fails with this message. */
-  readonly initialError: string | undefined;
-  /** Listed and advertised peer URLs that must be compared through DNS. */
-  readonly initialUrlMismatch: UrlMismatch | undefined;
-  readonly initialWarnings: readonly string[];
   /** Which of --initial-cluster and --initial-cluster-token were set, with the source of each. */
   readonly initialFlagSources: ReadonlyMap<string, string>;
   readonly initialClusterState: 'new' | 'existing';
@@ -49,9 +48,9 @@ export interface MemberConfig extends Addresses {
   readonly electionMs: number;
   readonly quotaBytes: number;
   /** Undefined if auto-compaction is disabled. */
-  readonly autoCompaction: AutoCompactionFlags | undefined;
+  readonly autoCompaction: AutoCompactionRule | undefined;
   readonly learnersMax: number;
-  /** How long a peer must be connected to count toward the quorum when a healthy member is removed. */
+  /** A working member is removed only if a quorum of the others has been connected for this long (--strict-reconfig-check). */
   readonly steadyMs: number;
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
@@ -85,9 +84,10 @@ export interface MemberConfig extends Addresses {
   readonly warnings: readonly string[];
 }
 
-/** For `error`, the caller prints `line` to stderr and exits with `exitCode`. */
-export type ConfigResult =
-  | { readonly type: 'run'; readonly config: MemberConfig }
+export type ConfigResult = { readonly type: 'run'; readonly config: MemberConfig } | EarlyExit;
+
+/** The program prints `text` and exits, or prints `line` to stderr and exits with `exitCode`. */
+export type EarlyExit =
   | { readonly type: 'print'; readonly text: string }
   | { readonly type: 'error'; readonly line: string; readonly exitCode: number };
 
@@ -110,13 +110,9 @@ export const memberFlagSpecs: readonly FlagSpec[] = [
 ];
 
 /** Never throws for user input. */
-export function readConfig(argv: readonly string[], env: Readonly<Record<string, string | undefined>>): ConfigResult {
+export function readConfig(argv: readonly string[], env: Environment): ConfigResult {
   const parsed = parseArgv(argv, memberFlagSpecs);
-  if (parsed.type === 'unknownFlag') {
-    const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
-    return errorResult(2, `unknown flag --${parsed.flag}${hint}; leasehold --help lists all`);
-  }
-  if (parsed.type === 'missingValue') return errorResult(2, `--${parsed.flag} needs a value, as in --${parsed.flag}=…`);
+  if (parsed.type !== 'parsed') return errorResult(2, describeArgvError(parsed, 'leasehold'));
   if (isOn(parsed, 'help')) return { type: 'print', text: memberHelp() };
   if (isOn(parsed, 'version')) return { type: 'print', text: versionText };
   const [extra] = parsed.args;
@@ -132,7 +128,13 @@ export function readConfig(argv: readonly string[], env: Readonly<Record<string,
   }
 }
 
-function isOn({ flags }: ParsedArgv, name: string): boolean {
+export function describeArgvError(error: ArgvError, command: string): string {
+  if (error.type === 'missingValue') return `--${error.flag} needs a value, as in --${error.flag}=…`;
+  const hint = error.nearest === undefined ? '' : ` (did you mean --${error.nearest}?)`;
+  return `unknown flag --${error.flag}${hint}; ${command} --help lists all`;
+}
+
+export function isOn({ flags }: ParsedArgv, name: string): boolean {
   return parseBool(flags.get(name) ?? '') === true;
 }
 
@@ -153,30 +155,19 @@ function describeStrayArgument(word: string, argv: readonly string[]): string {
 
 function buildConfig(values: FlagValues): MemberConfig {
   const warnings = [...values.ignoredInputWarnings(), ...memberFlags.flatMap((flag) => checkUnusedFlag(values, flag))];
-  warnings.push(...gateWarnings(values.sourceOf('feature-gates'), values.text('feature-gates')));
+  warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
   const name = readName(values);
   const dataDir = values.text('data-dir') === '' ? `${name}.leasehold` : values.text('data-dir');
-  const { warnings: addressWarnings, ...addresses } = readAddresses(
-    values,
-    readBoolean(values, 'insecure-peer-transport'),
-    dataDir,
-  );
-  warnings.push(...addressWarnings);
-  const numbers = new IntegerFlags(values, warnings);
-  const { heartbeatMs, electionMs } = numbers.raftTimings();
+  const addresses = readAddresses(values, dataDir, warnings);
+  const { heartbeatMs, electionMs } = readRaftTimings(values, warnings);
   const peerDial = parsePeerDial(values.text('peer-dial'));
   const discovery = readDiscovery(values);
-  const bootstrap = readBootstrapConfig(values, name, addresses.listenPeerUrls, peerDial, discovery !== undefined);
   return {
     name,
     dataDir,
     rawDataDir: values.rawValue('data-dir'),
     ...addresses,
-    advertisePeerUrls: bootstrap.advertised,
-    initialCluster: bootstrap.members,
-    initialError: bootstrap.errorMessage,
-    initialUrlMismatch: bootstrap.urlMismatch,
-    initialWarnings: bootstrap.warnings,
+    ...readBootstrapConfig(values, name, addresses.listenPeerUrls, peerDial, discovery !== undefined),
     initialFlagSources: new Map(
       ['initial-cluster', 'initial-cluster-token']
         .filter((flag) => values.explicit(flag) !== undefined)
@@ -184,34 +175,36 @@ function buildConfig(values: FlagValues): MemberConfig {
     ),
     discovery,
     peerDial,
-    initialClusterState: readChoice(values, 'initial-cluster-state', ['new', 'existing']),
+    initialClusterState: values.choice('initial-cluster-state', ['new', 'existing']),
     initialClusterToken: values.text('initial-cluster-token'),
-    forceNewCluster: readBoolean(values, 'force-new-cluster'),
-    bumpRevisionOnStart: readBoolean(values, 'bump-revision-on-start'),
+    forceNewCluster: values.boolean('force-new-cluster'),
+    bumpRevisionOnStart: values.boolean('bump-revision-on-start'),
     heartbeatMs,
     electionMs,
-    quotaBytes: numbers.quota(),
-    autoCompaction: readAutoCompaction((flag) => values.text(flag)),
+    quotaBytes: readQuota(values),
+    autoCompaction: readAutoCompaction(values),
     // As in etcd, a peer counts as healthy after five seconds of being connected.
-    steadyMs: readBoolean(values, 'strict-reconfig-check') ? 5_000 : 0,
-    learnersMax: numbers.inRange('max-learners', 1, 1_000),
-    txnOpsMax: numbers.atMost('max-txn-ops', 100_000),
-    requestBytesMax: numbers.requestBytes(),
-    streamsMax: numbers.inRange('max-concurrent-streams', 0, 2 ** 32 - 1) || streamsPerConnectionMax,
-    requestTimeoutMs: readRequestTimeout((flag) => values.text(flag), electionMs),
-    watchProgressMs: readWatchProgressInterval((flag) => values.text(flag)),
-    scrubIntervalMs: readScrubInterval((flag) => values.text(flag)),
-    ...readSlowThresholds((flag) => values.text(flag)),
-    jsonGateway: readBoolean(values, 'enable-grpc-gateway'),
-    console: readBoolean(values, 'enable-console'),
+    steadyMs: values.boolean('strict-reconfig-check') ? 5_000 : 0,
+    learnersMax: values.integer('max-learners', 1, 1_000),
+    txnOpsMax: readTxnOpsMax(values, warnings),
+    requestBytesMax: readRequestBytesMax(values, warnings),
+    streamsMax: values.integer('max-concurrent-streams', 0, 2 ** 32 - 1) || streamsPerConnectionMax,
+    // The default is etcd's: five seconds for the disk, plus two election timeouts.
+    requestTimeoutMs: readDuration(values, 'request-timeout', 600_000) ?? 5_000 + 2 * electionMs,
+    watchProgressMs: readWatchProgressInterval(values),
+    scrubIntervalMs: readScrubInterval(values),
+    slowTurnMs: readDuration(values, 'warning-apply-duration') ?? 100,
+    slowRequestMs: readDuration(values, 'warning-unary-request-duration') ?? 300,
+    jsonGateway: values.boolean('enable-grpc-gateway'),
+    console: values.boolean('enable-console'),
     hostsAllowed: readAllowList(values, 'host-whitelist'),
     originsAllowed: readAllowList(values, 'cors'),
     jwt: parseAuthToken(values.text('auth-token'), warnings),
-    tokenTtlMs: 1_000 * numbers.inRange('auth-token-ttl', 1, 2 ** 32 - 1),
-    bcryptCost: numbers.inRange('bcrypt-cost', 4, 31),
-    certificatesNameUsers: readBoolean(values, 'client-cert-auth'),
+    tokenTtlMs: 1_000 * values.integer('auth-token-ttl', 1, 2 ** 32 - 1),
+    bcryptCost: values.integer('bcrypt-cost', 4, 31),
+    certificatesNameUsers: values.boolean('client-cert-auth'),
     logLevel: readLogLevel(values),
-    logFormat: readChoice(values, 'log-format', ['json', 'console']),
+    logFormat: values.choice('log-format', ['json', 'console']),
     logOutputs: splitList(values.text('log-outputs')),
     warnings,
   };
@@ -220,24 +213,19 @@ function buildConfig(values: FlagValues): MemberConfig {
 /** Warns about a flag that has no effect, and throws for one that must not be ignored. */
 function checkUnusedFlag(values: FlagValues, flag: MemberFlag): readonly string[] {
   if (flag.support === 'used' || values.explicit(flag.name) === undefined) return [];
-  const given = flag.kind === 'switch' ? String(readBoolean(values, flag.name)) : values.text(flag.name);
+  const given = flag.kind === 'switch' ? String(values.boolean(flag.name)) : values.text(flag.name);
   if (flag.harmless.includes(given)) return [];
   if (flag.support === 'rejected') throw new ConfigError(flag.name, `${flag.text}; remove the flag`);
   return [`${values.sourceOf(flag.name)} has no effect: ${flag.text}`];
 }
 
 function readLogLevel(values: FlagValues): LogLevel {
-  const debug = readBoolean(values, 'debug') && values.explicit('log-level') === undefined;
+  const debug = values.boolean('debug') && values.explicit('log-level') === undefined;
   if (debug) return 'debug';
   const text = values.text('log-level').toLowerCase();
   // Synonyms from Go's loggers.
   const level = text === 'warning' ? 'warn' : text === 'dpanic' ? 'panic' : text;
-  return logLevels.find((one) => one === level) ?? readChoice(values, 'log-level', logLevels);
-}
-
-function splitList(text: string): readonly string[] {
-  const parts = text.split(',').map((part) => part.trim());
-  return parts.filter((part) => part !== '');
+  return logLevels.find((one) => one === level) ?? values.choice('log-level', logLevels);
 }
 
 /** Undefined, which allows all, for a list that is empty or contains *. */
@@ -254,18 +242,5 @@ function readName(values: FlagValues): string {
   // A name must fit into n1=…,n2=…; without --data-dir it is also part of a path.
   const isPath = values.text('data-dir') === '' && /[/\\]|^\.{1,2}$/.test(name);
   if (name.trim() !== '' && !/[,=\p{Cc}]/u.test(name) && !isPath) return name;
-  throw new ConfigError('name', `${JSON.stringify(name)} is not a valid member name; use letters, digits, - and _`);
-}
-
-function readChoice<T extends string>(values: FlagValues, flag: string, options: readonly T[]): T {
-  const text = values.text(flag);
-  const found = options.find((option) => option === text);
-  if (found !== undefined) return found;
-  throw new ConfigError(flag, `${JSON.stringify(text)} is not one of ${options.join(', ')}`);
-}
-
-function readBoolean(values: FlagValues, flag: string): boolean {
-  const value = parseBool(values.text(flag));
-  if (value !== undefined) return value;
-  throw new ConfigError(flag, `${JSON.stringify(values.text(flag))} is neither true nor false`);
+  throw values.invalid('name', 'is not a valid member name; use letters, digits, - and _');
 }

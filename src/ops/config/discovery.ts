@@ -26,10 +26,8 @@ export interface DiscoveryDomain {
 export function readDiscovery(values: FlagValues): Discovery | undefined {
   const [endpoints, token] = [values.text('discovery-endpoints'), values.text('discovery-token')];
   const domain = values.text('discovery-srv').replace(/\.$/, '');
-  const methods = ['initial-cluster', 'discovery-endpoints', 'discovery-srv'].filter(
-    (flag) => values.text(flag) !== '',
-  );
-  const [first, second] = methods;
+  const methods = ['initial-cluster', 'discovery-endpoints', 'discovery-srv'];
+  const [first, second] = methods.filter((flag) => values.text(flag) !== '');
   if (first !== undefined && second !== undefined)
     throw new ConfigError(second, `cannot be combined with --${first}; both define the initial members`);
   if (endpoints === '' && token !== '')
@@ -44,7 +42,7 @@ export function readDiscovery(values: FlagValues): Discovery | undefined {
     type: 'service',
     endpoints: endpoints.split(',').map((one) => parseEndpoint(one.trim())),
     token,
-    requestTimeoutMs: parseRequestTimeout(values.text('discovery-request-timeout')),
+    requestTimeoutMs: readRequestTimeout(values),
   };
 }
 
@@ -56,11 +54,8 @@ function parseEndpoint(text: string): string {
   return text.replace(/\/$/, '');
 }
 
-function parseRequestTimeout(text: string): number {
-  const ms = parseDurationMs(text);
+function readRequestTimeout(values: FlagValues): number {
+  const ms = parseDurationMs(values.text('discovery-request-timeout'));
   if (ms !== undefined && ms >= 1) return Math.ceil(ms);
-  throw new ConfigError(
-    'discovery-request-timeout',
-    `${JSON.stringify(text)} is not a duration of at least 1ms; write it as 7s or 500ms`,
-  );
+  throw values.invalid('discovery-request-timeout', 'is not a duration of at least 1ms; write it as 7s or 500ms');
 }

@@ -3,34 +3,25 @@
  * command-line value.
  */
 import { readFileSync } from 'node:fs';
-import {
-  type Document,
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  LineCounter,
-  type Node,
-  type Pair,
-  parseDocument,
-  type YAMLMap,
-} from 'yaml';
+import type { Document, Node, Pair, YAMLMap } from 'yaml';
+import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
 import { nearestName } from '../../base/argv.ts';
 import { ConfigError } from './error.ts';
 import type { MemberFlag } from './flags/definition.ts';
 import { findFlag, flagNames } from './flags/flags.ts';
 
-interface FileValue {
+/** A flag's value, and its source as shown in messages. */
+export interface FlagValue {
   readonly text: string;
   readonly source: string;
-  /** The items, if the value is a list. */
-  readonly items: readonly string[] | undefined;
+  /** The items, if the value is a list in a configuration file. */
+  readonly items?: readonly string[] | undefined;
 }
 
 export interface ConfigFile {
   readonly path: string;
   /** Keyed by the flag's current name. */
-  readonly values: ReadonlyMap<string, FileValue>;
+  readonly values: ReadonlyMap<string, FlagValue>;
   readonly warnings: readonly string[];
 }
 
@@ -106,7 +97,7 @@ class ConfigFileReader {
   readonly #path: string;
   readonly #document: Document;
   readonly #lines: LineCounter;
-  readonly #values = new Map<string, FileValue & { line: number; merged: boolean }>();
+  readonly #values = new Map<string, FlagValue & { line: number; merged: boolean }>();
   /** Unknown keys that have a value other than false. */
   readonly #ignored: { readonly path: string; readonly line: number }[] = [];
   readonly #warnings: string[] = [];
@@ -139,7 +130,7 @@ class ConfigFileReader {
       );
   }
 
-  /** `<<` merges a mapping from elsewhere; keys beside it win. */
+  /** `<<` merges a mapping from elsewhere; keys beside it win. `merged` is true inside such a mapping. */
   #readSection(path: string, { items }: Section, merged: boolean): void {
     const named = items.map((pair) => ({ key: isScalar(pair.key) ? String(pair.key.value).trim() : '', pair }));
     for (const { key, pair } of named) {
@@ -153,15 +144,10 @@ class ConfigFileReader {
     for (const { key, pair } of named) if (key !== '<<') this.#readPair(path, key.toLowerCase(), pair, merged);
   }
 
-  #readPair(
-    section: string,
-    key: string,
-    { key: keyNode, value: valueNode }: Pair<Node, Node | null>,
-    merged: boolean,
-  ): void {
-    const value = this.#resolveAlias(valueNode);
+  #readPair(section: string, key: string, pair: Pair<Node, Node | null>, merged: boolean): void {
+    const value = this.#resolveAlias(pair.value);
     const path = section === '' ? key : `${section}.${key}`;
-    const line = this.#lines.linePos(keyNode.range?.[0] ?? 0).line;
+    const line = this.#lines.linePos(pair.key.range?.[0] ?? 0).line;
     if (sections.has(path)) {
       if (isMap(value)) this.#readSection(path, value as Section, merged);
       else if (this.#text(path, line, value) !== '')
@@ -174,7 +160,7 @@ class ConfigFileReader {
       const hint = suggestion === undefined ? '' : ` (did you mean ${suggestion}?)`;
       this.#warnings.push(`line ${line} of ${this.#path}: ${path} is not a flag and is ignored${hint}`);
       // A top-level key may exist only to define an anchor.
-      const definesAnchor = section === '' && valueNode?.anchor !== undefined;
+      const definesAnchor = section === '' && pair.value?.anchor !== undefined;
       if (isSet(value) && !definesAnchor) this.#ignored.push({ path, line });
       return;
     }

@@ -15,11 +15,8 @@ export function checkDataDir(dataDir: string): string | undefined {
   } catch {
     return format(`cannot be written: no permission on ${directory}; change its owner or choose another path`);
   }
-  return found === undefined ? checkCanCreate(directory, format) : undefined;
-}
-
-/** Creates and removes a temporary directory. Checking permissions is not enough for /proc or a full disk. */
-function checkCanCreate(directory: string, format: (reason: string) => string): string | undefined {
+  if (found !== undefined) return undefined;
+  // Checking permissions is not enough for /proc or a full disk.
   try {
     rmdirSync(mkdtempSync(join(directory, '.leasehold-')));
     return undefined;

@@ -1,6 +1,5 @@
 /** Parses the client and peer TLS flags and validates their combination. The files that they name are read later. */
 import { join } from 'node:path';
-import { parseBool } from '../../base/argv.ts';
 import { cipherList } from '../../transport/tls/ciphers.ts';
 import type { TlsSettings, TlsVersion } from '../../transport/tls/settings.ts';
 import { ConfigError } from './error.ts';
@@ -24,7 +23,7 @@ interface Side {
   readonly folder: string;
 }
 
-const clientSide: Side = {
+export const clientSide: Side = {
   prefix: '',
   crlFile: 'client-crl-file',
   auth: 'client-cert-auth',
@@ -33,7 +32,7 @@ const clientSide: Side = {
   auto: 'auto-tls',
   folder: 'client',
 };
-const peerSide: Side = {
+export const peerSide: Side = {
   prefix: 'peer-',
   crlFile: 'peer-crl-file',
   auth: 'peer-client-cert-auth',
@@ -42,24 +41,6 @@ const peerSide: Side = {
   auto: 'peer-auto-tls',
   folder: 'peer',
 };
-
-/** Returns the TLS settings of the client ports, or undefined if no certificate is configured. */
-export function readClientTls(
-  values: FlagValues,
-  listenUrls: readonly ListenUrl[],
-  dataDir: string,
-): TlsSettings | undefined {
-  return readTls(values, clientSide, listenUrls, dataDir);
-}
-
-/** Returns the TLS settings of peer connections, or undefined if no certificate is configured. */
-export function readPeerTls(
-  values: FlagValues,
-  listenUrls: readonly ListenUrl[],
-  dataDir: string,
-): TlsSettings | undefined {
-  return readTls(values, peerSide, listenUrls, dataDir);
-}
 
 /** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
 export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly ListenUrl[]): readonly string[] {
@@ -78,7 +59,8 @@ export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly L
   return warnings;
 }
 
-function readTls(
+/** Returns undefined if no certificate is configured. */
+export function readTls(
   values: FlagValues,
   side: Side,
   listenUrls: readonly ListenUrl[],
@@ -128,13 +110,8 @@ function readAccess(values: FlagValues, side: Side): Access {
   const restriction = firstRestriction(values, side);
   if (!requiresClientCert && restriction !== undefined)
     throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
-  return {
-    caFile,
-    crlFile: values.text(side.crlFile) || undefined,
-    requiresClientCert,
-    hostsAllowed,
-    namesAllowed,
-  };
+  const crlFile = values.text(side.crlFile) || undefined;
+  return { caFile, crlFile, requiresClientCert, hostsAllowed, namesAllowed };
 }
 
 /** Throws if a flag or URL needs a certificate file. */
@@ -173,7 +150,7 @@ function selfSignedTls(
 ): TlsSettings {
   const years = values.text('self-signed-cert-validity');
   if (!/^[1-9]\d{0,2}$/.test(years))
-    throw new ConfigError('self-signed-cert-validity', `${JSON.stringify(years)} is not a whole number from 1 to 999`);
+    throw values.invalid('self-signed-cert-validity', 'is not a whole number from 1 to 999');
   const hosts = listenUrls.filter(({ secure, path }) => secure && path === undefined).map(({ host }) => host);
   return {
     prefix,
@@ -206,7 +183,7 @@ function readVersions(values: FlagValues): Pick<TlsSettings, 'minVersion' | 'max
   const version = (flag: string, fallback: TlsVersion): TlsVersion => {
     const text = values.text(flag);
     const found = text === '' ? fallback : versions.get(text);
-    if (found === undefined) throw new ConfigError(flag, `${JSON.stringify(text)} is not TLS1.2 or TLS1.3`);
+    if (found === undefined) throw values.invalid(flag, 'is not TLS1.2 or TLS1.3');
     return found;
   };
   const minVersion = version('tls-min-version', 'TLSv1.2');
@@ -223,7 +200,5 @@ function readVersions(values: FlagValues): Pick<TlsSettings, 'minVersion' | 'max
 }
 
 function isOn(values: FlagValues, flag: string): boolean {
-  const value = parseBool(values.text(flag) || 'false');
-  if (value !== undefined) return value;
-  throw new ConfigError(flag, `${JSON.stringify(values.text(flag))} is neither true nor false`);
+  return values.text(flag) !== '' && values.boolean(flag);
 }

@@ -1,21 +1,14 @@
 /**
- * Looks up flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. A configuration file replaces `ETCD_*` and
- * etcd's command-line flags.
+ * Looks up and parses flag values. The command line overrides `LEASEHOLD_*`, which overrides `ETCD_*`. A configuration file replaces
+ * `ETCD_*` and etcd's command-line flags.
  */
-import { nearestName } from '../../base/argv.ts';
-import type { ConfigFile } from './file.ts';
+import { nearestName, parseBool, parseInteger } from '../../base/argv.ts';
+import { ConfigError } from './error.ts';
+import type { ConfigFile, FlagValue } from './file.ts';
 import { type MemberFlag, namesAndAliases } from './flags/definition.ts';
 import { findFlag, flagNames, memberFlags } from './flags/flags.ts';
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
-/** A value and its source, as shown in messages. */
-interface FlagValue {
-  readonly text: string;
-  readonly source: string;
-  /** The items, if the value is a list in a configuration file. */
-  readonly items?: readonly string[] | undefined;
-}
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 export class FlagValues {
   readonly #flags: ReadonlyMap<string, string>;
@@ -40,8 +33,31 @@ export class FlagValues {
 
   /** The items of a comma-separated value, or of a list in a configuration file, whose items may contain commas. */
   list(name: string): readonly string[] {
-    const parts = this.text(name).split(',');
-    return this.#find(name)?.items ?? parts.map((part) => part.trim()).filter((part) => part !== '');
+    return this.#find(name)?.items ?? splitList(this.text(name));
+  }
+
+  boolean(name: string): boolean {
+    const value = parseBool(this.text(name));
+    if (value !== undefined) return value;
+    throw this.invalid(name, 'is neither true nor false');
+  }
+
+  /** Accepts every notation that etcd does. */
+  integer(name: string, min: number, max: number): number {
+    const number = parseInteger(this.text(name));
+    if (number !== undefined && number >= min && number <= max) return number;
+    throw this.invalid(name, `is not a whole number from ${min} to ${max}`);
+  }
+
+  choice<T extends string>(name: string, options: readonly T[]): T {
+    const found = options.find((option) => option === this.text(name));
+    if (found !== undefined) return found;
+    throw this.invalid(name, `is not one of ${options.join(', ')}`);
+  }
+
+  /** Returns an error that quotes the flag's value, followed by `reason`. */
+  invalid(name: string, reason: string): ConfigError {
+    return new ConfigError(name, `${JSON.stringify(this.text(name))} ${reason}`);
   }
 
   /** The flag's name for messages, including the variable or file line that its value came from. */
@@ -100,6 +116,12 @@ export class FlagValues {
   }
 }
 
+/** Splits at commas, and drops whitespace and empty items. */
+export function splitList(text: string): readonly string[] {
+  const items = text.split(',').map((item) => item.trim());
+  return items.filter((item) => item !== '');
+}
+
 function variableName(flag: string): string {
   return flag.toUpperCase().replaceAll('-', '_');
 }
@@ -118,21 +140,16 @@ const unrelatedVariables =
 /** Unknown `LEASEHOLD_*` variables are probably typos. `ETCD_*` ones may belong to a container image, so they share one warning. */
 function unknownVariables(env: Environment): readonly string[] {
   const names = flagNames.map(variableName);
-  const unknown = Object.keys(env).flatMap((variable) => {
+  const warnings: string[] = [];
+  const etcdVariables: string[] = [];
+  for (const variable of Object.keys(env)) {
     const [, prefix = '', name = ''] = /^(LEASEHOLD_|ETCD_)(.+)$/.exec(variable) ?? [];
-    if (prefix === '' || unrelatedVariables.test(variable) || names.includes(name)) return [];
+    if (prefix === '' || unrelatedVariables.test(variable) || names.includes(name)) continue;
     const suggestion = nearestName(name, names);
-    return [
-      {
-        prefix,
-        description: `${variable}${suggestion === undefined ? '' : ` (did you mean ${prefix}${suggestion}?)`}`,
-      },
-    ];
-  });
-  const ours = unknown.filter(({ prefix }) => prefix === 'LEASEHOLD_').map(({ description }) => description);
-  const theirs = unknown.filter(({ prefix }) => prefix === 'ETCD_').map(({ description }) => description);
-  return [
-    ...ours.map((description) => `unknown variable ${description.replace(/( \(|$)/, ' in the environment$1')}`),
-    ...(theirs.length === 0 ? [] : [`ignoring unknown environment variables: ${theirs.join(', ')}`]),
-  ];
+    const hint = suggestion === undefined ? '' : ` (did you mean ${prefix}${suggestion}?)`;
+    if (prefix === 'ETCD_') etcdVariables.push(`${variable}${hint}`);
+    else warnings.push(`unknown variable ${variable} in the environment${hint}`);
+  }
+  if (etcdVariables.length > 0) warnings.push(`ignoring unknown environment variables: ${etcdVariables.join(', ')}`);
+  return warnings;
 }

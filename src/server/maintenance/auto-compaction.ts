@@ -5,13 +5,9 @@
  */
 
 import type { Member } from '../../api/member.ts';
+import type { AutoCompactionRule } from '../../ops/config/numbers.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
-
-/** The rule of --auto-compaction-mode and --auto-compaction-retention. */
-export type AutoCompactionRule =
-  | { readonly mode: 'periodic'; readonly periodMs: number }
-  | { readonly mode: 'revision'; readonly revisions: number };
 
 const hourMs = 3_600_000;
 const samplesPerInterval = 10;

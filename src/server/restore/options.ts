@@ -3,7 +3,15 @@
  * accepted too, so that a member's own command line can be reused.
  */
 import { type FlagSpec, parseArgv, parseBool, parseInteger } from '../../base/argv.ts';
-import { type MemberConfig, memberFlagSpecs, readConfig } from '../../ops/config/config.ts';
+import {
+  describeArgvError,
+  type EarlyExit,
+  isOn,
+  type MemberConfig,
+  memberFlagSpecs,
+  readConfig,
+} from '../../ops/config/config.ts';
+import type { Environment } from '../../ops/config/values.ts';
 
 export interface RestoreOptions {
   readonly source: string;
@@ -14,10 +22,7 @@ export interface RestoreOptions {
   readonly config: MemberConfig;
 }
 
-export type RestoreArgsResult =
-  | { readonly type: 'run'; readonly options: RestoreOptions }
-  | { readonly type: 'print'; readonly text: string }
-  | { readonly type: 'error'; readonly line: string; readonly exitCode: number };
+export type RestoreArgsResult = { readonly type: 'run'; readonly options: RestoreOptions } | EarlyExit;
 
 const bumpMax = 2 ** 50;
 
@@ -58,45 +63,30 @@ The member's other flags, environment variables and configuration file are also 
 `;
 
 /** Parses the arguments that follow `restore`. Never throws for user input. */
-export function parseRestoreArgs(
-  argv: readonly string[],
-  env: Readonly<Record<string, string | undefined>>,
-): RestoreArgsResult {
-  const usageError = (exitCode: number, message: string): RestoreArgsResult => {
-    return { type: 'error', exitCode, line: `leasehold restore: ${message}` };
-  };
+export function parseRestoreArgs(argv: readonly string[], env: Environment): RestoreArgsResult {
+  const usageError = (text: string): EarlyExit => ({ type: 'error', exitCode: 2, line: `leasehold restore: ${text}` });
   const parsed = parseArgv(argv, [...restoreSpecs, ...memberFlagSpecs]);
-  if (parsed.type === 'unknownFlag') {
-    const hint = parsed.nearest === undefined ? '' : ` (did you mean --${parsed.nearest}?)`;
-    return usageError(2, `unknown flag --${parsed.flag}${hint}; leasehold restore --help lists all`);
-  }
-  if (parsed.type === 'missingValue') return usageError(2, `--${parsed.flag} needs a value, as in --${parsed.flag}=…`);
+  if (parsed.type !== 'parsed') return usageError(describeArgvError(parsed, 'leasehold restore'));
   const { flags, args } = parsed;
-  if (parseBool(flags.get('help') ?? '') === true) return { type: 'print', text: help };
+  if (isOn(parsed, 'help')) return { type: 'print', text: help };
   const [source, extra] = args;
   if (source === undefined || source === '')
-    return usageError(2, 'name a snapshot file or a data directory, as in leasehold restore backup.db --data-dir=…');
-  if (extra !== undefined) return usageError(2, `takes one source, and ${JSON.stringify(extra)} is an extra argument`);
+    return usageError('name a snapshot file or a data directory, as in leasehold restore backup.db --data-dir=…');
+  if (extra !== undefined) return usageError(`takes one source, and ${JSON.stringify(extra)} is an extra argument`);
   for (const { name, kind } of restoreSpecs)
     if (kind === 'switch' && parseBool(flags.get(name) ?? 'false') === undefined)
-      return usageError(2, `--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
+      return usageError(`--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
   const bumpText = flags.get('bump-revision');
   const bump = bumpText === undefined ? undefined : (parseInteger(bumpText) ?? 0);
   if (bump !== undefined && (bump < 1 || bump > bumpMax)) {
-    return usageError(2, `--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
+    return usageError(`--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
   }
   const isRestoreFlag = (name: string): boolean => restoreSpecs.some((spec) => spec.name === name);
   const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);
   const result = readConfig(rest, env);
   if (result.type === 'print') return result;
   if (result.type === 'error') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
-  const isOn = (name: string): boolean => parseBool(flags.get(name) ?? '') === true;
-  const options = {
-    source,
-    bump,
-    skipHashCheck: isOn('skip-hash-check'),
-    withoutUsers: isOn('without-users'),
-    config: result.config,
-  };
-  return { type: 'run', options };
+  const skipHashCheck = isOn(parsed, 'skip-hash-check');
+  const withoutUsers = isOn(parsed, 'without-users');
+  return { type: 'run', options: { source, bump, skipHashCheck, withoutUsers, config: result.config } };
 }

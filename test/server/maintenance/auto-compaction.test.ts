@@ -1,7 +1,7 @@
 /** Auto-compaction with a fake clock. The expected values are those of etcd 3.4's compactor. */
 import { describe, expect, test } from 'vitest';
+import type { AutoCompactionRule } from '../../../src/ops/config/numbers.ts';
 import {
-  type AutoCompactionRule,
   type CompactionPolicy,
   createAutoCompactor,
   createCompactionPolicy,

@@ -2,11 +2,10 @@
 
 /**
  * - `used`: the flag has an effect.
- * - `silent`: it enables something that is always on.
- * - `warned`: it is ignored with a warning.
+ * - `ignored`: it only causes a warning.
  * - `rejected`: it is an error, because ignoring it would be unsafe or would start a different cluster.
  */
-type FlagSupport = 'used' | 'silent' | 'warned' | 'rejected';
+type FlagSupport = 'used' | 'ignored' | 'rejected';
 
 /**
  * A `switch` needs no value. A `duration` is text such as 7s, or nanoseconds in a configuration file. etcd itself ignores an `obsolete`
@@ -30,38 +29,28 @@ export interface MemberFlag {
   readonly isExtension: boolean;
 }
 
-interface FlagOptions {
-  readonly kind?: FlagKind;
+interface FlagOptions extends Partial<Pick<MemberFlag, 'kind' | 'harmless' | 'isExtension'>> {
   /** Its older name has the prefix `experimental-`. */
   readonly experimental?: boolean;
-  readonly harmless?: readonly string[];
-  readonly isExtension?: boolean;
 }
 
 export function used(name: string, defaultValue: string, text: string, options: FlagOptions = {}): MemberFlag {
-  return defineFlag(name, 'used', text, options, defaultValue);
-}
-
-/** Defines unsupported etcd flags that share a reason. `names` is space-separated. */
-export function unused(
-  support: FlagSupport,
-  text: string,
-  names: string,
-  options: FlagOptions = {},
-): readonly MemberFlag[] {
-  return names.split(' ').map((name) => defineFlag(name, support, text, options, ''));
-}
-
-function defineFlag(
-  name: string,
-  support: FlagSupport,
-  text: string,
-  options: FlagOptions,
-  defaultValue: string,
-): MemberFlag {
   const { kind = 'value', experimental = false, harmless = [], isExtension = false } = options;
   const alias = experimental ? { alias: `experimental-${name}` } : {};
-  return { name, ...alias, kind, support, defaultValue, text, harmless: ['', ...harmless], isExtension };
+  return { name, ...alias, kind, support: 'used', defaultValue, text, harmless: ['', ...harmless], isExtension };
+}
+
+export function usedSwitch(name: string, defaultValue: boolean, text: string, options?: FlagOptions): MemberFlag {
+  return used(name, String(defaultValue), text, { ...options, kind: 'switch' });
+}
+
+/** Defines flags that are ignored for the same reason. `names` is space-separated. */
+export function ignored(reason: string, names: string, options?: FlagOptions): readonly MemberFlag[] {
+  return names.split(' ').map((name) => ({ ...used(name, '', reason, options), support: 'ignored' }));
+}
+
+export function rejected(reason: string, names: string, options?: FlagOptions): readonly MemberFlag[] {
+  return ignored(reason, names, options).map((flag) => ({ ...flag, support: 'rejected' }));
 }
 
 /** All names of a flag, the newest first. */

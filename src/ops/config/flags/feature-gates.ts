@@ -4,7 +4,7 @@
  */
 import { parseBool } from '../../../base/argv.ts';
 import { ConfigError } from '../error.ts';
-import { type MemberFlag, unused } from './definition.ts';
+import { ignored, type MemberFlag } from './definition.ts';
 
 interface Gate {
   readonly name: string;
@@ -12,32 +12,19 @@ interface Gate {
   readonly flag?: string;
   /** Values that cause no warning. */
   readonly harmless: readonly boolean[];
-  /** Warning for any other value. */
-  readonly text: string;
+  /** Why any other value has no effect; by default, that the feature is always enabled. */
+  readonly text?: string;
 }
 
+const alwaysEnabled = 'always enabled';
+
 const gates: readonly Gate[] = [
-  {
-    name: 'InitialCorruptCheck',
-    flag: 'experimental-initial-corrupt-check',
-    harmless: [true, false],
-    text: 'always enabled',
-  },
-  {
-    name: 'CompactHashCheck',
-    flag: 'experimental-compact-hash-check-enabled',
-    harmless: [true, false],
-    text: 'always enabled',
-  },
-  { name: 'LeaseCheckpoint', flag: 'experimental-enable-lease-checkpoint', harmless: [true], text: 'always enabled' },
-  {
-    name: 'LeaseCheckpointPersist',
-    flag: 'experimental-enable-lease-checkpoint-persist',
-    harmless: [true],
-    text: 'always enabled',
-  },
-  { name: 'FastLeaseKeepAlive', harmless: [true], text: 'always enabled' },
-  { name: 'PriorityRequest', harmless: [true, false], text: 'always enabled' },
+  { name: 'InitialCorruptCheck', flag: 'experimental-initial-corrupt-check', harmless: [true, false] },
+  { name: 'CompactHashCheck', flag: 'experimental-compact-hash-check-enabled', harmless: [true, false] },
+  { name: 'LeaseCheckpoint', flag: 'experimental-enable-lease-checkpoint', harmless: [true] },
+  { name: 'LeaseCheckpointPersist', flag: 'experimental-enable-lease-checkpoint-persist', harmless: [true] },
+  { name: 'FastLeaseKeepAlive', harmless: [true] },
+  { name: 'PriorityRequest', harmless: [true, false] },
   {
     name: 'TxnModeWriteWithSharedBuffer',
     flag: 'experimental-txn-mode-write-with-shared-buffer',
@@ -55,23 +42,19 @@ const gates: readonly Gate[] = [
   { name: 'AllBeta', harmless: [false], text: 'name each gate separately' },
 ];
 
-export const gateFlags: readonly MemberFlag[] = gates.flatMap(({ flag, harmless, text }) =>
-  flag === undefined ? [] : unused('silent', text, flag, { kind: 'switch', harmless: harmless.map(String) }),
+export const gateFlags: readonly MemberFlag[] = gates.flatMap(({ flag, harmless, text = alwaysEnabled }) =>
+  flag === undefined ? [] : ignored(text, flag, { kind: 'switch', harmless: harmless.map(String) }),
 );
 
 /** Returns warnings for a list of gates. Throws for a list that etcd rejects too. */
-export function gateWarnings(source: string, list: string): readonly string[] {
-  return list
-    .split(',')
-    .map((part) => part.trim())
-    .filter((part) => part !== '')
-    .flatMap((part) => {
-      const [name = '', value] = part.split('=').map((each) => each.trim());
-      const on = value === undefined ? undefined : parseBool(value);
-      if (on === undefined)
-        throw new ConfigError('feature-gates', `${JSON.stringify(part)} is not Name=true or Name=false`);
-      const gate = gates.find((each) => each.name === name);
-      if (gate === undefined) return [`${source}: ignoring unknown feature gate ${name}`];
-      return gate.harmless.includes(on) ? [] : [`${source}: ${part} has no effect: ${gate.text}`];
-    });
+export function gateWarnings(source: string, list: readonly string[]): readonly string[] {
+  return list.flatMap((part) => {
+    const [name = '', value] = part.split('=').map((each) => each.trim());
+    const on = value === undefined ? undefined : parseBool(value);
+    if (on === undefined)
+      throw new ConfigError('feature-gates', `${JSON.stringify(part)} is not Name=true or Name=false`);
+    const gate = gates.find((each) => each.name === name);
+    if (gate === undefined) return [`${source}: ignoring unknown feature gate ${name}`];
+    return gate.harmless.includes(on) ? [] : [`${source}: ${part} has no effect: ${gate.text ?? alwaysEnabled}`];
+  });
 }

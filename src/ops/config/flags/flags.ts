@@ -1,6 +1,6 @@
 /** The table of all server flags. It drives `--help` and the parsing of the command line, the environment and configuration files. */
 import { leaseTtlSecondsMax, requestBytesMax, streamsPerConnectionMax, txnOpsMax } from '../../../base/limits.ts';
-import { type MemberFlag, namesAndAliases, used } from './definition.ts';
+import { type MemberFlag, namesAndAliases, used, usedSwitch } from './definition.ts';
 import { gateFlags } from './feature-gates.ts';
 import { securityFlags } from './security.ts';
 import { unsupportedFlags } from './unsupported.ts';
@@ -20,9 +20,7 @@ const usedFlags: readonly MemberFlag[] = [
     'peer-dial',
     '',
     'Addresses to dial instead of the peer URLs, for tunnels and proxies: n2=http://host:port,n3=…',
-    {
-      isExtension: true,
-    },
+    { isExtension: true },
   ),
   used('initial-cluster-state', 'new', 'With an empty data directory: new creates a cluster, existing joins one'),
   used(
@@ -30,19 +28,16 @@ const usedFlags: readonly MemberFlag[] = [
     'etcd-cluster',
     'First start only. Distinguishes clusters that have the same member list',
   ),
-  used(
+  usedSwitch(
     'force-new-cluster',
-    'false',
+    false,
     'Start a one-member cluster from this data directory, after a majority is permanently lost',
-    {
-      kind: 'switch',
-    },
   ),
-  used(
+  usedSwitch(
     'bump-revision-on-start',
-    'false',
+    false,
     'For recovery: move the revision to the Unix time in microseconds and compact all history',
-    { kind: 'switch', isExtension: true },
+    { isExtension: true },
   ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),
   used('discovery-token', '', 'First start only. Cluster identifier in the discovery service'),
@@ -63,11 +58,10 @@ const usedFlags: readonly MemberFlag[] = [
     'History to keep: a duration such as 30m, hours, or revisions (0: no automatic compaction)',
   ),
   used('max-learners', '1', 'Maximum number of learners that wait for `member promote`'),
-  used(
+  usedSwitch(
     'strict-reconfig-check',
-    'true',
+    true,
     'Reject the removal of a working member unless enough others have been connected for 5 s',
-    { kind: 'switch' },
   ),
   used('max-txn-ops', String(txnOpsMax), 'Maximum number of operations in a transaction'),
   used(
@@ -88,34 +82,26 @@ const usedFlags: readonly MemberFlag[] = [
     'watch-progress-notify-interval',
     '',
     'Interval of progress notifications to idle watchers that request them (default: 10m)',
-    {
-      kind: 'duration',
-      experimental: true,
-    },
+    { kind: 'duration', experimental: true },
   ),
   used(
     'scrub-interval',
     '24h',
     'How often all stored data is verified in the background; 0 means only after damage is found',
-    {
-      kind: 'duration',
-      isExtension: true,
-    },
+    { kind: 'duration', isExtension: true },
   ),
-  used('enable-grpc-gateway', 'true', 'Serve the JSON API', { kind: 'switch' }),
-  used('enable-console', 'true', 'Serve the web console at /console; requires --enable-grpc-gateway', {
-    kind: 'switch',
+  usedSwitch('enable-grpc-gateway', true, 'Serve the JSON API'),
+  usedSwitch('enable-console', true, 'Serve the web console at /console; requires --enable-grpc-gateway', {
     isExtension: true,
   }),
   used('host-whitelist', '*', 'Comma-separated host names accepted in HTTP requests without TLS'),
   used('cors', '*', 'Comma-separated origins allowed by CORS'),
   used('feature-gates', '', "etcd's feature gates, such as InitialCorruptCheck=true; accepted, but without effect"),
-  used('insecure-peer-transport', 'false', 'Suppress the warning about unencrypted peer connections', {
-    kind: 'switch',
+  usedSwitch('insecure-peer-transport', false, 'Suppress the warning about unencrypted peer connections', {
     isExtension: true,
   }),
   used('log-level', 'info', 'Log level: debug, info, warn, error, panic or fatal'),
-  used('debug', 'false', 'The same as --log-level=debug', { kind: 'switch' }),
+  usedSwitch('debug', false, 'The same as --log-level=debug'),
   used('log-format', 'json', 'Log format: json or console'),
   used('warning-apply-duration', '', 'Warn when an apply iteration exceeds this duration (default: 100ms)', {
     kind: 'duration',
@@ -141,8 +127,8 @@ export function findFlag(name: string): MemberFlag | undefined {
 export const flagNames: readonly string[] = [...byName.keys()];
 
 export function memberHelp(): string {
-  const secure = securityFlags.filter(({ support }) => support === 'used');
-  const lines = [...usedFlags, ...secure].map((flag) => {
+  const listed = memberFlags.filter(({ support }) => support === 'used');
+  const lines = listed.map((flag) => {
     const defaultText = flag.defaultValue === '' ? '' : ` '${flag.defaultValue}'`;
     return `  --${`${flag.name}${defaultText}`.padEnd(52)} ${flag.text}\n`;
   });
