@@ -1,9 +1,3 @@
-/**
- * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
- * host or container. The node decides which writes to reject.
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
- */
-import { getHeapStatistics } from 'node:v8';
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
 
 const mebibyte = 1024 * 1024;
@@ -31,10 +25,4 @@ export function fitsInMemory(
   limitBytes = memoryLimit(),
 ): boolean {
   return stateBytes + memoryReserve(limitBytes) <= availableBytes;
-}
-
-/** V8's heap, for the metrics. */
-export function heapStats(): { readonly usedBytes: number; readonly limitBytes: number } {
-  const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics();
-  return { usedBytes, limitBytes };
 }

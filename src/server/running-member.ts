@@ -23,7 +23,6 @@ import type { Logger } from '../ops/log/logger.ts';
 import type { RecentLines } from '../ops/log/recent-lines.ts';
 import { SlowRequestLog } from '../ops/log/slow-requests.ts';
 import { effectiveQuota } from '../ops/memory.ts';
-import { observeAlarms } from '../ops/metrics/alarms.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
@@ -137,12 +136,8 @@ export class RunningMember {
       log: log.child('disk'),
       scrubIntervalMs: config.scrubIntervalMs,
     });
-    metrics.disk.observeIntegrity(() => this.#integrity.stats());
-    this.#nodeMetrics = new NodeMetrics(this.#node, turnMonitor, () => this.space.stats());
+    this.#integrity.registerMetrics(metrics.registry);
     this.#every(totalsIntervalMs, () => metrics.sampleTotals());
-    metrics.observeNode(() => this.#nodeMetrics.read());
-    observeAlarms(metrics.registry, memberId, () => this.#member.status().alarms);
-    metrics.health.stats = () => this.#nodeMetrics.readHealth();
     metrics.access.observeCertificates(() => deps.credentials.expiryTimesMs());
     metrics.peers.observe(memberId, () => peerPort.peers.counters());
     peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
@@ -165,6 +160,7 @@ export class RunningMember {
       recentLines: () => deps.recentLines.lines,
       fetchReport: (id) => peerPort.peers.fetchStatus(id),
     });
+    this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#loop.every(200, createLostLeaseLog(this.#member, log.child('lease')));
     const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
@@ -223,9 +219,11 @@ export class RunningMember {
       this.#campaignIfSingleVoter();
       this.#integrity.scrubber.start();
       this.#every(this.space.intervalMs, () => void this.space.measure());
-      const leaderLog = new LeaderLog(this.#node.raft, this.#nodeMetrics, log, this.#membershipTracker, peerPort.peers);
+      const { raft } = this.#node;
+      const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
       const healthLog = new HealthLog(log.child('health'), this.#member);
       this.#loop.every(leaderPollMs, () => {
+        this.#nodeMetrics.countLeaderChanges(raft.leader);
         leaderLog.poll();
         healthLog.update(performance.now());
       });

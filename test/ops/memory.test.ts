@@ -1,7 +1,7 @@
 /** The fraction of memory that the state may use. */
 import { totalmem } from 'node:os';
 import { expect, test } from 'vitest';
-import { effectiveQuota, fitsInMemory, heapStats, memoryReserve } from '../../src/ops/memory.ts';
+import { effectiveQuota, fitsInMemory, memoryReserve } from '../../src/ops/memory.ts';
 import { availableMemory, memoryLimit } from '../../src/platform/memory.ts';
 
 const mebibyte = 2 ** 20;
@@ -25,5 +25,4 @@ test('the memory limit and the available memory are plausible', () => {
   expect(memoryLimit()).toBeLessThanOrEqual(totalmem());
   expect(availableMemory()).toBeGreaterThan(mebibyte);
   expect(availableMemory()).toBeLessThanOrEqual(memoryLimit());
-  expect(heapStats().usedBytes).toBeLessThan(heapStats().limitBytes);
 });

@@ -1,6 +1,4 @@
-/** Metrics for certificate expiry, anonymous requests, and authentication and authorization failures. */
-import { Gauge, type Registry } from 'prom-client';
-import { type CounterSeries, CounterVec } from './collectors.ts';
+import type { CounterSeries, CounterVec, MetricRegistry } from './collectors.ts';
 
 const rejectionReasons = ['no_user', 'bad_token', 'wrong_password', 'not_permitted'] as const;
 export type AuthRejectionReason = (typeof rejectionReasons)[number];
@@ -9,22 +7,18 @@ export type AuthRejectionReason = (typeof rejectionReasons)[number];
 const addressesMax = 100;
 
 export class AccessMetrics {
-  readonly #registry: Registry;
+  readonly #registry: MetricRegistry;
   readonly #rejected: ReadonlyMap<AuthRejectionReason, CounterSeries>;
   readonly #anonymous: CounterVec;
   readonly #byAddress = new Map<string, CounterSeries>();
   #others: CounterSeries | undefined;
 
-  constructor(registry: Registry) {
+  constructor(registry: MetricRegistry) {
     this.#registry = registry;
-    const rejected = new CounterVec(
-      registry,
-      'auth_refused_total',
-      'Calls rejected by authentication or authorization.',
-    );
+    const rejected = registry.counterVec('auth_refused_total', 'Calls rejected by authentication or authorization.');
     this.#rejected = new Map(rejectionReasons.map((reason) => [reason, rejected.series({ reason })] as const));
     const help = 'Anonymous calls from addresses without a login, which authentication would reject.';
-    this.#anonymous = new CounterVec(registry, 'auth_calls_without_user_total', help);
+    this.#anonymous = registry.counterVec('auth_calls_without_user_total', help);
   }
 
   rejected(reason: AuthRejectionReason): void {
@@ -37,15 +31,9 @@ export class AccessMetrics {
 
   /** Registers the source of certificate expiry times, keyed by the flag that names the file. Call once. */
   observeCertificates(expiryTimesMs: () => Iterable<readonly [string, number]>): void {
-    new Gauge({
-      name: 'tls_certificate_end_timestamp_seconds',
-      help: 'Expiry of the certificates in a file, in Unix time.',
-      labelNames: ['flag'],
-      registers: [this.#registry],
-      collect() {
-        this.reset();
-        for (const [flag, expiryMs] of expiryTimesMs()) this.set({ flag }, expiryMs / 1_000);
-      },
+    const help = 'Expiry of the certificates in a file, in Unix time.';
+    this.#registry.observeGaugeVec('tls_certificate_end_timestamp_seconds', help, ['flag'], (gauge) => {
+      for (const [flag, expiryMs] of expiryTimesMs()) gauge.set({ flag }, expiryMs / 1_000);
     });
   }
 

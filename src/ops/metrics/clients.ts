@@ -1,7 +1,5 @@
-/** Metrics and log messages for admission control: the heaviest clients, queued requests and rejections. */
-import { Gauge, type Registry } from 'prom-client';
 import type { Logger } from '../log/logger.ts';
-import { type CounterSeries, CounterVec } from './collectors.ts';
+import type { CounterSeries, MetricRegistry } from './collectors.ts';
 
 const limits = ['request_bytes', 'json_bytes', 'watchers', 'lock_waiters', 'streams', 'connections'] as const;
 type LimitName = (typeof limits)[number];
@@ -22,7 +20,7 @@ export interface ClientLoad {
   readonly streams: number;
   readonly watchers: number;
   readonly lockWaiters: number;
-  /** Requests and watchers that a limit shared by all clients rejected in the last measurement period. */
+  /** Requests and watchers that a limit shared by all clients rejected in the last five-second period. */
   readonly refused: number;
   /** The longest time that a request waited for admission in the same period. */
   readonly delayMs: number;
@@ -40,36 +38,21 @@ const measures = [
 export class ClientMetrics {
   log: Pick<Logger, 'warn'> | undefined;
   queued: () => number = () => 0;
-  #heaviest: readonly ClientLoad[] = [];
+  /** The clients with the highest load, in descending order. */
+  heaviest: readonly ClientLoad[] = [];
   readonly #rejected: ReadonlyMap<LimitName, CounterSeries>;
   readonly #loggedAtMs = new Map<string, number>();
 
-  constructor(registry: Registry) {
-    const rejected = new CounterVec(
-      registry,
-      'client_limit_refused_total',
-      'Refusals by a limit that all clients share.',
-    );
+  constructor(registry: MetricRegistry) {
+    const rejected = registry.counterVec('client_limit_refused_total', 'Refusals by a limit that all clients share.');
     this.#rejected = new Map(limits.map((limit) => [limit, rejected.series({ limit })]));
-    const queued: Gauge = new Gauge({
-      name: 'client_requests_queued',
-      help: 'Requests that wait for admission.',
-      registers: [registry],
-      collect: () => queued.set(this.queued()),
-    });
+    registry.observeGauge('client_requests_queued', 'Requests that wait for admission.', () => this.queued());
     for (const measure of measures) this.#observeHeaviest(registry, measure);
   }
 
-  /**
-   * The clients with the highest load, in descending order. `Admission` (`src/api/admission/admission.ts`) measures it every five seconds
-   * and calls `recordSample`.
-   */
-  get heaviest(): readonly ClientLoad[] {
-    return this.#heaviest;
-  }
-
+  /** `Admission` (`src/api/admission/admission.ts`) calls this every five seconds, with the load that it measured in that period. */
   recordSample(heaviest: readonly ClientLoad[]): void {
-    this.#heaviest = heaviest;
+    this.heaviest = heaviest;
     const delayed = heaviest.find(({ delayMs }) => delayMs >= loggedDelayMsMin);
     if (delayed !== undefined && this.#mayLog('delay'))
       this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
@@ -83,16 +66,10 @@ export class ClientMetrics {
   }
 
   /** The metrics page needs no authentication, so it omits user names. Ports would add series with every connection. */
-  #observeHeaviest(registry: Registry, [name, help, field]: (typeof measures)[number]): void {
-    const gauge: Gauge = new Gauge({
-      name: `client_heaviest_${name}`,
-      help: `${help} of the five heaviest clients, summed by host.`,
-      labelNames: ['host'],
-      registers: [registry],
-      collect: () => {
-        gauge.reset();
-        for (const load of this.#heaviest) gauge.inc({ host: load.address.replace(/:[^:]*$/, '') }, load[field]);
-      },
+  #observeHeaviest(registry: MetricRegistry, [name, help, field]: (typeof measures)[number]): void {
+    const fullHelp = `${help} of the five heaviest clients, summed by host.`;
+    registry.observeGaugeVec(`client_heaviest_${name}`, fullHelp, ['host'], (gauge) => {
+      for (const load of this.heaviest) gauge.inc({ host: load.address.replace(/:[^:]*$/, '') }, load[field]);
     });
   }
 

@@ -1,8 +1,8 @@
 /**
- * Counters and histograms for events that occur 100,000 times per second. Recording an event is a plain addition, whereas prom-client's own
- * types hash labels and allocate on every call. The values are converted to its format at each scrape.
+ * The metric types and their registry. Counters and histograms are our own, for events that occur 100,000 times per second: recording one
+ * is a plain addition, whereas prom-client's types hash labels and allocate. Their values are converted to its format at each scrape.
  */
-import type { Metric, Registry } from 'prom-client';
+import { Counter, Gauge, type Metric, Registry } from 'prom-client';
 
 /** Labels with their values, printed in this order. Callers keep it alphabetical, as etcd does. */
 export type Labels = Readonly<Record<string, string>>;
@@ -15,25 +15,82 @@ interface CollectedMetric {
   readonly values: readonly object[];
 }
 
-/** The registry uses only `name` and `get`. */
-export function register(registry: Registry, metric: { readonly name: string; get(): Promise<CollectedMetric> }): void {
-  registry.registerMetric(metric as unknown as Metric);
+/** etcd's bucket bounds for WAL and backend latencies, in seconds. */
+export const diskBuckets: readonly number[] = powersOfTwo(0.001, 14);
+
+export function powersOfTwo(first: number, count: number): number[] {
+  return Array.from({ length: count }, (_, power) => first * 2 ** power);
+}
+
+/** The callbacks of the `observe…` methods run at each scrape. As in Prometheus's Go client, a `Vec` is a metric with labels. */
+export class MetricRegistry extends Registry {
+  /** prom-client needs only `name` and `get` of a metric. */
+  add<T extends { readonly name: string; get(): Promise<CollectedMetric> }>(metric: T): T {
+    this.registerMetric(metric as unknown as Metric);
+    return metric;
+  }
+
+  counter(name: string, help: string): CounterSeries {
+    return this.counterVec(name, help).series({});
+  }
+
+  counterVec(name: string, help: string): CounterVec {
+    return this.add(new CounterVec(name, help));
+  }
+
+  histogram(name: string, help: string, bounds: readonly number[]): HistogramSeries {
+    return this.histogramVec(name, help, bounds).series({});
+  }
+
+  histogramVec(name: string, help: string, bounds: readonly number[]): HistogramVec {
+    return this.add(new HistogramVec(name, help, bounds));
+  }
+
+  /** A gauge that is always 1, and carries its information in its labels. */
+  info(name: string, help: string, labels: Labels): void {
+    this.observeGaugeVec(name, help, Object.keys(labels), (gauge) => gauge.set(labels, 1));
+  }
+
+  /** If `read` returns undefined, the gauge keeps its last value. */
+  observeGauge(name: string, help: string, read: () => number | boolean | undefined): void {
+    const collect = (): void => {
+      const value = read();
+      if (value !== undefined) gauge.set(Number(value));
+    };
+    const gauge = new Gauge({ name, help, registers: [this], collect });
+  }
+
+  observeGaugeVec(name: string, help: string, labelNames: readonly string[], fill: (gauge: Gauge) => void): void {
+    new Gauge({ name, help, labelNames, registers: [this], collect: refillWith(fill) });
+  }
+
+  observeCounter(name: string, help: string, read: () => number): void {
+    this.observeCounterVec(name, help, [], (counter) => counter.inc(read()));
+  }
+
+  observeCounterVec(name: string, help: string, labelNames: readonly string[], fill: (counter: Counter) => void): void {
+    new Counter({ name, help, labelNames, registers: [this], collect: refillWith(fill) });
+  }
+}
+
+/** Returns a `collect` callback for prom-client that drops the series of the previous scrape first. */
+function refillWith<T extends Counter | Gauge>(fill: (metric: T) => void): (this: T) => void {
+  return function () {
+    this.reset();
+    fill(this);
+  };
 }
 
 export class CounterSeries {
   readonly labels: Labels;
-  #count = 0;
+  count = 0;
 
-  constructor(labels: Labels = {}) {
+  constructor(labels: Labels) {
     this.labels = labels;
   }
 
-  get count(): number {
-    return this.#count;
-  }
-
   add(count: number): void {
-    this.#count += count;
+    this.count += count;
   }
 }
 
@@ -43,10 +100,9 @@ export class CounterVec {
   readonly #help: string;
   readonly #series = new Map<string, CounterSeries>();
 
-  constructor(registry: Registry, name: string, help: string) {
+  constructor(name: string, help: string) {
     this.name = name;
     this.#help = help;
-    register(registry, this);
   }
 
   get(): Promise<CollectedMetric> {
@@ -62,11 +118,6 @@ export class CounterVec {
   }
 }
 
-/** A counter without labels. */
-export function createCounter(registry: Registry, name: string, help: string): CounterSeries {
-  return new CounterVec(registry, name, help).series({});
-}
-
 export class HistogramSeries {
   readonly labels: Labels;
   readonly #bounds: readonly number[];
@@ -74,21 +125,13 @@ export class HistogramSeries {
   readonly #counts: number[];
   /** Bucket of the previous value. The search starts here, because consecutive values are usually close. */
   #bucket = 0;
-  #sum = 0;
-  #count = 0;
+  sum = 0;
+  count = 0;
 
   constructor(bounds: readonly number[], labels: Labels) {
     this.labels = labels;
     this.#bounds = bounds;
     this.#counts = new Array<number>(bounds.length + 1).fill(0);
-  }
-
-  get sum(): number {
-    return this.#sum;
-  }
-
-  get count(): number {
-    return this.#count;
   }
 
   observe(value: number): void {
@@ -98,8 +141,8 @@ export class HistogramSeries {
     while (bucket < bounds.length && value > (bounds[bucket] as number)) bucket++;
     this.#bucket = bucket;
     this.#counts[bucket] = (this.#counts[bucket] as number) + 1;
-    this.#sum += value;
-    this.#count++;
+    this.sum += value;
+    this.count++;
   }
 
   /** Number of values up to each bound. */
@@ -119,11 +162,10 @@ export class HistogramVec {
   readonly #bounds: readonly number[];
   readonly #series: HistogramSeries[] = [];
 
-  constructor(registry: Registry, name: string, help: string, bounds: readonly number[]) {
+  constructor(name: string, help: string, bounds: readonly number[]) {
     this.name = name;
     this.#help = help;
     this.#bounds = bounds;
-    register(registry, this);
   }
 
   series(labels: Labels): HistogramSeries {
@@ -146,14 +188,4 @@ export class HistogramVec {
     const buckets = series.cumulativeCounts().map((each) => line('bucket', each.count, { le: each.bound }));
     return [...buckets, line('bucket', count, { le: '+Inf' }), line('sum', sum), line('count', count)];
   }
-}
-
-/** A histogram without labels. */
-export function createHistogram(
-  registry: Registry,
-  name: string,
-  help: string,
-  bounds: readonly number[],
-): HistogramSeries {
-  return new HistogramVec(registry, name, help, bounds).series({});
 }

@@ -1,12 +1,7 @@
-/**
- * etcd's counters for store operations, watch streams and health checks. Some are also exported under etcd's older `etcd_debugging_mvcc_…`
- * names.
- */
-import { Gauge, type Registry } from 'prom-client';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Command } from '../../state/commands/command.ts';
 import type { Result, TxnResult } from '../../state/commands/outcome.ts';
-import { type CounterSeries, createCounter } from './collectors.ts';
+import type { CounterSeries, MetricRegistry } from './collectors.ts';
 
 type Operation = 'put' | 'delete' | 'range' | 'txn';
 type Counts = Record<Exclude<Operation, 'txn'>, number>;
@@ -16,13 +11,13 @@ const resultsPerStep = 512;
 
 export class EtcdCounters {
   readonly #operations: Readonly<Record<Operation, readonly CounterSeries[]>>;
-  readonly #watchStreams: Gauge;
-  readonly #swept: CounterSeries;
+  watchStreams = 0;
+  readonly #compactedVersions: CounterSeries;
   readonly #healthy: CounterSeries;
   readonly #unhealthy: CounterSeries;
 
-  constructor(registry: Registry) {
-    const counter = (name: string, help: string): CounterSeries => createCounter(registry, name, help);
+  constructor(registry: MetricRegistry) {
+    const counter = (name: string, help: string): CounterSeries => registry.counter(name, help);
     const operation = (name: Operation, help: string): readonly CounterSeries[] => [
       counter(`etcd_mvcc_${name}_total`, help),
       counter(`etcd_debugging_mvcc_${name}_total`, help),
@@ -33,9 +28,11 @@ export class EtcdCounters {
       range: operation('range', 'Ranges read.'),
       txn: operation('txn', 'Applied transactions with more than one operation.'),
     };
-    const streams = { name: 'etcd_debugging_mvcc_watch_stream_total', help: 'Open watch streams.' };
-    this.#watchStreams = new Gauge({ ...streams, registers: [registry] });
-    this.#swept = counter('etcd_debugging_mvcc_db_compaction_keys_total', 'Key versions removed by compaction.');
+    registry.observeGauge('etcd_debugging_mvcc_watch_stream_total', 'Open watch streams.', () => this.watchStreams);
+    this.#compactedVersions = counter(
+      'etcd_debugging_mvcc_db_compaction_keys_total',
+      'Key versions removed by compaction.',
+    );
     this.#healthy = counter('etcd_server_health_success', 'Successful health checks.');
     this.#unhealthy = counter('etcd_server_health_failures', 'Failed health checks.');
   }
@@ -45,7 +42,7 @@ export class EtcdCounters {
    * compacted key versions, and reports their number as `touched`.
    */
   applied(type: Command['type'], result: Result): void {
-    if (type === 'sweep' && result.type === 'done') this.#swept.add(result.touched);
+    if (type === 'sweep' && result.type === 'done') this.#compactedVersions.add(result.touched);
     if (result.type === 'done' || result.type === 'grant') return;
     const only = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
     if (only?.type === 'put') {
@@ -75,11 +72,6 @@ export class EtcdCounters {
   /** Counts a range served without the log. */
   countRange(): void {
     this.#add('range', 1);
-  }
-
-  /** Counts a watch stream that opened (1) or ended (-1). */
-  watchStreams(change: 1 | -1): void {
-    this.#watchStreams.inc(change);
   }
 
   healthChecked(ok: boolean): void {

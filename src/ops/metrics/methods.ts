@@ -1,12 +1,10 @@
-/** etcd's latency histograms and counters for specific RPC methods. */
-import type { Registry } from 'prom-client';
-import { diskBuckets, powersOfTwo } from './buckets.ts';
 import {
   type CounterSeries,
-  createCounter,
-  createHistogram,
+  diskBuckets,
   type HistogramSeries,
-  HistogramVec,
+  type HistogramVec,
+  type MetricRegistry,
+  powersOfTwo,
 } from './collectors.ts';
 
 /** Called when an RPC ends, with the name of its gRPC status. */
@@ -32,30 +30,21 @@ export class MethodMetrics {
   readonly #readsFailed: CounterSeries;
   readonly #readsSlow: CounterSeries;
 
-  constructor(registry: Registry) {
+  constructor(registry: MetricRegistry) {
     const requests = 'Latency of key-value and lease requests.';
-    this.#requests = new HistogramVec(registry, 'etcd_server_request_duration_seconds', requests, diskBuckets);
+    this.#requests = registry.histogramVec('etcd_server_request_duration_seconds', requests, diskBuckets);
     const ranges = 'Latency of range requests.';
     const fine = powersOfTwo(1e-4, 20);
-    this.#ranges = new HistogramVec(registry, 'etcd_server_range_duration_seconds', ranges, fine);
+    this.#ranges = registry.histogramVec('etcd_server_range_duration_seconds', ranges, fine);
     const coarse = powersOfTwo(0.01, 15);
     this.#unlabelled = {
-      Hash: createHistogram(registry, 'etcd_mvcc_hash_duration_seconds', 'Latency of Hash requests.', coarse),
-      HashKV: createHistogram(registry, 'etcd_mvcc_hash_rev_duration_seconds', 'Latency of HashKV requests.', coarse),
-      Snapshot: createHistogram(
-        registry,
-        'etcd_disk_backend_snapshot_duration_seconds',
-        'Duration of backups.',
-        coarse,
-      ),
+      Hash: registry.histogram('etcd_mvcc_hash_duration_seconds', 'Latency of Hash requests.', coarse),
+      HashKV: registry.histogram('etcd_mvcc_hash_rev_duration_seconds', 'Latency of HashKV requests.', coarse),
+      Snapshot: registry.histogram('etcd_disk_backend_snapshot_duration_seconds', 'Duration of backups.', coarse),
     };
     const failed = 'Range requests that failed with Unavailable.';
-    this.#readsFailed = createCounter(registry, 'etcd_server_read_indexes_failed_total', failed);
-    this.#readsSlow = createCounter(
-      registry,
-      'etcd_server_slow_read_indexes_total',
-      'Reads that took over half a second.',
-    );
+    this.#readsFailed = registry.counter('etcd_server_read_indexes_failed_total', failed);
+    this.#readsSlow = registry.counter('etcd_server_slow_read_indexes_total', 'Reads that took over half a second.');
   }
 
   /** Returns undefined for methods without metrics of their own. */

@@ -1,7 +1,4 @@
-/** Peer traffic metrics, under etcd's names. */
-import { Counter, Gauge, type Registry } from 'prom-client';
-import { powersOfTwo } from './buckets.ts';
-import { type HistogramSeries, HistogramVec } from './collectors.ts';
+import { type HistogramSeries, type HistogramVec, type MetricRegistry, powersOfTwo } from './collectors.ts';
 
 /** Traffic with one peer since the process started. */
 export interface PeerStats {
@@ -13,16 +10,16 @@ export interface PeerStats {
 const hex = (member: bigint): string => member.toString(16);
 
 export class PeerMetrics {
-  readonly #registry: Registry;
+  readonly #registry: MetricRegistry;
   readonly #roundTrips: HistogramVec;
   readonly #byMember = new Map<bigint, HistogramSeries>();
   /** In milliseconds, by member. */
   readonly lastRoundTrips = new Map<bigint, number>();
 
-  constructor(registry: Registry) {
+  constructor(registry: MetricRegistry) {
     this.#registry = registry;
     const name = 'etcd_network_peer_round_trip_time_seconds';
-    this.#roundTrips = new HistogramVec(registry, name, 'Round-trip time to a peer.', powersOfTwo(1e-4, 16));
+    this.#roundTrips = registry.histogramVec(name, 'Round-trip time to a peer.', powersOfTwo(1e-4, 16));
   }
 
   /** Records the round trip of a ping. */
@@ -35,31 +32,16 @@ export class PeerMetrics {
 
   /** Registers the function that reads the traffic counters at each scrape. Call once. */
   observe(self: bigint, readStats: () => readonly PeerStats[]): void {
-    const registers = [this.#registry];
     const counter = (name: string, help: string, label: 'To' | 'From', read: (peer: PeerStats) => number): void => {
-      new Counter({
-        name,
-        help,
-        labelNames: [label],
-        registers,
-        collect() {
-          this.reset();
-          for (const peer of readStats()) this.inc({ [label]: hex(peer.member) }, read(peer));
-        },
+      this.#registry.observeCounterVec(name, help, [label], (metric) => {
+        for (const peer of readStats()) metric.inc({ [label]: hex(peer.member) }, read(peer));
       });
     };
     const gauge = (name: string, help: string, read: (peer: PeerStats) => boolean, includeSelf: boolean): void => {
-      new Gauge({
-        name,
-        help,
-        labelNames: ['Local', 'Remote'],
-        registers,
-        collect() {
-          this.reset();
-          const Local = hex(self);
-          if (includeSelf) this.set({ Local, Remote: Local }, 1);
-          for (const peer of readStats()) this.set({ Local, Remote: hex(peer.member) }, Number(read(peer)));
-        },
+      this.#registry.observeGaugeVec(name, help, ['Local', 'Remote'], (metric) => {
+        const Local = hex(self);
+        if (includeSelf) metric.set({ Local, Remote: Local }, 1);
+        for (const peer of readStats()) metric.set({ Local, Remote: hex(peer.member) }, Number(read(peer)));
       });
     };
     counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to a peer.', 'To', (peer) => peer.outgoing.sentBytes);

@@ -2,16 +2,16 @@
  * Renders the Prometheus text format as prom-client does, but in several event loop iterations (steps), because the whole page would block
  * for about 15 ms.
  */
-import { Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import { stepsMsMax } from '../../base/steps.ts';
-import { CounterVec, HistogramVec, register } from './collectors.ts';
+import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 
-/** Rendering yields after a text of this length. The member's gauges are shorter, so they are all read at the same instant. */
+/** Rendering yields after a metric of this many characters. The node's gauges are shorter, so they are all read at the same instant. */
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;
 /**
- * Node's metrics are slow to collect at first, so rendering may yield after them too. The event loop lag gauges are excluded: they share
+ * Node.js's metrics are slow to collect at first, so rendering may yield after them too. The event loop lag gauges are excluded: they share
  * one measurement, which a concurrent scrape would reset.
  */
 const slowNames = /^nodejs_(?!eventloop_lag)/;
@@ -42,9 +42,9 @@ async function splitMetric(registry: Registry, name: string): Promise<readonly R
   if (!(metric instanceof CounterVec || metric instanceof HistogramVec)) return [registry];
   const collected = await metric.get();
   return Array.from({ length: Math.max(1, Math.ceil(collected.values.length / seriesPerStepMax)) }, (_, n) => {
-    const part = new Registry();
+    const part = new MetricRegistry();
     const values = collected.values.slice(n * seriesPerStepMax, (n + 1) * seriesPerStepMax);
-    register(part, { name, get: () => Promise.resolve({ ...collected, values }) });
+    part.add({ name, get: () => Promise.resolve({ ...collected, values }) });
     return part;
   });
 }

@@ -1,9 +1,5 @@
-/** Counts and times RPCs by method and status, under the metric names of go-grpc-prometheus and etcd. */
-import type { Registry } from 'prom-client';
 import type { SlowRequestLog } from '../log/slow-requests.ts';
-import { handlingBuckets } from './buckets.ts';
-import { ClientVersions } from './client-versions.ts';
-import { type CounterSeries, CounterVec, createCounter, HistogramVec } from './collectors.ts';
+import type { CounterSeries, CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 import type { EtcdCounters } from './etcd-counters.ts';
 import { MethodMetrics } from './methods.ts';
 
@@ -29,6 +25,10 @@ const grpcCodes = [
 ] as const;
 type GrpcCode = (typeof grpcCodes)[number];
 
+/** Seconds; the bounds of go-grpc-prometheus. */
+const handlingBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const clientVersionsMax = 32;
+
 /** The counters of one method. Byte counts are message sizes. */
 export interface RpcMeter {
   /** `clientVersion`: the caller's `client-api-version` header. */
@@ -48,33 +48,28 @@ export class RpcMetrics {
   readonly #handled: CounterVec;
   readonly #handling: HistogramVec;
   readonly #methods: MethodMetrics;
-  readonly #clients: ClientVersions;
+  readonly #byVersion: Readonly<Record<'unary' | 'stream', VersionCounter>>;
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
   readonly #slowRequestLog: SlowRequestLog | undefined;
-  /**
-   * Creating all meters at once would block the event loop, so `server/network/client-listeners.ts` fills this cache gradually at startup.
-   */
+  /** Filled gradually at startup (`prepareListeners`), because creating all meters at once would block the event loop. */
   readonly #meters = new Map<string, RpcMeter>();
 
-  constructor(registry: Registry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {
+  constructor(registry: MetricRegistry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {
     this.#etcd = etcd;
     this.#slowRequestLog = slowRequestLog;
-    this.#clientReceived = createCounter(
-      registry,
-      'etcd_network_client_grpc_received_bytes_total',
-      'Bytes of requests.',
-    );
-    this.#clientSent = createCounter(registry, 'etcd_network_client_grpc_sent_bytes_total', 'Bytes of responses.');
-    const rpc = (name: string, help: string): CounterVec => new CounterVec(registry, name, help);
-    this.#started = rpc('grpc_server_started_total', 'Calls started.');
-    this.#received = rpc('grpc_server_msg_received_total', 'Messages received.');
-    this.#sent = rpc('grpc_server_msg_sent_total', 'Messages sent.');
-    this.#handled = rpc('grpc_server_handled_total', 'Completed calls, by status.');
+    this.#clientReceived = registry.counter('etcd_network_client_grpc_received_bytes_total', 'Bytes of requests.');
+    this.#clientSent = registry.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes of responses.');
+    this.#started = registry.counterVec('grpc_server_started_total', 'Calls started.');
+    this.#received = registry.counterVec('grpc_server_msg_received_total', 'Messages received.');
+    this.#sent = registry.counterVec('grpc_server_msg_sent_total', 'Messages sent.');
+    this.#handled = registry.counterVec('grpc_server_handled_total', 'Completed calls, by status.');
     const help = 'Duration of calls.';
-    this.#handling = new HistogramVec(registry, 'grpc_server_handling_seconds', help, handlingBuckets);
+    this.#handling = registry.histogramVec('grpc_server_handling_seconds', help, handlingBuckets);
     this.#methods = new MethodMetrics(registry);
-    this.#clients = new ClientVersions(registry);
+    const versionsHelp = 'Calls by the API version that the client reports.';
+    const versions = registry.counterVec('etcd_server_client_requests_total', versionsHelp);
+    this.#byVersion = { unary: versionCounter(versions, 'unary'), stream: versionCounter(versions, 'stream') };
   }
 
   /** The counters of a method, with all series starting at zero. */
@@ -95,15 +90,15 @@ export class RpcMetrics {
     );
     const handling = this.#handling.series(labels);
     const observeMethod = this.#methods.observerFor(service, method);
-    const clients = this.#clients.counterFor(type === 'unary' ? 'unary' : 'stream');
+    const countVersion = this.#byVersion[type === 'unary' ? 'unary' : 'stream'];
     const logIfSlow = type === 'unary' ? this.#slowRequestLog?.observerFor(service, method) : undefined;
     const isRange = method === 'Range';
     const isWatch = service === 'etcdserverpb.Watch' || service === 'leasehold.v1.Watch';
     return {
       started: (clientVersion) => {
         started.add(1);
-        clients.count(clientVersion);
-        if (isWatch) this.#etcd.watchStreams(1);
+        countVersion(clientVersion);
+        if (isWatch) this.#etcd.watchStreams++;
       },
       received: (bytes) => {
         received.add(1);
@@ -115,7 +110,7 @@ export class RpcMetrics {
       },
       handled: (code, startedMs) => {
         handled.get(code)?.add(1);
-        if (isWatch) this.#etcd.watchStreams(-1);
+        if (isWatch) this.#etcd.watchStreams--;
         if (isRange && code === 'OK') this.#etcd.countRange();
         const seconds = (performance.now() - startedMs) / 1000;
         handling.observe(seconds);
@@ -124,4 +119,20 @@ export class RpcMetrics {
       },
     };
   }
+}
+
+type VersionCounter = (version: string | undefined) => void;
+
+/** Counts RPCs by the clientv3 version that the client reports. The text is untrusted, so only a few well-formed versions become labels. */
+function versionCounter(counters: CounterVec, type: 'unary' | 'stream'): VersionCounter {
+  const known = new Map<string | undefined, CounterSeries>();
+  const addVersion = (version: string | undefined): CounterSeries => {
+    const isVersion = version !== undefined && /^\d{1,3}(\.\d{1,3}){1,2}$/.test(version);
+    const label = isVersion && known.size < clientVersionsMax ? version : 'unknown';
+    const counter = known.get(label) ?? counters.series({ client_api_version: label, type });
+    known.set(label, counter);
+    if (version === undefined) known.set(version, counter);
+    return counter;
+  };
+  return (version) => (known.get(version) ?? addVersion(version)).add(1);
 }

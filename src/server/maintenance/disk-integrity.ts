@@ -8,7 +8,7 @@ import { fetchPeerReport } from '../../api/cluster/look.ts';
 import { toNumber } from '../../api/wire/int64.ts';
 import type { Node } from '../../node/node.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import type { IntegrityStats } from '../../ops/metrics/disk.ts';
+import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
@@ -62,16 +62,19 @@ export class DiskIntegrity {
     };
   }
 
-  stats(): IntegrityStats {
-    const { status, repairs, failures } = this.repair;
-    const { scrubIntervalMs } = this.#options;
-    return {
-      isDamaged: status !== undefined,
-      repairs,
-      failures,
-      scrubbedAtMs: this.scrubber.completedAtMs,
-      scrubIntervalMs,
-    };
+  registerMetrics(registry: MetricRegistry): void {
+    const { repair, scrubber } = this;
+    const gauge = registry.observeGauge.bind(registry);
+    const counter = registry.observeCounter.bind(registry);
+    const damaged = 'Whether the data directory has damage that is not repaired yet.';
+    gauge('leasehold_disk_damaged', damaged, () => repair.status !== undefined);
+    counter('leasehold_disk_repairs_total', 'Completed repairs of the data directory.', () => repair.repairs);
+    const failed = 'Failed attempts to repair the data directory.';
+    counter('leasehold_disk_repair_failures_total', failed, () => repair.failures);
+    const completed = 'Unix time at which the last scrub ended, or the member started.';
+    gauge('leasehold_disk_scrub_last_completed_timestamp_seconds', completed, () => scrubber.completedAtMs / 1_000);
+    const intervalSeconds = this.#options.scrubIntervalMs / 1_000;
+    gauge('leasehold_disk_scrub_interval_seconds', 'The value of --scrub-interval.', () => intervalSeconds);
   }
 
   /** Resolves when the member may exit without losing the only intact copy of its data. */
@@ -93,7 +96,7 @@ export class DiskIntegrity {
     await Promise.all([this.scrubber.stop(), this.repair.stop()]);
   }
 
-  /** Further errors for this member's report to its peers. */
+  /** Errors to add to this member's status report, so that a stopping peer does not rely on data that is still being checked. */
   get reportErrors(): readonly string[] {
     return this.scrubber.hasPendingRequest ? ['leasehold: this member is verifying its data directory'] : [];
   }

@@ -1,87 +1,117 @@
-/** Collects the node's statistics for /metrics. */
+/** The metrics that are read from the node at each scrape: Raft, the store, leases, space, and the health of disks and links. */
+import { getHeapStatistics } from 'node:v8';
+import type { ProblemKind } from '../../node/health/health.ts';
 import type { Node } from '../../node/node.ts';
-import type { HealthStats } from '../../ops/metrics/health.ts';
-import type { NodeStats } from '../../ops/metrics/metrics.ts';
+import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
 import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
-import { reportedQuota } from '../local-member.ts';
-import type { SpaceStats } from './space-monitor.ts';
-import type { TurnStats } from './turn-monitor.ts';
+import { type LocalMember, reportedQuota } from '../local-member.ts';
+import type { SpaceMonitor } from './space-monitor.ts';
+import type { TurnMonitor } from './turn-monitor.ts';
+
+const kinds: readonly ProblemKind[] = ['slow_disk', 'hung_disk', 'slow_link', 'one_way_link', 'unreachable', 'cut_off'];
+const alarmTypes = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
 export class NodeMetrics {
-  readonly #node: Node;
-  readonly #space: () => SpaceStats;
-  readonly #turnStats: TurnStats;
-  /** The leader last observed, and the one last returned by `takeLeaderChange`. */
-  #leader: MemberId = NO_MEMBER;
-  #reportedLeader: MemberId = NO_MEMBER;
-  #leaderChanges = 0;
   proposalsFailed = 0;
+  #leader: MemberId = NO_MEMBER;
+  #leaderChanges = 0;
 
-  constructor(node: Node, turnStats: TurnStats, space: () => SpaceStats) {
-    this.#node = node;
-    this.#turnStats = turnStats;
-    this.#space = space;
+  constructor(registry: MetricRegistry, node: Node, member: LocalMember, turns: TurnMonitor, space: SpaceMonitor) {
+    this.#observeRaft(registry, node, turns);
+    observeState(registry, node);
+    observeSpace(registry, node, space);
+    observeHealth(registry, node, member);
   }
 
-  /** Returns the leader (NO_MEMBER for none) if it has changed since the previous call, and otherwise undefined. */
-  takeLeaderChange(): MemberId | undefined {
-    this.#updateLeader();
-    if (this.#leader === this.#reportedLeader) return undefined;
-    this.#reportedLeader = this.#leader;
-    return this.#leader;
-  }
-
-  read(): NodeStats {
-    this.#updateLeader();
-    const { raft, machine, watchHub } = this.#node;
-    const status = this.#node.status();
-    return {
-      memberId: raft.id,
-      hasLeader: raft.leader !== NO_MEMBER,
-      isLeader: raft.role === 'leader',
-      isLearner: raft.configuration.learners.includes(raft.id),
-      leaderChanges: this.#leaderChanges,
-      term: raft.term,
-      firstIndex: raft.base.index + 1,
-      lastIndex: raft.lastIndex,
-      commitIndex: raft.commit,
-      appliedIndex: machine.appliedIndex,
-      proposalsPending: status.waiting,
-      proposalsFailed: this.proposalsFailed,
-      quotaBytes: reportedQuota(this.#node.options.quotaBytes),
-      sizeBytes: machine.sizeBytes,
-      revision: machine.revision,
-      compactRevision: machine.compactRevision,
-      keys: machine.keyCount,
-      watchers: watchHub.count,
-      laggingWatchers: watchHub.unsyncedCount,
-      eventsSent: watchHub.delivered,
-      leases: machine.lessor.count,
-      leaseKeys: machine.lessor.attachedKeyCount,
-      expiryBacklog: status.primary.backlog,
-      stalledMs: status.stalledMs,
-      frozenForMs: status.frozenForMs,
-      slowTurns: this.#turnStats.slowTurns,
-      lateHeartbeats: this.#turnStats.lateHeartbeats,
-      needsSnapshot: status.raft.needsSnapshot,
-      ...this.#space(),
-    };
-  }
-
-  readHealth(): HealthStats {
-    const { raft, health } = this.#node;
-    return {
-      members: [...raft.configuration.voters, ...raft.configuration.learners],
-      problems: health.problems(),
-      slowLeaderTransfers: health.slowLeader.transfers,
-      pendingMs: health.pendingMs,
-    };
-  }
-
-  #updateLeader(): void {
-    const { leader } = this.#node.raft;
-    if (leader === this.#leader) return;
+  /** Call periodically with the current leader, to notice the changes between scrapes. Returns the total number of changes. */
+  countLeaderChanges(leader: MemberId): number {
+    if (leader !== this.#leader && leader !== NO_MEMBER) this.#leaderChanges++;
     this.#leader = leader;
-    if (leader !== NO_MEMBER) this.#leaderChanges++;
+    return this.#leaderChanges;
   }
+
+  #observeRaft(registry: MetricRegistry, node: Node, turns: TurnMonitor): void {
+    const gauge = registry.observeGauge.bind(registry);
+    const counter = registry.observeCounter.bind(registry);
+    const { raft } = node;
+    registry.info('etcd_server_id', 'ID of this member.', { server_id: raft.id.toString(16) });
+    gauge('etcd_server_has_leader', '1 if this member knows a leader.', () => raft.leader !== NO_MEMBER);
+    gauge('etcd_server_is_leader', '1 if this member is the leader.', () => raft.role === 'leader');
+    const isLearner = (): boolean => raft.configuration.learners.includes(raft.id);
+    gauge('etcd_server_is_learner', '1 if this member is a learner.', isLearner);
+    const leaderChanges = (): number => this.countLeaderChanges(raft.leader);
+    counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.', leaderChanges);
+    gauge('etcd_server_proposals_committed_total', 'Raft commit index.', () => raft.commit);
+    gauge('etcd_server_proposals_applied_total', 'Raft applied index.', () => node.machine.appliedIndex);
+    gauge('etcd_server_proposals_pending', 'Requests waiting for a result.', () => node.status().waiting);
+    counter('etcd_server_proposals_failed_total', 'Requests that got no result.', () => this.proposalsFailed);
+    const slow = 'Apply iterations longer than --warning-apply-duration.';
+    counter('etcd_server_slow_apply_total', slow, () => turns.slowTurns);
+    const late = 'Times that this member sent heartbeats late as the leader.';
+    counter('etcd_server_heartbeat_send_failures_total', late, () => turns.lateHeartbeats);
+    const snapshot = '1 while this member needs a snapshot from another member.';
+    gauge('etcd_server_snapshot_apply_in_progress_total', snapshot, () => node.status().raft.needsSnapshot);
+    gauge('raft_term', 'Current Raft term.', () => raft.term);
+    gauge('raft_log_first_index', 'First index in the Raft log.', () => raft.base.index + 1);
+    gauge('raft_log_last_index', 'Last index in the Raft log.', () => raft.lastIndex);
+    gauge('raft_log_commit_index', 'Raft commit index.', () => raft.commit);
+    gauge('raft_log_applied_index', 'Raft applied index.', () => node.machine.appliedIndex);
+  }
+}
+
+/** Installing a snapshot replaces `node.machine`, so it must be looked up at each scrape. */
+function observeState(registry: MetricRegistry, node: Node): void {
+  const gauge = registry.observeGauge.bind(registry);
+  const { watchHub } = node;
+  gauge('etcd_debugging_mvcc_keys_total', 'Number of keys.', () => node.machine.keyCount);
+  gauge('etcd_debugging_mvcc_watcher_total', 'Number of watchers.', () => watchHub.count);
+  gauge('etcd_debugging_mvcc_slow_watcher_total', 'Watchers with unsent events.', () => watchHub.unsyncedCount);
+  registry.observeCounter('etcd_debugging_mvcc_events_total', 'Events sent to watchers.', () => watchHub.delivered);
+  gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => node.machine.revision);
+  gauge('etcd_debugging_mvcc_compact_revision', 'Revision of the last compaction.', () => node.machine.compactRevision);
+  gauge('etcd_debugging_mvcc_pending_events_total', 'Watchers with unsent events.', () => watchHub.unsyncedCount);
+  gauge('lease_active', 'Number of active leases.', () => node.machine.lessor.count);
+  gauge('lease_keys_attached', 'Keys attached to leases.', () => node.machine.lessor.attachedKeyCount);
+  const backlog = 'Leases past their deadline that the leader has not yet removed.';
+  gauge('lease_expiry_backlog', backlog, () => node.status().primary.backlog);
+  const stalled = 'Total time that this process was paused.';
+  gauge('lease_clock_stalled_seconds', stalled, () => node.status().stalledMs / 1000);
+  const frozen = 'Time since the current lease freeze began; 0 without a freeze.';
+  gauge('lease_expiry_frozen_seconds', frozen, () => node.status().frozenForMs / 1000);
+}
+
+function observeSpace(registry: MetricRegistry, node: Node, space: SpaceMonitor): void {
+  const gauge = registry.observeGauge.bind(registry);
+  gauge('etcd_server_quota_backend_bytes', 'Storage quota.', () => reportedQuota(node.options.quotaBytes));
+  const size = 'Data size, as counted against the quota.';
+  gauge('etcd_mvcc_db_total_size_in_bytes', size, () => node.machine.sizeBytes);
+  gauge('etcd_mvcc_db_total_size_in_use_in_bytes', size, () => node.machine.sizeBytes);
+  // The name before etcd 3.4, which the dashboard in etcd's own guide still uses.
+  gauge('etcd_debugging_mvcc_db_total_size_in_bytes', size, () => node.machine.sizeBytes);
+  gauge('space_heap_used_bytes', 'JavaScript heap in use.', () => getHeapStatistics().used_heap_size);
+  gauge('space_heap_limit_bytes', 'JavaScript heap limit.', () => getHeapStatistics().heap_size_limit);
+  const forecast = 'Time until the quota is full at the recent growth rate; +Inf without growth.';
+  gauge('space_quota_full_in_seconds', forecast, () => space.quotaFullInMs / 1000);
+}
+
+function observeHealth(registry: MetricRegistry, { raft, health }: Node, self: LocalMember): void {
+  const alarms = '1 while a NOSPACE or CORRUPT alarm of the member server_id is active.';
+  // This member's series always exist. Those of other members exist while their alarm is active.
+  registry.observeGaugeVec('etcd_debugging_server_alarms', alarms, ['server_id', 'alarm_type'], (gauge) => {
+    for (const type of Object.values(alarmTypes)) gauge.labels(raft.id.toString(16), type).set(0);
+    for (const { member, kind } of self.status().alarms) gauge.labels(member.toString(16), alarmTypes[kind]).set(1);
+  });
+  const problems = `1 while this member observes a problem of the given member, or of the link to it: ${kinds.join(', ')}.`;
+  registry.observeGaugeVec('leasehold_member_problem', problems, ['member', 'problem'], (gauge) => {
+    for (const member of [...raft.configuration.voters, ...raft.configuration.learners])
+      for (const kind of kinds) gauge.labels(member.toString(16), kind).set(0);
+    for (const { member, kind } of health.problems()) gauge.labels(member.toString(16), kind).set(1);
+  });
+  const pending =
+    'Age of the unfinished write to the WAL or the backend, or 0. The latency histograms count only finished writes.';
+  registry.observeGaugeVec('leasehold_disk_write_pending_seconds', pending, ['file'], (gauge) => {
+    for (const [file, ms] of Object.entries(health.pendingMs)) gauge.set({ file }, ms / 1_000);
+  });
+  const transfers = 'Times that this member began to give up leadership because it was much slower than the others.';
+  registry.observeCounter('leasehold_slow_leader_transfers_total', transfers, () => health.slowLeader.transfers);
 }

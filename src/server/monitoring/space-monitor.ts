@@ -7,7 +7,6 @@
 import type { Node } from '../../node/node.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { heapStats } from '../../ops/memory.ts';
 import { type DiskSpace, isSpaceLow } from '../../storage/fs/space.ts';
 import type { MemberStorage } from '../../storage/storage.ts';
 import { formatRoughDuration, GrowthForecast } from './growth-forecast.ts';
@@ -22,13 +21,6 @@ export interface SpaceMonitorDeps {
   readonly memory?: MemoryMonitor;
   /** Monotonic milliseconds. */
   readonly clock?: () => number;
-}
-
-export interface SpaceStats {
-  readonly heapUsedBytes: number;
-  readonly heapLimitBytes: number;
-  /** The forecast time until the state reaches its quota; infinite without growth. */
-  readonly quotaFullInMs: number;
 }
 
 export class SpaceMonitor {
@@ -99,9 +91,8 @@ export class SpaceMonitor {
     log.warn(text, { sizeBytes, quotaBytes: options.quotaBytes });
   }
 
-  stats(): SpaceStats {
-    const { usedBytes, limitBytes } = heapStats();
-    const quotaFullInMs = this.#forecast.fullInMs(this.#deps.node.options.quotaBytes);
-    return { heapUsedBytes: usedBytes, heapLimitBytes: limitBytes, quotaFullInMs };
+  /** The forecast time until the state reaches its quota; infinite without growth. */
+  get quotaFullInMs(): number {
+    return this.#forecast.fullInMs(this.#deps.node.options.quotaBytes);
   }
 }

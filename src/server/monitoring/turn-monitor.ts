@@ -4,14 +4,9 @@
  */
 import type { Logger } from '../../ops/log/logger.ts';
 
-export interface TurnStats {
-  readonly slowTurns: number;
-  readonly lateHeartbeats: number;
-}
-
 const logIntervalMs = 10_000;
 
-export class TurnMonitor implements TurnStats {
+export class TurnMonitor {
   readonly #heartbeatMs: number;
   readonly #slowTurnMs: number;
   readonly #log: Pick<Logger, 'warn'>;

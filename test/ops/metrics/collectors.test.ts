@@ -1,6 +1,6 @@
 import { Counter, Histogram, Registry } from 'prom-client';
 import { expect, test } from 'vitest';
-import { CounterVec, createCounter, createHistogram, HistogramVec } from '../../../src/ops/metrics/collectors.ts';
+import { MetricRegistry } from '../../../src/ops/metrics/collectors.ts';
 
 const bounds = [0.5, 1, 2.5];
 const observed = [0.1, 0.5, 0.50001, 2.5, 7];
@@ -9,14 +9,14 @@ const observed = [0.1, 0.5, 0.50001, 2.5, 7];
 const boundLast = (page: string): string => page.replace(/\{(le="[^"]+"),([^}]+)\}/g, '{$2,$1}');
 
 test('the output matches prom-client’s, except for the position of the le label', async () => {
-  const [ours, theirs] = [new Registry(), new Registry()];
-  const plain = createCounter(ours, 'a_total', 'A.');
-  const labelled = new CounterVec(ours, 'b_total', 'B.');
+  const [ours, theirs] = [new MetricRegistry(), new Registry()];
+  const plain = ours.counter('a_total', 'A.');
+  const labelled = ours.counterVec('b_total', 'B.');
   const x = labelled.series({ kind: 'x', code: '1' });
   labelled.series({ kind: 'y', code: '2' });
-  const single = createHistogram(ours, 'c', 'C.', bounds);
-  createHistogram(ours, 'd', 'D.', bounds);
-  const several = new HistogramVec(ours, 'e', 'E.', bounds);
+  const single = ours.histogram('c', 'C.', bounds);
+  ours.histogram('d', 'D.', bounds);
+  const several = ours.histogramVec('e', 'E.', bounds);
   const first = several.series({ kind: 'x' });
   several.series({ kind: 'never observed' });
 

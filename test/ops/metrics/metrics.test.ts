@@ -2,47 +2,46 @@ import { closeSync, openSync, readdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Metrics, type NodeStats } from '../../../src/ops/metrics/metrics.ts';
+import { Metrics } from '../../../src/ops/metrics/metrics.ts';
 import { seriesPerStepMax } from '../../../src/ops/metrics/render.ts';
+import { NodeMetrics } from '../../../src/server/monitoring/node-metrics.ts';
 
-const stats: NodeStats = {
-  memberId: 0xddd6_7b31_2462_fd7bn,
-  hasLeader: true,
-  isLeader: false,
-  isLearner: false,
-  leaderChanges: 3,
-  term: 5,
-  firstIndex: 1,
-  lastIndex: 20,
-  commitIndex: 19,
-  appliedIndex: 18,
-  proposalsPending: 2,
-  proposalsFailed: 1,
-  quotaBytes: 1024,
-  sizeBytes: 512,
-  revision: 7,
-  compactRevision: 0,
-  keys: 4,
-  watchers: 6,
-  laggingWatchers: 2,
-  eventsSent: 12,
-  leases: 9,
-  leaseKeys: 8,
-  expiryBacklog: 11,
-  stalledMs: 1500,
-  frozenForMs: 2500,
-  slowTurns: 14,
-  lateHeartbeats: 15,
-  needsSnapshot: true,
-  heapUsedBytes: 12,
-  heapLimitBytes: 13,
-  quotaFullInMs: Number.POSITIVE_INFINITY,
-};
+/** Registers the metrics of a follower that has seen three leaders. */
+function observeNode({ registry }: Metrics) {
+  const id = 0xddd6_7b31_2462_fd7bn;
+  const configuration = { voters: [id], learners: [] };
+  const lessor = { count: 9, attachedKeyCount: 8 };
+  const node = {
+    raft: { id, leader: 3n, role: 'follower', term: 5, base: { index: 0 }, lastIndex: 20, commit: 19, configuration },
+    machine: { appliedIndex: 18, sizeBytes: 512, revision: 7, compactRevision: 0, keyCount: 4, lessor },
+    watchHub: { count: 6, unsyncedCount: 2, delivered: 12 },
+    options: { quotaBytes: 1024 },
+    health: { problems: () => [], pendingMs: { wal: 0, backend: 0 }, slowLeader: { transfers: 0 } },
+    status: () => ({
+      waiting: 2,
+      stalledMs: 1500,
+      frozenForMs: 2500,
+      primary: { backlog: 11 },
+      raft: { needsSnapshot: true },
+    }),
+  };
+  const member = { status: () => ({ alarms: [] }) };
+  const turns = { slowTurns: 14, lateHeartbeats: 15 };
+  const space = { quotaFullInMs: Number.POSITIVE_INFINITY };
+  const nodeMetrics = new NodeMetrics(registry, node as never, member as never, turns as never, space as never);
+  nodeMetrics.proposalsFailed = 1;
+  for (const leader of [1n, 0n, 2n, 3n]) nodeMetrics.countLeaderChanges(leader);
+  return node;
+}
+
+vi.mock('node:v8', async (original) => ({
+  ...(await original<object>()),
+  getHeapStatistics: () => ({ used_heap_size: 12, heap_size_limit: 13 }),
+}));
 
 test('each scrape reads the current statistics without accumulating them', async () => {
   const metrics = new Metrics();
-  let now = stats;
-  metrics.observeNode(() => now);
+  const node = observeNode(metrics);
   const lines = async () => (await metrics.page()).text.split('\n');
   for (const line of [
     'etcd_server_has_leader 1',
@@ -69,7 +68,9 @@ test('each scrape reads the current statistics without accumulating them', async
   ]) {
     expect(await lines()).toContain(line);
   }
-  now = { ...stats, leaderChanges: 4 };
+  node.raft.leader = 4n;
+  node.machine = { ...node.machine, appliedIndex: 19 };
+  expect(await lines()).toContain('raft_log_applied_index 19');
   expect(await lines()).toContain('etcd_server_leader_changes_seen_total 4');
 });
 
@@ -147,7 +148,7 @@ test('every metric that etcd’s alerts and dashboards use exists from the start
   tags: ['linux'],
 }, async () => {
   const metrics = new Metrics({ processMetrics: true });
-  metrics.observeNode(() => stats);
+  observeNode(metrics);
   metrics.peers.observe(0xdefn, () => [
     { member: 1n, outgoing: { up: true, sentBytes: 0, droppedMessages: 0 }, incoming: { receivedBytes: 0 } },
   ]);
@@ -196,7 +197,7 @@ test('every metric that etcd’s alerts and dashboards use exists from the start
 
 test('a long page is rendered in steps, and matches prom-client’s output', async () => {
   const metrics = new Metrics();
-  metrics.observeNode(() => stats);
+  observeNode(metrics);
   for (let n = 0; n < 70; n++) metrics.rpc('etcdserverpb.KV', `Method${n}`, 'unary').handled('OK', 0);
   const write = vi.spyOn(Registry.prototype, 'getSingleMetricAsString');
   const seriesByTurn: number[] = [];

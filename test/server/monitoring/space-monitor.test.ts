@@ -74,7 +74,6 @@ test('disk space and low memory are reported to the node, and each change is log
   for (let i = 0; i < 5; i++) await measure();
   expect(inputs.at(-1)).toMatchObject({ memoryLow: false });
   expect(lines).toEqual([expect.stringContaining('almost no free memory'), 'accepting puts and grants again']);
-  expect(monitor.stats().heapUsedBytes).toBeGreaterThan(1e6);
 });
 
 test('uncompacted history causes a warning days before it fills the quota', async () => {
@@ -86,5 +85,5 @@ test('uncompacted history causes a warning days before it fills the quota', asyn
   }
   expect(lines).toHaveLength(1);
   expect(lines[0]).toMatch(/full in about [45] days.*--auto-compaction-retention/);
-  expect(monitor.stats().quotaFullInMs / hour).toBeCloseTo(4 * 24, -1);
+  expect(monitor.quotaFullInMs / hour).toBeCloseTo(4 * 24, -1);
 });
