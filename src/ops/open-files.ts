@@ -7,20 +7,21 @@ import { processLimit } from '../platform/proc.ts';
 
 /** Descriptors reserved for files, peers and connections being refused. At most half of the limit is reserved. */
 const reservedDescriptors = 500;
-const cache: { capacity?: number } = {};
+let cachedLimit: number | undefined;
 
 /** How many client connections this process may have open. */
 export function clientConnectionLimit(): number {
-  cache.capacity ??= connectionCapacity(openFilesMax());
-  return cache.capacity;
+  cachedLimit ??= connectionCapacity(openFilesMax());
+  return cachedLimit;
 }
 
-export function connectionCapacity(openFiles: number): number {
+function connectionCapacity(openFiles: number): number {
   return Math.max(openFiles - reservedDescriptors, Math.floor(openFiles / 2));
 }
 
 /** A warning if the limit on open files allows fewer clients than we support. */
-export function openFilesWarning(openFiles = openFilesMax()): string | undefined {
+export function openFilesWarning(): string | undefined {
+  const openFiles = openFilesMax();
   const capacity = connectionCapacity(openFiles);
   if (capacity >= connectionsMax) return undefined;
   const needed = connectionsMax + reservedDescriptors;

@@ -1,7 +1,7 @@
 /**
  * Checks whether the remote host has acknowledged all data sent on a TCP connection. This distinguishes a paused client, whose kernel still
- * sends ACKs, from an unreachable one. Only Linux exposes this, in a table of all connections. A switch failure affects hundreds of clients
- * at once, so queries share one read per second.
+ * sends ACKs, from an unreachable one. Only Linux exposes this, in a table of all connections. A network failure affects hundreds of
+ * clients at once, so queries share one read per second.
  */
 import { open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
@@ -60,15 +60,15 @@ export class TcpAckProbe {
   }
 
   /** If several connections have the same ports, the result is defined only if they agree. */
-  async #readAcks(names: ReadonlySet<string>): Promise<ReadonlyMap<string, boolean | undefined>> {
+  async #readAcks(keys: ReadonlySet<string>): Promise<ReadonlyMap<string, boolean | undefined>> {
     const acks = new Map<string, boolean | undefined>();
     try {
       for await (const rows of this.#read()) {
         for (const [, local = '', remote = '', bytes = ''] of rows.matchAll(row)) {
-          const name = local + remote;
-          if (!names.has(name)) continue;
+          const key = local + remote;
+          if (!keys.has(key)) continue;
           const isAcked = Number.parseInt(bytes, 16) === 0;
-          acks.set(name, acks.has(name) && acks.get(name) !== isAcked ? undefined : isAcked);
+          acks.set(key, acks.has(key) && acks.get(key) !== isAcked ? undefined : isAcked);
         }
       }
       return acks;

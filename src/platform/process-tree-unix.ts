@@ -9,6 +9,7 @@ import { type ProcessTree, signalPid, type TreeId, type TreeMember } from './pro
 export class UnixProcessTree implements ProcessTree {
   readonly #id: TreeId;
   readonly #readTable: typeof readProcessTable;
+  /** The process that started the command. */
   #owner: ProcessInfo | undefined;
   /** Members by PID, the oldest first. Before the first scan, only the PIDs of the command and its session leader are known. */
   #members = new Map<number, Partial<ProcessInfo>>();
@@ -18,7 +19,7 @@ export class UnixProcessTree implements ProcessTree {
    * Sessions that the last scan dropped. A session can look empty if its last process forks and exits during a scan, so the next scan
    * checks again.
    */
-  #dropped: readonly number[] = [];
+  #droppedSessions: readonly number[] = [];
 
   constructor(id: TreeId, readTable: typeof readProcessTable = readProcessTable) {
     this.#id = id;
@@ -37,8 +38,8 @@ export class UnixProcessTree implements ProcessTree {
       // For example, `ps` cannot start at the process limit. The known members can still be stopped.
       for (const pid of this.#members.keys()) if (!signalPid(pid, 0)) this.#members.delete(pid);
     }
-    const attached = [undefined, this.#id.leader, this.#id.root, this.#owner?.session];
-    return [...this.#members].map(([pid, { session }]) => ({ pid, isDaemon: !attached.includes(session) }));
+    const commandSessions = [undefined, this.#id.leader, this.#id.root, this.#owner?.session];
+    return [...this.#members].map(([pid, { session }]) => ({ pid, isDaemon: !commandSessions.includes(session) }));
   }
 
   terminate(): void {
@@ -62,7 +63,8 @@ export class UnixProcessTree implements ProcessTree {
   #update(table: readonly ProcessInfo[]): void {
     this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
     const previous = [...this.#sessions];
-    for (const session of this.#dropped) if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
+    for (const session of this.#droppedSessions)
+      if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
     const candidates = table.toSorted((a, b) => a.started - b.started);
     const found = new Set(candidates.filter((each) => this.#isMember(each)));
     // The iteration includes the processes that it adds.
@@ -75,7 +77,7 @@ export class UnixProcessTree implements ProcessTree {
     // The command may create a session and exit before the next scan.
     const { root } = this.#id;
     if (root !== undefined && this.#members.has(root)) this.#sessions.add(root);
-    this.#dropped = previous.filter((session) => !this.#sessions.has(session));
+    this.#droppedSessions = previous.filter((session) => !this.#sessions.has(session));
   }
 
   #isMember({ pid, session, started, environment }: ProcessInfo): boolean {

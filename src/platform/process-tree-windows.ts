@@ -39,9 +39,9 @@ export class WindowsProcessTree implements ProcessTree {
     for (const pid of pids) signalPid(pid, 'SIGKILL');
   }
 
-  /** Windows reuses PIDs quickly, so a child counts only if it started while its parent's PID belonged to the member. */
+  /** Windows reuses PIDs quickly, so a child counts only if it started after a member of the tree, and before that PID was reused. */
   #update(): void {
-    // Checked first, so that the table contains every child of a member that counts as exited.
+    // Check which members still run before reading the table, so that it contains all children of those that have exited.
     const inUse = new Set([...this.#members.keys()].filter((pid) => pid !== this.#root && signalPid(pid, 0)));
     const table = this.#readTable();
     const starts = new Map<number, number>(table.map(({ pid, started }) => [pid, started]));

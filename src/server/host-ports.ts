@@ -38,11 +38,11 @@ export interface HostPortsOptions {
 }
 
 export function createHostPorts(options: HostPortsOptions): Ports {
-  const { storage, peers, metrics, enqueue, fatal } = options;
+  const { storage, peers, metrics, loop, enqueue, fatal } = options;
   return {
-    wake: () => options.loop.wake(),
-    wakeIn: (delayMs) => options.loop.wakeIn(delayMs),
-    turnIsLong: () => options.loop.turnIsLong(),
+    wake: () => loop.wake(),
+    wakeIn: (delayMs) => loop.wakeIn(delayMs),
+    turnIsLong: () => loop.turnIsLong(),
     wal: {
       write: (group) => {
         const startMs = performance.now();
@@ -85,20 +85,12 @@ export function createHostPorts(options: HostPortsOptions): Ports {
 
 /** Never rejects: reports a failed transfer after a delay, and the node retries if the snapshot is still needed. */
 async function sendSnapshot(options: HostPortsOptions, to: MemberId, term: number): Promise<void> {
-  const { log, enqueue } = options;
-  try {
-    const { index, ok, damage } = await streamSnapshot(options, to, term);
-    if (!ok) await retryDelay();
-    enqueue({ type: 'snapshotSent', to, index, ok, damaged: damage !== undefined });
-  } catch (error) {
-    log.warn('failed to send a snapshot', { to, error });
-    await retryDelay();
-    enqueue({ type: 'snapshotSent', to, index: 0, ok: false, damaged: error instanceof BackendUnreadableError });
-  }
-}
-
-function retryDelay(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
+  const result = await streamSnapshot(options, to, term).catch((error: unknown) => {
+    options.log.warn('failed to send a snapshot', { to, error });
+    return { index: 0, ok: false, damaged: error instanceof BackendUnreadableError };
+  });
+  if (!result.ok) await new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
+  options.enqueue({ type: 'snapshotSent', to, ...result });
 }
 
 async function streamSnapshot({ self, repair, peers, log }: HostPortsOptions, to: MemberId, term: number) {
@@ -108,7 +100,7 @@ async function streamSnapshot({ self, repair, peers, log }: HostPortsOptions, to
     log.info('sending a snapshot', { to, index });
     const { ok, reason, bytes } = await peers.sendSnapshot({ from: self, to, term, meta: source.meta }, source.chunks);
     log.info(ok ? 'sent a snapshot' : 'snapshot transfer failed', { to, index, bytes, ...(ok ? {} : { why: reason }) });
-    return { index, ok, damage: source.damage };
+    return { index, ok, damaged: source.damage !== undefined };
   } finally {
     await source.close();
   }

@@ -1,7 +1,7 @@
 /**
  * Applies backpressure to large writes. The WAL is written faster than the backend, and entries that the backend lacks stay in memory and
- * are replayed at startup. Large writes therefore wait before they are proposed while the backend is far behind or the node has a full
- * batch queued. Small writes never wait. Admission control limits the number of waiters.
+ * are replayed at startup. Large writes therefore wait before they are proposed while the backend is far behind or `batchBytes` of them
+ * are queued in the node. Small writes never wait. Admission control limits the number of waiting writes.
  * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
  */
 
@@ -60,7 +60,7 @@ export class LargeWriteThrottle {
     );
   }
 
-  /** Returns false while the node rejects clients, so that they get the error without delay. */
+  /** Returns false while the node rejects all requests anyway, so that clients get that error without delay. */
   #isBehind(): boolean {
     const { machine, queue, rejectsClients } = this.#node;
     return (machine.pendingBackendBytes >= backlogBytesMax || queue.largeBytes >= batchBytes) && !rejectsClients;

@@ -32,7 +32,6 @@ import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import { decodeMembership } from '../storage/format/membership.ts';
 import { AfterTurn } from './after-turn.ts';
 import { LargeWriteThrottle } from './large-write-throttle.ts';
-import { LeaseIdGenerator } from './lease-ids.ts';
 import type { BackendMaintenance } from './maintenance/backend.ts';
 
 export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | 'minTtlSeconds' | 'minTtlMs'> {
@@ -65,22 +64,14 @@ export class LocalMember implements Member {
   isPublished = false;
   isRemoved = false;
   readonly #node: Node;
-  readonly #clusterId: bigint;
-  readonly #requestTimeoutMs: number;
-  readonly #diskDamage: LocalMemberOptions['diskDamage'];
-  readonly #maintenance: LocalMemberOptions['maintenance'];
+  readonly #config: LocalMemberOptions;
   readonly #largeWrites: LargeWriteThrottle;
   readonly #afterTurn = new AfterTurn();
-  readonly #onUnavailable: () => void;
   readonly #suspendListeners: (() => void)[] = [];
 
   constructor(node: Node, options: LocalMemberOptions) {
     this.#node = node;
-    this.#clusterId = options.clusterId;
-    this.#requestTimeoutMs = options.requestTimeoutMs;
-    this.#diskDamage = options.diskDamage;
-    this.#maintenance = options.maintenance;
-    this.#onUnavailable = () => options.onUnavailable();
+    this.#config = options;
     this.hub = node.watchHub;
     this.fetchReport = options.fetchReport ?? (() => Promise.resolve(undefined));
     this.recentLines = options.recentLines ?? (() => []);
@@ -96,7 +87,6 @@ export class LocalMember implements Member {
       ackProbe.isAcknowledged(ports),
     );
     const firstNumber = options.firstLeaseNumber ?? BigInt(`0x${randomBytes(6).toString('hex')}`);
-    const leaseIds = new LeaseIdGenerator(node.options.member, firstNumber);
     this.options = {
       name: options.name,
       maxTxnOps: options.maxTxnOps,
@@ -104,10 +94,11 @@ export class LocalMember implements Member {
       electionTimeoutMs: options.electionTimeoutMs,
       minTtlSeconds: Math.ceil((1.5 * options.electionTimeoutMs) / 1_000),
       minTtlMs: Math.max(100, node.options.tickMs * node.options.ticksPerRaftTick),
-      newLeaseId: () => leaseIds.next(),
+      newLeaseId: leaseIdGenerator(node.options.member, firstNumber),
     };
   }
 
+  /** False for a new member that is a learner only until its automatic promotion. */
   get isLearner(): boolean {
     const { raft, machine } = this.#node;
     const { learners } = raft.configuration;
@@ -187,7 +178,7 @@ export class LocalMember implements Member {
   }
 
   #unavailableError(reason: UnavailableReason): UnavailableError {
-    this.#onUnavailable();
+    this.#config.onUnavailable();
     return new UnavailableError(reason);
   }
 
@@ -215,7 +206,7 @@ export class LocalMember implements Member {
     const deadlineMs = this.clock.nowMs() + (context.timeoutMs ?? Number.POSITIVE_INFINITY);
     for (;;) {
       const before = this.#node.machine.compaction.position;
-      const timeoutMs = Math.min(this.#requestTimeoutMs, deadlineMs - this.clock.nowMs());
+      const timeoutMs = Math.min(this.#config.requestTimeoutMs, deadlineMs - this.clock.nowMs());
       const response = await new Promise<BarrierResponse>((reply) => {
         this.#node.enqueue({ type: 'awaitCompaction', revision, timeoutMs, reply });
       });
@@ -257,7 +248,7 @@ export class LocalMember implements Member {
       sizeBytes: machine.sizeBytes,
       quotaBytes: reportedQuota(this.#node.options.quotaBytes),
       alarms: this.#alarms(),
-      diskDamage: this.#diskDamage?.(),
+      diskDamage: this.#config.diskDamage?.(),
     };
   }
 
@@ -272,7 +263,7 @@ export class LocalMember implements Member {
 
   header(): MemberHeader {
     const { raft, machine } = this.#node;
-    return { clusterId: this.#clusterId, memberId: raft.id, revision: machine.revision, term: raft.term };
+    return { clusterId: this.#config.clusterId, memberId: raft.id, revision: machine.revision, term: raft.term };
   }
 
   digest(): StateDigest {
@@ -296,18 +287,28 @@ export class LocalMember implements Member {
   }
 
   defragment(context: RequestContext): Promise<void> {
-    return this.#maintenance.defragment(this.#timeoutMs(context));
+    return this.#config.maintenance.defragment(this.#timeoutMs(context));
   }
 
   async snapshot(context: RequestContext): Promise<MemberSnapshot> {
     if (this.suspendReason !== undefined) throw new UnavailableError(this.suspendReason);
-    return this.#maintenance.snapshot(this.#timeoutMs(context));
+    return this.#config.maintenance.snapshot(this.#timeoutMs(context));
   }
 
   /** `waitedMs`, the time spent in `LargeWriteThrottle`, counts against the caller's deadline but not the server's timeout. */
   #timeoutMs(context: RequestContext, waitedMs = 0): number {
-    return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#requestTimeoutMs);
+    return Math.min((context.timeoutMs ?? Number.POSITIVE_INFINITY) - waitedMs, this.#config.requestTimeoutMs);
   }
+}
+
+/** Generates positive int64s, as etcd's idutil does: 15 bits of the member's ID, then a 48-bit counter that begins after `firstNumber`. */
+function leaseIdGenerator(member: MemberId, firstNumber: bigint): () => LeaseId {
+  const prefix = (member & 0x7fffn) << 48n;
+  let counter = firstNumber;
+  return () => {
+    counter = (counter + 1n) & 0xffff_ffff_ffffn;
+    return prefix | counter || 1n;
+  };
 }
 
 /** The quota as etcd shows it: negative for none. */

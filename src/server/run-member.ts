@@ -33,7 +33,7 @@ import {
   restartingMember,
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
-import { loadCredentials, type ServerCredentials } from './network/credentials.ts';
+import { loadCredentials } from './network/credentials.ts';
 import { checkClientPorts, checkPeerPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
@@ -53,7 +53,9 @@ export async function runMember(
   const recentLines = new RecentLines();
   const log = recentLines.wrap(baseLog);
   try {
-    return await run({ config, log, recentLines, ready }, stop);
+    const credentials = await loadCredentials(config, log.child('tls'));
+    const options = { config, log, recentLines, ready, credentials };
+    return await startAndServe(options, stop).finally(() => credentials.close());
   } catch (error) {
     if (stop.aborted && error === stop.reason) {
       log.info('stopped before startup completed');
@@ -67,26 +69,16 @@ export async function runMember(
   }
 }
 
-type RunOptions = Pick<RunningMemberDeps, 'config' | 'log' | 'recentLines' | 'ready'>;
+type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort'>;
 
-async function run(options: RunOptions, stop: AbortSignal): Promise<number> {
-  const credentials = await loadCredentials(options.config, options.log.child('tls'));
-  try {
-    return await startAndServe(credentials, options, stop);
-  } finally {
-    credentials.close();
-  }
-}
-
-async function startAndServe(credentials: ServerCredentials, options: RunOptions, stop: AbortSignal): Promise<number> {
-  const { config, log } = options;
+async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
+  const { config, log, credentials } = options;
   const started = new AbortController();
   stop.addEventListener('abort', () => exitAfterGracePeriod(log, started.signal));
   const paths = dataPaths(config.dataDir);
   // 1. Determine the identity. With an empty directory, invalid flags fail here, before anything is opened or created.
   const stored = await handleForceNewCluster(config, await inspectDataDir(paths), log);
-  const self =
-    stored === undefined ? await bootstrap(config, credentials, log, stop) : restartingMember(config, stored);
+  const self = stored === undefined ? await bootstrap(options, stop) : restartingMember(config, stored);
   // Node compiles its socket modules on first use, which is slow. Yield between the following steps, so that the event loop is never
   // blocked for long.
   await nextIteration();
@@ -111,7 +103,7 @@ async function startAndServe(credentials: ServerCredentials, options: RunOptions
       await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
       // 5. Count this start (boot) in the IDENTITY file, and load the backend and the WAL.
-      const member = await loadMember({ ...options, peerPort, credentials }, self, stop);
+      const member = await loadMember({ ...options, peerPort }, self, stop);
       started.abort();
       return await member.run(stop);
     } finally {
@@ -134,12 +126,12 @@ async function loadMember(
   const { config, log } = options;
   const paths = dataPaths(config.dataDir);
   let member: RunningMember | undefined;
-  const logs = fsWalProvider({ onSpaceLow: () => void member?.space.measure() });
+  const walProvider = fsWalProvider({ onSpaceLow: () => void member?.space.measure() });
   const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
   void warmUpDuringStartup(stop);
   const booted = await bootMember(paths, {
     initial: self.membership,
-    walProvider: logs,
+    walProvider,
     checkMemory: checkFitsInMemory,
     workerCount: loaderThreadCount,
     notice,
@@ -164,12 +156,7 @@ async function loadMember(
 }
 
 /** Determines a new member's identity. Discovery registers it permanently, so a port conflict must be found before that. */
-async function bootstrap(
-  config: MemberConfig,
-  credentials: ServerCredentials,
-  log: Logger,
-  stop: AbortSignal,
-): Promise<NewMember> {
+async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
   checkBootstrapFlags(config);
   if (config.discovery !== undefined) {
     await checkPeerPorts(config);

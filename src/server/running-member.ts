@@ -12,11 +12,9 @@ import { encodeLocalReport } from '../api/cluster/look.ts';
 import type { ClientPortOptions } from '../api/gateway/client-port.ts';
 import { readScheduler } from '../api/wire/read-scheduler.ts';
 import { coldSteps } from '../base/steps.ts';
-import type { Input } from '../node/input.ts';
 import { readMembership } from '../node/join.ts';
 import { Node } from '../node/node.ts';
-import type { NodeOptions } from '../node/options.ts';
-import { tickOptions } from '../node/options.ts';
+import { type NodeOptions, tickOptions } from '../node/options.ts';
 import type { MemberConfig } from '../ops/config/config.ts';
 import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -51,7 +49,7 @@ import {
   prepareListeners,
 } from './network/client-listeners.ts';
 import type { ServerCredentials } from './network/credentials.ts';
-import type { PeerPort } from './network/peer-port.ts';
+import type { PeerPort, PeerPortHost } from './network/peer-port.ts';
 import { ShutdownDeadline } from './shutdown-deadline.ts';
 import { TurnLoop } from './turn-loop.ts';
 
@@ -68,7 +66,7 @@ export interface RunningMemberDeps {
   readonly credentials: ServerCredentials;
   readonly log: Logger;
   readonly recentLines: RecentLines;
-  /** Called once, when the member has published its attributes and serves clients. */
+  /** Called once, when the member has published its name and client URLs, and serves clients. */
   readonly ready: () => void;
 }
 
@@ -96,7 +94,6 @@ export class RunningMember {
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     const fatal = (error: Error): void => this.#fatal(error);
-    const enqueue = (input: Input): void => this.#node.enqueue(input);
     this.#exitCode = new Promise((resolve) => (this.#resolveExitCode = resolve));
     const options = buildNodeOptions(config, booted, metrics);
     const catchUp = new CatchUpThrottle();
@@ -106,22 +103,19 @@ export class RunningMember {
       readScheduler.priority.afterTurn();
       return catchUp.pauseMs(node, startMs);
     });
-    const { storage, knownBoots, hardState, base, needsSnapshot } = booted;
+    const { storage, hardState, base, needsSnapshot } = booted;
     const { configuration } = booted.membership;
     this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
     this.#node = new Node(
       { ...options, observe: createApplyObserver(metrics, this.#membershipTracker, log) },
-      {
-        machine,
-        raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
-      },
+      { machine, raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot } },
       createHostPorts({
         self: memberId,
         storage,
         peers: peerPort.peers,
         metrics,
         log: log.child('peer'),
-        enqueue,
+        enqueue: (input) => this.#node.enqueue(input),
         fatal,
         repair: booted.repair,
         loop: this.#loop,
@@ -141,6 +135,8 @@ export class RunningMember {
     metrics.access.observeCertificates(() => deps.credentials.expiryTimesMs());
     metrics.peers.observe(memberId, () => peerPort.peers.counters());
     peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
+    // The backend's component name in the log is "image".
+    const maintenanceDeps = { ...booted, integrity: this.#integrity, metrics: metrics.disk, log: log.child('image') };
     this.#member = new LocalMember(this.#node, {
       name: config.name,
       clusterId,
@@ -149,13 +145,7 @@ export class RunningMember {
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
       diskDamage: () => this.#integrity.repair.status,
-      maintenance: new BackendMaintenance(
-        this.#node,
-        { ...booted, integrity: this.#integrity },
-        // The backend's component name in the log is "image".
-        log.child('image'),
-        (work) => metrics.disk.defragmenting(work),
-      ),
+      maintenance: new BackendMaintenance(this.#node, maintenanceDeps),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
       recentLines: () => deps.recentLines.lines,
       fetchReport: (id) => peerPort.peers.fetchStatus(id),
@@ -175,33 +165,35 @@ export class RunningMember {
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };
-    peerPort.start(
-      { ...booted, machine },
-      {
-        storage,
-        knownBoots,
-        fresh: () => options.isNew === true && this.#node.raft.commit <= 1,
-        membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
-        listNumber: () =>
-          Math.max(
-            membershipVersion(decodeMembership(this.#node.machine.configuration)),
-            membershipVersion(booted.membership),
-          ),
-        report: () =>
-          encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
-        onRemoved: () => {
-          if (!this.#stopping)
-            log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
-          this.#member.isRemoved = true;
-          this.#beginStop();
-        },
-        enqueue: (input) => {
-          catchUp.observe(input);
-          enqueue(input);
-        },
-        fatal,
+    peerPort.start({ ...booted, machine }, this.#peerPortHost(metrics, catchUp));
+  }
+
+  #peerPortHost(metrics: Metrics, catchUp: CatchUpThrottle): PeerPortHost {
+    const { config, booted, log } = this.#deps;
+    return {
+      storage: booted.storage,
+      knownBoots: booted.knownBoots,
+      fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
+      membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
+      listNumber: () =>
+        Math.max(
+          membershipVersion(decodeMembership(this.#node.machine.configuration)),
+          membershipVersion(booted.membership),
+        ),
+      report: () =>
+        encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
+      onRemoved: () => {
+        if (!this.#stopping)
+          log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
+        this.#member.isRemoved = true;
+        this.#beginStop();
       },
-    );
+      enqueue: (input) => {
+        catchUp.observe(input);
+        this.#node.enqueue(input);
+      },
+      fatal: (error) => this.#fatal(error),
+    };
   }
 
   /** Serves until `signal` is aborted. Resolves with the exit code. */
@@ -235,12 +227,10 @@ export class RunningMember {
       const clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
-      const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'), () =>
-        performance.now(),
-      );
+      const compactor = createAutoCompactor(config.autoCompaction, this.#member, log.child('compaction'));
       if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
       const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
-      const publication = { config: advertisedConfig, self: this.#node.raft.id, member: this.#member, log };
+      const publication = { config: advertisedConfig, self: raft.id, member: this.#member, log };
       void publish(publication, () => this.#stopping).then((isPublished) => isPublished && this.#ready());
       return await this.#exitCode;
     } finally {
@@ -309,13 +299,11 @@ export class RunningMember {
     // The last requests and writes may have found damage.
     if (booted.repair.damage !== undefined)
       await deadline.withoutDeadline(this.#integrity.waitUntilSafeToStop(this.#member));
-    const idle = this.#integrity.stop();
+    const integrityStopped = this.#integrity.stop();
     this.#loop.stop();
     await deadline.waitFor('peer connections to close', peerPort.peers.close());
-    await deadline.waitFor(
-      'the disk of --data-dir',
-      idle.then(() => booted.storage.close()),
-    );
+    const storageClosed = integrityStopped.then(() => booted.storage.close());
+    await deadline.waitFor('the disk of --data-dir', storageClosed);
     log.info('stopped');
   }
 
@@ -326,13 +314,11 @@ export class RunningMember {
   }
 }
 
-/** Transfers leadership before shutdown. Returns true if this member is no longer the leader, or is the only voter. */
-async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<boolean> {
-  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return true;
+async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<void> {
+  if (raft.role !== 'leader' || raft.configuration.voters.length === 1) return;
   const context = { timeoutMs: transferTimeoutMs, signal: AbortSignal.timeout(transferTimeoutMs) };
   const transferred = await member.moveLeader(NO_MEMBER, context);
   log.info(transferred ? 'transferred leadership' : 'leadership transfer failed');
-  return transferred;
 }
 
 function buildNodeOptions(

@@ -11,15 +11,15 @@ import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
 /**
- * With only one client, extra polls add latency and bring no input. Once they have brought none for this many consecutive turns, a turn
- * with a single queued input starts immediately. One turn in this many still polls again, to detect new clients.
+ * With only one client, delaying a turn for another poll only adds latency. After this many turns in a row whose extra poll brought no
+ * input, a turn with a single queued input starts immediately. One turn in this many still polls again, to detect new clients.
  */
 export const emptyPollsMax = 16;
 
 export class TurnLoop {
   readonly #tickMs: number;
   readonly #fatal: (error: Error) => void;
-  readonly #pauseMs: (node: Node, startMs: number) => number;
+  readonly #afterTurn: (node: Node, startMs: number) => number;
   #node: Node | undefined;
   #ticks = 0;
   readonly #periodicTasks: { readonly periodTicks: number; readonly task: () => void }[] = [];
@@ -39,15 +39,15 @@ export class TurnLoop {
   /** Wake-up time requested by the latest turn. Under load, a later turn usually replaces it before the timer fires. */
   #wakeAtMs = Number.POSITIVE_INFINITY;
 
-  /** `pauseMs` returns how long to pause after a turn that began at `startMs`. */
+  /** `afterTurn` is called after each turn with its start time, and returns the milliseconds to pause before the next. */
   constructor(
     tickMs: number,
     fatal: (error: Error) => void,
-    pauseMs: (node: Node, startMs: number) => number = () => 0,
+    afterTurn: (node: Node, startMs: number) => number = () => 0,
   ) {
     this.#tickMs = tickMs;
     this.#fatal = fatal;
-    this.#pauseMs = pauseMs;
+    this.#afterTurn = afterTurn;
   }
 
   start(node: Node): void {
@@ -126,7 +126,7 @@ export class TurnLoop {
     try {
       node.turn(nowMs);
       recordWork(nowMs);
-      const pauseMs = this.#pauseMs(node, nowMs);
+      const pauseMs = this.#afterTurn(node, nowMs);
       if (pauseMs > 0) this.#pausedUntilMs = performance.now() + pauseMs;
     } catch (error) {
       this.stop();

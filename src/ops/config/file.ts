@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import type { Document, Node, Pair, YAMLMap } from 'yaml';
 import { isAlias, isMap, isScalar, isSeq, LineCounter, parseDocument } from 'yaml';
 import { nearestName } from '../../base/argv.ts';
+import { errorCode } from '../../platform/error-code.ts';
 import { ConfigError } from './error.ts';
 import type { MemberFlag } from './flags/definition.ts';
 import { findFlag, flagNames } from './flags/flags.ts';
@@ -77,7 +78,7 @@ function readText(path: string): string {
     // Normalize line endings, and non-breaking spaces copied from web pages. No valid value contains either.
     return decodeText(readFileSync(path)).replace(/\r\n?/g, '\n').replaceAll('\u00a0', ' ');
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
+    const code = errorCode(error);
     const reason =
       code === 'ENOENT' ? 'does not exist' : code === 'EISDIR' ? 'is a directory' : `cannot be read (${code})`;
     throw new ConfigError('config-file', `${path} ${reason}; specify a YAML configuration file`);

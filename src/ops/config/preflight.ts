@@ -1,6 +1,7 @@
 /** Checks that the configured data directory is usable before anything is created. */
 import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, type Stats, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { errorCode } from '../../platform/error-code.ts';
 
 /** Returns an error message if the data directory is unusable. Leaves no files behind. */
 export function checkDataDir(dataDir: string): string | undefined {
@@ -21,8 +22,7 @@ export function checkDataDir(dataDir: string): string | undefined {
     rmdirSync(mkdtempSync(join(directory, '.leasehold-')));
     return undefined;
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    return format(`cannot be created: mkdir failed in ${directory} (${code}); choose another path`);
+    return format(`cannot be created: mkdir failed in ${directory} (${errorCode(error)}); choose another path`);
   }
 }
 

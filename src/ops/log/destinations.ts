@@ -1,16 +1,15 @@
 /** Opens the destinations of --log-outputs as one sink that writes to all of them. */
 import { openSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { errorCode } from '../../platform/error-code.ts';
 import { ConfigError } from '../config/error.ts';
 import type { LogSink } from './logger.ts';
 import { type GapFormatter, LogOutput, standardOutput } from './output.ts';
 
-/** Throws a `ConfigError` if a file cannot be written. */
+/** Throws a `ConfigError` if a file cannot be written. `formatGap` formats the notice about lines that had to be dropped. */
 export function openLogDestinations(names: readonly string[], formatGap: GapFormatter): LogSink {
   const destinations = [...new Set(names.length === 0 ? ['stderr'] : names.map(resolveDestination))];
   const sinks = destinations.map((destination) => openDestination(destination, formatGap));
-  const [only, ...more] = sinks;
-  if (only !== undefined && more.length === 0) return only;
   return {
     write: (line) => {
       for (const sink of sinks) sink.write(line);
@@ -33,7 +32,9 @@ function openDestination(destination: string, formatGap: GapFormatter): LogOutpu
     // Append mode continues at the new end after logrotate truncates the file.
     return new LogOutput(openSync(destination, 'a', 0o600), formatGap);
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    throw new ConfigError('log-outputs', `cannot write ${destination} (${code}); choose another file, or stderr`);
+    throw new ConfigError(
+      'log-outputs',
+      `cannot write ${destination} (${errorCode(error)}); choose another file, or stderr`,
+    );
   }
 }

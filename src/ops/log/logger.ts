@@ -35,12 +35,13 @@ export function createLogger(
   format: LogFormat,
   openSink: (formatGap: GapFormatter) => LogSink = (formatGap) => standardOutput('stderr', formatGap),
 ): Logger {
-  const sink = openSink((lines, reason) => formatGap(format, lines, reason));
+  // A gap (dropped lines) is reported regardless of the log level, because those lines had passed that filter.
+  const gapMessage = 'dropped log lines that could not be written';
+  const sink = openSink((lines, error) => formatLine(format, 'warn', 'log', gapMessage, { lines, error }));
   const minLevel = lineLevels.indexOf(level === 'panic' ? 'fatal' : level);
   const emit = (line: LineLevel, caller: string, msg: string, fields?: LogFields): void => {
     if (lineLevels.indexOf(line) < minLevel) return;
-    const json = formatJson({ level: line, ts: new Date().toISOString(), caller, ...fields, msg });
-    sink.write(format === 'json' ? json : formatConsole(json));
+    sink.write(formatLine(format, line, caller, msg, fields));
     // The process ends soon after a fatal line.
     if (line === 'fatal') sink.flushSync();
   };
@@ -56,10 +57,8 @@ export function createLogger(
   return loggerFor('member');
 }
 
-/** Reports dropped lines regardless of the log level, because they had passed that filter. */
-function formatGap(format: LogFormat, lines: number, reason: string): string {
-  const msg = 'dropped log lines that could not be written';
-  const line = formatJson({ level: 'warn', ts: new Date().toISOString(), caller: 'log', lines, error: reason, msg });
+function formatLine(format: LogFormat, level: LineLevel, caller: string, msg: string, fields?: LogFields): string {
+  const line = formatJson({ level, ts: new Date().toISOString(), caller, ...fields, msg });
   return format === 'json' ? line : formatConsole(line);
 }
 

@@ -3,6 +3,7 @@
  * closed pipe, stalled reader) are dropped and counted. The next successful write reports how many (the gap).
  */
 import { write, writeSync } from 'node:fs';
+import { errorCode } from '../../platform/error-code.ts';
 
 /** When the buffer exceeds this size, the lines in it are dropped. */
 const bufferedBytesMax = 1024 * 1024;
@@ -11,7 +12,7 @@ const retryMs = 1_000;
 /** Delay between writes to a full pipe. */
 const fullPipeMs = 20;
 const flushMsMax = 500;
-/** A write that takes longer counts as hanging; another one would hang too. */
+/** If the write in flight has taken longer than this, `flushSync` gives up, because its own write would hang too. */
 const hangingMs = 1_000;
 
 /** Formats the line that reports a gap. */
@@ -32,7 +33,7 @@ export class LogOutput {
   #bufferedBytes = 0;
   /** The bytes being written, or what remains of them. */
   #batch: Buffer = Buffer.alloc(0);
-  /** Number of dropped lines that the current batch reports. */
+  /** If the batch is the report of a gap, the number of dropped lines in that report; otherwise 0. */
   #reportedDrops = 0;
   #droppedLines = 0;
   #dropReason = '';
@@ -150,10 +151,6 @@ const newline = 0x0a;
 /** Skips a leading newline, which only terminates an earlier partial line. */
 function countLines(batch: Buffer): number {
   return batch.subarray(1).filter((byte) => byte === newline).length;
-}
-
-function errorCode(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : String(error);
 }
 
 function isPipeFull(error: unknown): boolean {

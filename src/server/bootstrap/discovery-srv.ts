@@ -5,6 +5,7 @@
 import type { SrvRecord } from 'node:dns';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { DiscoveryDomain } from '../../ops/config/discovery.ts';
+import { errorCode } from '../../platform/error-code.ts';
 import { StartupError } from '../startup-error.ts';
 import type { InitialCluster } from './membership.ts';
 import { type HostResolver, resolveUrls } from './resolve-urls.ts';
@@ -47,8 +48,4 @@ export async function discoverFromSrv(
   const listed = members.map(({ peerUrls }) => peerUrls.join()).join(', ');
   const message = `none of the SRV records for ${srvName} (${listed}) is for this member, which advertises ${advertisePeerUrls.join(', ')}`;
   throw new StartupError(`--discovery-srv: ${message}; correct them, or --initial-advertise-peer-urls`);
-}
-
-function errorCode(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : String(error);
 }

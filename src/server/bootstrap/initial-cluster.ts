@@ -37,17 +37,16 @@ export async function checkSameAddresses(
 ): Promise<void> {
   const deadlineMs = performance.now() + dnsTimeoutMs;
   for (;;) {
-    try {
-      const [ours, theirs] = await Promise.all([
-        resolveUrls(advertised, resolveHost),
-        resolveUrls(listed, resolveHost),
-      ]);
-      if (ours.every((one) => theirs.some(one.overlaps)) && theirs.every((one) => ours.some(one.overlaps))) return;
-      throw new StartupError(errorMessage);
-    } catch (error) {
-      if (error instanceof StartupError || performance.now() > deadlineMs) throw new StartupError(errorMessage);
-      await new Promise((resolve) => setTimeout(resolve, retryMs));
-      stop.throwIfAborted();
-    }
+    // Only a failed lookup is retried.
+    const isSame = await haveSameAddresses(advertised, listed, resolveHost).catch(() => undefined);
+    if (isSame === true) return;
+    if (isSame === false || performance.now() > deadlineMs) throw new StartupError(errorMessage);
+    await new Promise((resolve) => setTimeout(resolve, retryMs));
+    stop.throwIfAborted();
   }
+}
+
+async function haveSameAddresses(a: readonly string[], b: readonly string[], resolve: HostResolver): Promise<boolean> {
+  const [ours, theirs] = await Promise.all([resolveUrls(a, resolve), resolveUrls(b, resolve)]);
+  return ours.every((one) => theirs.some(one.overlaps)) && theirs.every((one) => ours.some(one.overlaps));
 }

@@ -1,7 +1,7 @@
 /**
  * Bootstraps a member that was added to a running cluster, by requesting its identity from the members in --initial-cluster. An added
- * member is a learner at first, and the leader promotes it automatically unless it was added as a learner. Only a learner may start with an
- * empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again.
+ * member is a learner at first, and the leader promotes it automatically unless it was added with --learner. Only a learner may start with
+ * an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again.
  * Invariants (docs/internals/invariants.md): R13 (no participation after data loss).
  */
 import { setTimeout as pause } from 'node:timers/promises';
@@ -77,7 +77,7 @@ export async function waitUntilAdded(
   node: Pick<Node, 'machine'>,
   isStopping: () => boolean,
 ): Promise<void> {
-  // A cluster's first membership has no `change`, so this member did not join later.
+  // `change` is undefined while the cluster has only its founding members.
   if (membership.change === undefined || needsSnapshot) return;
   const self = identity.memberId;
   let promotionWaitMs = 0;

@@ -101,29 +101,27 @@ export function checkCanParticipate(
 }
 
 /** Derives the cluster ID and membership, or returns an error message if the list is invalid. */
-function deriveCluster(token: string, list: readonly InitialMember[]): InitialMembership | string {
+export function deriveCluster(token: string, list: readonly InitialMember[]): InitialMembership | string {
   const members = list.map(({ name, peerUrls }) => ({ id: computeMemberId(token, name, peerUrls), name, peerUrls }));
   return validateInitialMembers(members) ?? initialMembership(token, members);
 }
 
-/** Returns the addresses at which to dial the other members. */
+/** Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides their URLs. */
 export function peerAddresses(
   config: MemberConfig,
-  {
-    memberId,
-    membership,
-  }: { readonly memberId: MemberId; readonly membership: Pick<Membership, 'members'> | undefined },
+  self: MemberId,
+  members: Membership['members'],
   names: MemberNames = new Map(),
 ): readonly PeerAddress[] {
-  const others = membership?.members.filter(({ id }) => id !== memberId) ?? [];
+  const others = members.filter(({ id }) => id !== self);
   return others.map(({ id, name, peerUrls: [url = '', ...more] }) => {
     const dial = config.peerDial.get(names.get(id) ?? name) ?? config.peerDial.get(name);
     return dial === undefined ? { member: id, url, otherUrls: more } : { member: id, url: dial, fixed: true };
   });
 }
 
-/** Published names by member id; the membership may have older ones. */
-type MemberNames = ReadonlyMap<MemberId, string>;
+/** The names that members have announced through the Raft log. The membership has only their names at bootstrap. */
+export type MemberNames = ReadonlyMap<MemberId, string>;
 
 export function publishedNames({ machine }: Pick<BootResult, 'machine'>): MemberNames {
   return new Map(machine.memberAttributes.list().map(({ id, name }) => [id, name]));

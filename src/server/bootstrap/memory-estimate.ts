@@ -1,6 +1,6 @@
 /**
  * Estimates from the backend's records how much memory the state will need. Startup fails if it does not fit, instead of being killed for
- * lack of memory during the load. Changes nothing on disk.
+ * lack of memory during the load. Also chooses the number of threads for that load. Changes nothing on disk.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -22,6 +22,7 @@ import { StartupError } from '../startup-error.ts';
 const perDiskByteMax = 2;
 /** A thread costs startup time and memory, so each needs this much data to be worthwhile. */
 const backendBytesPerThread = 64 * 1024 * 1024;
+/** The memory that a thread needs. */
 const threadBytes = 64 * 1024 * 1024;
 const threadsMax = 3;
 
@@ -39,9 +40,9 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
     if (version !== undefined) bytes += versionQuotaBytes + version.keyLength + version.valueLength;
     return true;
   };
-  if (await backend.level.readTables((all) => visitRecords(all, (piece) => unpackRecords([piece]).every(add))))
+  if (await backend.level.readTables((all) => visitRecords(all, (stored) => unpackRecords([stored]).every(add))))
     return bytes;
-  // The table files could not be read directly, so start over with a scan.
+  // LevelDB's table files could not be read directly, so start over with a scan.
   bytes = 0;
   for await (const chunk of backend.scan()) chunk.forEach(add);
   return bytes;
@@ -53,7 +54,7 @@ export async function checkFitsInMemory(backend: ScannableBackend, availableByte
   // This is almost always true, and avoids reading all records twice.
   if (fitsInMemory(bytesOnDisk * perDiskByteMax, availableBytes)) return;
   const bytes = await estimateMemory(backend);
-  // Ignore the reserve: a member that rejects writes for lack of memory must still be able to restart.
+  // Unlike `fitsInMemory`, require no spare memory: a member that rejects writes for lack of memory must still be able to restart.
   if (bytes <= availableBytes) return;
   const [neededMb, availableMb] = [bytes, availableBytes].map((each) => Math.ceil(each / 1024 / 1024));
   const remedy = 'stop other programs, or add memory to this host or container';

@@ -7,13 +7,13 @@ import type { LocalMember } from '../local-member.ts';
 const retryMs = 100;
 
 export interface PublishOptions {
-  readonly config: MemberConfig;
+  readonly config: Pick<MemberConfig, 'name' | 'advertiseClientUrls' | 'requestTimeoutMs'>;
   readonly self: MemberId;
   readonly member: Pick<LocalMember, 'barrier' | 'members' | 'propose'>;
   readonly log: Logger;
 }
 
-/** Returns true once the cluster has the attributes, or false if `isStopping` returned true first. */
+/** Returns true once the cluster has the name and URLs, or false if `isStopping` returned true first. */
 export async function publish(
   { config, self, member, log }: PublishOptions,
   isStopping: () => boolean,

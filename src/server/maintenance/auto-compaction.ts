@@ -1,6 +1,6 @@
 /**
- * Automatic compaction by the leader, like etcd's `v3compactor`. The `periodic` policy keeps one period of history: it samples the revision
- * ten times per interval (the period, but at most an hour), and compacts at the oldest sample after one period and then once per interval.
+ * Automatic compaction by the leader, like etcd's `v3compactor`. The `periodic` policy keeps one retention period of history. It samples
+ * the revision regularly, and once per period (but at least hourly) compacts at the sample that is one period old.
  * The `revision` policy keeps the last N revisions and runs every five minutes.
  */
 
@@ -10,7 +10,7 @@ import type { Logger } from '../../ops/log/logger.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 
 const hourMs = 3_600_000;
-const samplesPerInterval = 10;
+const samplesPerCompaction = 10;
 const revisionModeIntervalMs = 300_000;
 
 /** Decides when and at which revision to compact. Has no clock of its own. */
@@ -32,7 +32,7 @@ export function createCompactionPolicy(rule: AutoCompactionRule, nowMs: number, 
 class PeriodicPolicy implements CompactionPolicy {
   readonly intervalMs: number;
   readonly #compactionIntervalMs: number;
-  /** Time between compactions: one period at first, then one interval. */
+  /** Time between compactions: the retention period at first, then `#compactionIntervalMs`. */
   #waitMs: number;
   /** When the last compaction completed, or else when the policy was created. */
   #lastMs: number;
@@ -42,7 +42,7 @@ class PeriodicPolicy implements CompactionPolicy {
 
   constructor(periodMs: number, nowMs: number, revision: number) {
     this.#compactionIntervalMs = Math.min(periodMs, hourMs);
-    this.intervalMs = this.#compactionIntervalMs / samplesPerInterval;
+    this.intervalMs = this.#compactionIntervalMs / samplesPerCompaction;
     this.#waitMs = periodMs;
     this.#lastMs = nowMs;
     this.#samples = [revision];
@@ -67,7 +67,7 @@ class PeriodicPolicy implements CompactionPolicy {
 class RevisionPolicy implements CompactionPolicy {
   readonly intervalMs = revisionModeIntervalMs;
   readonly #revisions: number;
-  #last = 0;
+  #lastRevision = 0;
 
   constructor(revisions: number) {
     this.#revisions = revisions;
@@ -75,11 +75,11 @@ class RevisionPolicy implements CompactionPolicy {
 
   poll(_nowMs: number, revision: number, mayCompact: boolean): number | undefined {
     const target = revision - this.#revisions;
-    return mayCompact && target > 0 && target !== this.#last ? target : undefined;
+    return mayCompact && target > 0 && target !== this.#lastRevision ? target : undefined;
   }
 
   done(_nowMs: number, revision: number): void {
-    this.#last = revision;
+    this.#lastRevision = revision;
   }
 }
 
@@ -94,7 +94,7 @@ export function createAutoCompactor(
   rule: AutoCompactionRule | undefined,
   member: Pick<Member, 'state' | 'status' | 'propose'>,
   log: Pick<Logger, 'info' | 'warn'>,
-  clock: () => number,
+  clock = (): number => performance.now(),
 ): AutoCompactor | undefined {
   if (rule === undefined) return undefined;
   const policy = createCompactionPolicy(rule, clock(), member.state.revision);

@@ -10,37 +10,32 @@ import { type RpcError, rpcError, UnavailableError } from '../../api/wire/errors
 import type { Node } from '../../node/node.ts';
 import type { BarrierResponse } from '../../node/requests/response.ts';
 import type { Logger } from '../../ops/log/logger.ts';
+import type { DiskMetrics } from '../../ops/metrics/disk.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import type { Index } from '../../storage/format/entry.ts';
-import type { Scrubber } from './scrubber.ts';
-import type { SelfRepair } from './self-repair.ts';
+import type { DiskIntegrity } from './disk-integrity.ts';
 
 const pollIntervalMs = 20;
 
 interface MaintenanceDeps extends Pick<BootResources, 'storage' | 'repair'> {
-  readonly integrity: { readonly repair: SelfRepair; readonly scrubber: Scrubber };
+  readonly integrity: DiskIntegrity;
+  readonly metrics: DiskMetrics;
+  readonly log: Logger;
 }
 
 export class BackendMaintenance {
   readonly #node: Node;
   readonly #deps: MaintenanceDeps;
-  readonly #log: Logger;
-  readonly #timed: (work: Promise<boolean>) => Promise<boolean>;
   /** The log's last index and commit index at startup. Only a leader knows whether the entries between them are committed. */
   readonly #lastAtStart: Index;
   readonly #committedAtStart: Index;
   #caughtUp = false;
   #defragmentation: Promise<void> | undefined;
 
-  /**
-   * Call before `node` starts running, so that its indexes are still those from the disk. `timed` records the duration of a
-   * defragmentation.
-   */
-  constructor(node: Node, deps: MaintenanceDeps, log: Logger, timed: (work: Promise<boolean>) => Promise<boolean>) {
+  /** Call before `node` starts running, so that its indexes are still those from the disk. */
+  constructor(node: Node, deps: MaintenanceDeps) {
     this.#node = node;
     this.#deps = deps;
-    this.#log = log;
-    this.#timed = timed;
     this.#lastAtStart = node.raft.lastIndex;
     this.#committedAtStart = node.raft.commit;
   }
@@ -88,11 +83,11 @@ export class BackendMaintenance {
   async #runDefragmentation(): Promise<void> {
     const startMs = performance.now();
     try {
-      const isClean = await this.#timed(this.#compactOrRepair());
+      const freedAll = await this.#deps.metrics.defragmenting(this.#compactOrRepair());
       const fields = { tookMs: Math.round(performance.now() - startMs) };
       const reason = 'the disk lacks space; free some space, let backups end, and try again';
-      if (isClean) this.#log.info('defragmented the backend', fields);
-      else this.#log.warn(`defragmented only part of the backend: ${reason}`, fields);
+      if (freedAll) this.#deps.log.info('defragmented the backend', fields);
+      else this.#deps.log.warn(`defragmented only part of the backend: ${reason}`, fields);
     } catch (error) {
       throw this.#unreadableError(error);
     } finally {
@@ -107,19 +102,20 @@ export class BackendMaintenance {
     void integrity.scrubber.finishPass();
     const { current } = storage;
     try {
-      const isClean = current.damage === undefined && (await storage.compactBackend());
-      if (current.damage === undefined) return isClean;
+      const freedAll = current.damage === undefined && (await storage.compactBackend());
+      if (current.damage === undefined) return freedAll;
     } catch (error) {
       if (current.damage === undefined) throw error;
     }
     await integrity.repair.attempt();
+    // A successful repair replaces `storage.current`, the open WAL and backend.
     if (storage.current === current) throw new Error(integrity.repair.status);
     return true;
   }
 
-  async *#translateErrors(pieces: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  async *#translateErrors(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     try {
-      yield* pieces;
+      yield* chunks;
     } catch (error) {
       this.#deps.integrity.scrubber.request();
       throw this.#unreadableError(error);
@@ -127,7 +123,7 @@ export class BackendMaintenance {
   }
 
   #unreadableError(error: unknown): RpcError {
-    this.#log.warn('failed to read or defragment the backend for a client', { error });
+    this.#deps.log.warn('failed to read or defragment the backend for a client', { error });
     return rpcError('backendUnreadable');
   }
 

@@ -1,11 +1,11 @@
 /**
- * Schedules passes that verify the data directory, and limits their rate. `DiskRepair` (`src/storage/repair.ts`) does the reading.
+ * Schedules scrubs, passes that check all data files for damage, and limits their rate. `src/storage/repair.ts` does the reading.
  * Invariants (docs/internals/invariants.md): S11 (periodic checks find file damage).
  */
 import type { Logger } from '../../ops/log/logger.ts';
 
 const mebibyte = 1024 * 1024;
-/** A scheduled pass reads faster only if it would otherwise take more than half of the interval. */
+/** The rates of scheduled and of urgent passes. Both are raised if a pass would otherwise take more than half of the interval. */
 const slowBytesPerMs = mebibyte / 2 / 1_000;
 const fastBytesPerMs = (64 * mebibyte) / 1_000;
 /** Shorter delays are accumulated. */
@@ -20,7 +20,7 @@ export interface ScrubberOptions {
   scrub(throttle: (bytes: number) => Promise<void>): Promise<void>;
   /** Approximately how much a pass reads. */
   sizeBytes(): number;
-  /** Whether a pass should end soon. It keeps the files that it has yet to read from being deleted. */
+  /** Whether a pass should hurry because disk space is low. Obsolete files cannot be deleted until the pass has read them. */
   isUrgent(): boolean;
 }
 
@@ -31,8 +31,9 @@ export class Scrubber {
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
   #isFast = false;
-  #isRequested = false;
-  #servesRequest = false;
+  /** Whether `request` has asked for the next pass, and whether it asked for the one in progress. */
+  #isNextRequested = false;
+  #isCurrentRequested = false;
   #isStopped = false;
   /** The pause that the rate limit requires for the bytes read since the last pause. */
   #delayMs = 0;
@@ -49,14 +50,14 @@ export class Scrubber {
 
   /** Starts a fast pass. A pass in progress finishes first but does not count, because it read some files before the request. */
   request(): void {
-    this.#isRequested = true;
+    this.#isNextRequested = true;
     if (this.#pass === undefined) this.#schedule(0);
     else void this.finishPass();
   }
 
   /** Whether a requested pass has yet to end. Until then, there is reason to suspect unknown damage. */
   get hasPendingRequest(): boolean {
-    return !this.#isStopped && (this.#isRequested || this.#servesRequest);
+    return !this.#isStopped && (this.#isNextRequested || this.#isCurrentRequested);
   }
 
   /** Speeds up the pass in progress, if there is one, and waits for it. */
@@ -75,17 +76,17 @@ export class Scrubber {
 
   #schedule(delayMs: number): void {
     clearTimeout(this.#timer);
-    if (this.#isStopped || (this.#options.intervalMs === 0 && !this.#isRequested)) return;
-    this.#timer = setTimeout(() => (this.#pass = this.#run()), this.#isRequested ? 0 : delayMs).unref();
+    if (this.#isStopped || (this.#options.intervalMs === 0 && !this.#isNextRequested)) return;
+    this.#timer = setTimeout(() => (this.#pass = this.#run()), this.#isNextRequested ? 0 : delayMs).unref();
   }
 
   async #run(): Promise<void> {
     const { intervalMs, log } = this.#options;
     const startMs = performance.now();
     let nextInMs = Math.min(retryMs, intervalMs);
-    this.#isFast = this.#isRequested;
-    this.#servesRequest = this.#isRequested;
-    this.#isRequested = false;
+    this.#isFast = this.#isNextRequested;
+    this.#isCurrentRequested = this.#isNextRequested;
+    this.#isNextRequested = false;
     try {
       await this.#options.scrub((bytes) => this.#throttle(bytes));
       const tookMs = Math.round(performance.now() - startMs);
@@ -96,7 +97,7 @@ export class Scrubber {
       if (!this.#isStopped) log.warn('could not scrub the data directory; will retry', { error });
     }
     this.#pass = undefined;
-    this.#servesRequest = false;
+    this.#isCurrentRequested = false;
     this.#schedule(nextInMs);
   }
 

@@ -40,16 +40,11 @@ export class SelfRepair {
   }
 
   onDamage(damage: string): void {
-    if (this.#isStopped) {
-      this.#log.error('the data directory is damaged; this was found too late in the shutdown for a repair', {
-        damage,
-      });
-      return;
-    }
-    this.#log.error('the data directory is damaged; repairing it from memory, so do not restart this member', {
-      damage,
-    });
-    void this.attempt();
+    const reaction = this.#isStopped
+      ? 'this was found too late in the shutdown for a repair'
+      : 'repairing it from memory, so do not restart this member';
+    this.#log.error(`the data directory is damaged; ${reaction}`, { damage });
+    if (!this.#isStopped) void this.attempt();
   }
 
   /** Starts an attempt if one is needed, or joins the one in progress. Never rejects. */
@@ -60,13 +55,13 @@ export class SelfRepair {
   }
 
   /**
-   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isDispensable` says that its memory is not
-   * the only intact copy.
+   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `hasOtherCopy` says that the state in its
+   * memory is not the only intact copy.
    */
-  async waitUntilSafe(isDispensable: () => Promise<boolean>): Promise<void> {
+  async waitUntilSafe(hasOtherCopy: () => Promise<boolean>): Promise<void> {
     if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
-    for (let checks = 0; this.#disk.damage !== undefined && !(await isDispensable()); checks++) {
+    for (let checks = 0; this.#disk.damage !== undefined && !(await hasOtherCopy()); checks++) {
       if (checks === 0)
         this.#log.error(
           'shutdown is postponed: memory may hold the only intact copy; let the repair succeed, or save a snapshot and send SIGKILL',

@@ -11,22 +11,15 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
     case 'localMismatch': {
       const { index, digest, majority } = diagnostic;
       const problem = 'the state of this member differs from that of the majority';
-      log.error(`${problem}: it stops serving until it has installed a snapshot; test its memory`, {
-        index,
-        digest,
-        majority,
-      });
+      const action = 'it stops serving until it has installed a snapshot';
+      log.error(`${problem}: ${action}; test its memory`, { index, digest, majority });
       return;
     }
     case 'peerMismatch': {
       const { member, index, digest, majority } = diagnostic;
       const action = 'once it serves again, run leasectl alarm disarm';
-      log.error(`a member has diverged from the majority; raised its CORRUPT alarm; ${action}`, {
-        member,
-        index,
-        digest,
-        majority,
-      });
+      const problem = 'a member has diverged from the majority; raised its CORRUPT alarm';
+      log.error(`${problem}; ${action}`, { member, index, digest, majority });
       return;
     }
     case 'memoryCorrupt': {
@@ -42,22 +35,14 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       return;
     case 'disputed': {
       const digests = [...diagnostic.digests].map(([member, digest]) => `${member.toString(16)}: ${digest}`);
-      log.error(
-        'members have diverged, and no majority agrees on a state: see docs/operate/troubleshooting.md#diverged-state',
-        {
-          index: diagnostic.index,
-          digests,
-        },
-      );
+      const problem = 'members have diverged, and no majority agrees on a state';
+      log.error(`${problem}: see docs/operate/troubleshooting.md#diverged-state`, { index: diagnostic.index, digests });
       return;
     }
     case 'slowLeader':
       log.warn(
         'transferring leadership because this member is much slower than the others; check its disk, network and CPU',
-        {
-          diskMs: diagnostic.diskMs,
-          roundTripMs: diagnostic.linkMs,
-        },
+        { diskMs: diagnostic.diskMs, roundTripMs: diagnostic.linkMs },
       );
       return;
     default:

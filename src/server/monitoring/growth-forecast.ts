@@ -1,7 +1,6 @@
 /**
- * Forecasts when the quota will be full. Compaction makes the size fluctuate, so the growth rate is the difference between the minimum
- * sizes of the last two quarters of the recorded sizes (the history). A forecast reaches at most `horizonFactor` times as far ahead as the
- * history reaches back.
+ * Forecasts when the quota will be full. The history of the state's size is kept as one minimum per time interval (bucket), because
+ * compaction makes the size fluctuate. The growth rate compares the minimum of the history's last quarter with that of the quarter before.
  */
 
 const minuteMs = 60_000;
@@ -12,13 +11,13 @@ const bucketsMax = 48;
 /** When there are too many buckets, pairs are merged and the bucket length doubles, until it reaches `bucketMsMax`. */
 const bucketMsMin = minuteMs;
 const bucketMsMax = 2 * hourMs;
-/** An hour of history allows a forecast of two days. */
+/** A forecast reaches at most this many times the length of the history ahead: about two days for one hour. */
 const horizonFactor = 50;
 /** Minimum history for a forecast, because applications often write a lot at startup. */
 const historyMsMin = 10 * minuteMs;
 /** One warning is logged as the forecast passes each of these. */
 const warnAtMs = [7 * dayMs, 3 * dayMs, dayMs, 6 * hourMs, hourMs];
-/** A threshold is re-armed once the forecast exceeds it by this factor. */
+/** A threshold can cause another warning once the forecast has exceeded it by this factor. */
 const rearmFactor = 2;
 
 interface Bucket {

@@ -4,9 +4,9 @@ import type { Member } from '../../api/member.ts';
 import type { Problem, ProblemKind } from '../../node/health/health.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
-/** A problem is logged once it has lasted this long, and has ended once it has been absent for `clearMs`. */
+/** A problem is logged once it has lasted this long, and has ended once it has been absent for `resolvedMs`. */
 const confirmMs = 1_000;
-const clearMs = 5_000;
+const resolvedMs = 5_000;
 const repeatMs = 60_000;
 
 const messages: Readonly<Record<ProblemKind, string>> = {
@@ -44,7 +44,7 @@ export class HealthLog {
     if (!this.#member.isPublished) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {
-      if (nowMs - seenMs < clearMs) continue;
+      if (nowMs - seenMs < resolvedMs) continue;
       this.#tracked.delete(key);
       if (isLogged) this.#log.info('a problem with a member is resolved', this.#fields(problem));
     }

@@ -43,12 +43,14 @@ export function createLostLeaseLog(
 function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, renewal, probe }: LostLease) {
   const { history, compactRevision } = state;
   const { id, grantedMs, keyCount, revision } = revocation;
-  const isKnown = revision >= compactRevision && history.changeCount(revision) > 0;
+  const isKeyInHistory = revision >= compactRevision && history.changeCount(revision) > 0;
   const { address, user } = renewal.caller;
   return {
     lease: BigInt.asUintN(64, id),
     ttlMs: grantedMs,
-    ...(isKnown ? { key: Buffer.from(history.changeAt(revision, 0).key, 'latin1').toString().slice(0, 256) } : {}),
+    ...(isKeyInHistory
+      ? { key: Buffer.from(history.changeAt(revision, 0).key, 'latin1').toString().slice(0, 256) }
+      : {}),
     keys: keyCount,
     renewedBy: address,
     ...(user === '' ? {} : { user }),

@@ -13,15 +13,19 @@ const shortageMsMin = 900;
 /** Released bytes that trigger a collection, which takes about 10 ms. During a shortage, any amount does. */
 const garbageBytesMax = 64 * 1024 * 1024;
 
+/** `availableBytes` is how much the state's tables can still grow, regardless of the host's memory. */
 interface StateMemory extends Pick<KeyTable, 'availableBytes'> {
   readonly blocks: Pick<Blocks, 'releasedBytes'>;
 }
 
 export class MemoryMonitor {
+  /** Less available memory than this is a shortage. */
   readonly reserveBytes: number;
   readonly #available: () => number;
-  #availableBytes = Number.POSITIVE_INFINITY;
-  #isAtLimit = false;
+  /** As of the last check. */
+  availableBytes = Number.POSITIVE_INFINITY;
+  /** Whether the state had nearly reached the maximum size of its tables at the last check. More memory does not help then. */
+  isAtLimit = false;
   /** Start of the current shortage. */
   #shortSinceMs: number | undefined;
   readonly #collect: () => void;
@@ -35,34 +39,24 @@ export class MemoryMonitor {
     this.#collect = collect;
   }
 
-  /** As of the last check. */
-  get availableBytes(): number {
-    return this.#availableBytes;
-  }
-
-  /** Whether the state had nearly run out of its 32-bit addresses or key slots at the last check. More memory does not help then. */
-  get isAtLimit(): boolean {
-    return this.#isAtLimit;
-  }
-
   /** Returns true if writes that add data must be rejected. Called about once per second. */
   check(nowMs: number, { blocks, availableBytes }: StateMemory): boolean {
-    this.#availableBytes = Math.min(this.#available(), availableBytes);
-    this.#isAtLimit = availableBytes < this.reserveBytes;
+    this.availableBytes = Math.min(this.#available(), availableBytes);
+    this.isAtLimit = availableBytes < this.reserveBytes;
     this.#collectIfNeeded(blocks);
-    if (this.#availableBytes >= this.reserveBytes) {
+    if (this.availableBytes >= this.reserveBytes) {
       this.#shortSinceMs = undefined;
       return false;
     }
     this.#shortSinceMs ??= nowMs;
-    return this.#availableBytes < this.reserveBytes / 2 || nowMs - this.#shortSinceMs >= shortageMsMin;
+    return this.availableBytes < this.reserveBytes / 2 || nowMs - this.#shortSinceMs >= shortageMsMin;
   }
 
   #collectIfNeeded(blocks: StateMemory['blocks']): void {
     const isReplaced = this.#blocks !== undefined && blocks !== this.#blocks;
     const garbageBytes = blocks.releasedBytes - (isReplaced ? 0 : this.#collectedBytes);
     this.#blocks = blocks;
-    if (!isReplaced && garbageBytes <= (this.#availableBytes < this.reserveBytes ? 0 : garbageBytesMax)) return;
+    if (!isReplaced && garbageBytes <= (this.availableBytes < this.reserveBytes ? 0 : garbageBytesMax)) return;
     this.#collectedBytes = blocks.releasedBytes;
     this.#collect();
   }

@@ -1,6 +1,6 @@
 /**
- * Warns once when this member has lost its backend and has waited long for a snapshot. If no member has a backend, none can lead, and the
- * missing leader is the only symptom. Invariants (docs/internals/invariants.md): V4 (lagging members catch up from snapshots).
+ * Warns once when this member has waited long for a snapshot to replace its lost backend. If no member has a backend, none can lead, and
+ * the missing leader is the only symptom. Invariants (docs/internals/invariants.md): V4 (lagging members catch up from snapshots).
  */
 
 /** The time spent waiting for a snapshot before the warning. A snapshot of a million leases takes only seconds to send. */

@@ -11,7 +11,7 @@ export interface SpaceSample {
   readonly sizeBytes: number;
   readonly quotaBytes: number;
   readonly revision: number;
-  /** Undefined while free space exceeds the reserve. */
+  /** Undefined while free space exceeds the reserve, the amount that the member keeps free. */
   readonly diskLow: { readonly path: string; readonly freeBytes: number; readonly reserveBytes: number } | undefined;
   /** Undefined while available memory exceeds the reserve. */
   readonly memoryLow: { readonly availableBytes: number; readonly reserveBytes: number } | undefined;
@@ -28,7 +28,7 @@ export interface SpaceLine {
 /** `limit`: see `SpaceSample.isAtLimit`. `alarm`: there is space, but this member's NOSPACE alarm is still raised. */
 type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 
-/** The quota counts as full within these margins, because a rejected request may be this large. */
+/** A request that would exceed the quota raises NOSPACE before it is full, so an alarm within either margin is blamed on the quota. */
 const nearlyFull = 0.9;
 const largeRequestBytes = 4 * 1024 * 1024;
 const disarm = 'leasectl alarm disarm';
@@ -62,15 +62,8 @@ export class SpaceLog {
   }
 }
 
-function findCause({
-  self,
-  alarms,
-  sizeBytes,
-  quotaBytes,
-  diskLow,
-  memoryLow,
-  isAtLimit,
-}: SpaceSample): Cause | undefined {
+function findCause(sample: SpaceSample): Cause | undefined {
+  const { self, alarms, sizeBytes, quotaBytes, diskLow, memoryLow, isAtLimit } = sample;
   if (diskLow !== undefined) return 'disk';
   if (memoryLow !== undefined) return isAtLimit === true ? 'limit' : 'memory';
   if (sizeBytes >= quotaBytes) return 'quota';

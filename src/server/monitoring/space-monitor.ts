@@ -51,7 +51,7 @@ export class SpaceMonitor {
     const { storage, log, node, config } = this.#deps;
     try {
       const { freeBytes, reserveBytes } = await storage.space();
-      // The WAL and the backend together write a request up to four times, so the reserve must fit four of the largest.
+      // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the largest.
       const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
       const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
       node.enqueue({ type: 'diskSpace', ...space, memoryLow });

@@ -33,13 +33,7 @@ export function createListeners(
   options: ClientPortOptions,
   acceptor: TlsAcceptor | undefined,
 ): readonly ConfiguredListener[] {
-  const {
-    listenClientUrls,
-    listenClientHttpUrls,
-    listenMetricsUrls,
-    hostsAllowed: hosts,
-    originsAllowed: origins,
-  } = config;
+  const { hostsAllowed: hosts, originsAllowed: origins } = config;
   const guard = hosts === undefined && origins === undefined ? {} : { guard: { hosts, origins } };
   const portOptions = {
     ...options,
@@ -52,26 +46,20 @@ export function createListeners(
   const createForUrls = (
     flag: string,
     urls: readonly ListenUrl[],
-    listener: (accept: Pick<ClientPortOptions, 'accept'>) => ClientListener,
+    create: (options: ClientPortOptions) => ClientListener,
+    base: ClientPortOptions,
   ): readonly ConfiguredListener[] =>
     groupByAddress(urls).map(({ url, schemes }) => {
       const tls = acceptor === undefined || !schemes.secure ? {} : { tls: { acceptor, only: !schemes.plain } };
-      return { flag, url, listener: listener({ accept: { ...options.accept, ...tls } }) };
+      return { flag, url, listener: create({ ...base, accept: { ...options.accept, ...tls } }) };
     });
+  const httpOptions = { ...portOptions, only: 'http' } as const;
+  const clientOptions =
+    config.listenClientHttpUrls.length === 0 ? portOptions : ({ ...portOptions, only: 'grpc' } as const);
   return [
-    ...createForUrls(clientFlag, listenClientUrls, (accept) =>
-      createClientListener({
-        ...portOptions,
-        ...accept,
-        ...(listenClientHttpUrls.length === 0 ? {} : { only: 'grpc' }),
-      }),
-    ),
-    ...createForUrls('listen-client-http-urls', listenClientHttpUrls, (accept) =>
-      createClientListener({ ...portOptions, ...accept, only: 'http' }),
-    ),
-    ...createForUrls('listen-metrics-urls', listenMetricsUrls, (accept) =>
-      createMetricsListener({ ...options, ...accept }),
-    ),
+    ...createForUrls(clientFlag, config.listenClientUrls, createClientListener, clientOptions),
+    ...createForUrls('listen-client-http-urls', config.listenClientHttpUrls, createClientListener, httpOptions),
+    ...createForUrls('listen-metrics-urls', config.listenMetricsUrls, createMetricsListener, options),
   ];
 }
 
@@ -95,7 +83,7 @@ export async function openListeners(
       assignedUrls.push(...addresses.map((address) => `${scheme}://${address}`));
   }
   if (advertiseClientUrls.length === 0) return assignedUrls;
-  // The system has chosen the port by this point.
+  // An advertised port 0 stands for the port that the system has assigned.
   const port = /\d+$/.exec(assignedUrls[0] ?? '')?.[0] ?? '0';
   return advertiseClientUrls.map((url) => (/^https?:/.test(url) ? url.replace(/:0$/, `:${port}`) : url));
 }

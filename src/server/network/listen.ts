@@ -2,11 +2,14 @@
  * Binds listeners to configured URLs, and checks that ports are available. `localhost` means both 127.0.0.1 and, if the host has it, ::1,
  * because clients may try either. `0.0.0.0` includes IPv6, as in etcd.
  */
+
+import { once } from 'node:events';
 import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import type { Addresses } from '../../ops/config/addresses.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import { type ListenUrl, sameAddress } from '../../ops/config/urls.ts';
+import { errorCode } from '../../platform/error-code.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Both methods reject with the system error. */
@@ -44,7 +47,7 @@ export async function listenAt(
 
 /** Binds briefly to check that the port is available. */
 export async function tryToListen(flag: string, url: ListenUrl, all?: Addresses): Promise<void> {
-  await withServers((listener) => listenAt(flag, url, listener, all));
+  await withTemporaryListener((listener) => listenAt(flag, url, listener, all));
 }
 
 /** Checks the peer port, before discovery announces this member. */
@@ -99,7 +102,7 @@ async function removeStaleSocket(path: string): Promise<void> {
 async function freeLoopbackPort(): Promise<number> {
   for (let tries = 0; ; tries++) {
     try {
-      return await withServers(async (listener) => {
+      return await withTemporaryListener(async (listener) => {
         const port = await listener.listen('127.0.0.1', 0);
         await ignoreMissingAddress(listener.listen('::1', port));
         return port;
@@ -111,15 +114,13 @@ async function freeLoopbackPort(): Promise<number> {
   }
 }
 
-async function withServers<T>(action: (listener: Listener) => Promise<T>): Promise<T> {
-  const closes: (() => Promise<unknown>)[] = [];
+/** Runs `action` with a temporary listener, and then closes everything that it opened. */
+async function withTemporaryListener<T>(action: (listener: Listener) => Promise<T>): Promise<T> {
+  const servers: Server[] = [];
   const open = async (options: ListenOptions): Promise<Server> => {
     const server = createServer();
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(options, resolve);
-    });
-    closes.push(() => new Promise((resolve) => server.close(resolve)));
+    await once(server.listen(options), 'listening');
+    servers.push(server);
     return server;
   };
   try {
@@ -131,7 +132,7 @@ async function withServers<T>(action: (listener: Listener) => Promise<T>): Promi
       listenPath: async (path) => void (await open({ path })),
     });
   } finally {
-    await Promise.all(closes.map((close) => close()));
+    await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   }
 }
 
@@ -148,10 +149,6 @@ async function ignoreMissingAddress(listening: Promise<number>): Promise<number 
 
 function formatAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-function errorCode(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : '';
 }
 
 function listenError(flag: string, url: string, error: unknown): StartupError {

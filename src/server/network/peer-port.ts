@@ -16,7 +16,13 @@ import type { MemberStorage } from '../../storage/storage.ts';
 import type { PeerSecrets } from '../../transport/peer/handshake/secrets.ts';
 import { Peers } from '../../transport/peer/peers.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
-import { type NewMember, peerAddresses, publishedNames, type RestartingMember } from '../bootstrap/membership.ts';
+import {
+  type MemberNames,
+  type NewMember,
+  peerAddresses,
+  publishedNames,
+  type RestartingMember,
+} from '../bootstrap/membership.ts';
 import { createSnapshotReceiver } from '../host-ports.ts';
 import { StartupError } from '../startup-error.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
@@ -55,14 +61,14 @@ export async function openPeerPort(
   log: Logger,
 ): Promise<PeerPort> {
   let running: PeerPortHost | undefined;
-  let names: ReturnType<typeof publishedNames> = new Map();
+  let names: MemberNames = new Map();
   let bootMembership: Membership | undefined;
   let secrets: PeerSecrets | undefined;
   const enqueue = (input: Input): void => running?.enqueue(input);
   const peers = new Peers({
     clusterId: self.clusterId,
     member: self.memberId,
-    peers: peerAddresses(config, self),
+    peers: peerAddresses(config, self.memberId, self.membership?.members ?? []),
     tls: acceptor,
     getAddresses: (members, listNumber) => {
       // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at startup until it has
@@ -70,7 +76,7 @@ export async function openPeerPort(
       const isOlder = listNumber < membershipVersion(bootMembership);
       const ids = new Set(members.map(({ id }) => id));
       const more = isOlder ? (bootMembership?.members ?? []).filter(({ id }) => !ids.has(id)) : [];
-      return peerAddresses(config, { memberId: self.memberId, membership: { members: [...members, ...more] } }, names);
+      return peerAddresses(config, self.memberId, [...members, ...more], names);
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
@@ -78,7 +84,7 @@ export async function openPeerPort(
     membersForJoiner: () => running?.membersForJoiner() ?? Promise.resolve(undefined),
     report: () => running?.report() ?? Promise.resolve(new Uint8Array()),
     listNumber: () => running?.listNumber() ?? self.membership?.change?.number ?? 1,
-    // Before `start`, no boots are known and only bootstrap queries are served.
+    // Before `start`, no boots are known and only the queries of members with empty data directories are served.
     knownBoots: {
       highestBoot: (member) => running?.knownBoots.highestBoot(member) ?? 0,
       check: (member, boot, token) => running?.knownBoots.check(member, boot, token) ?? 'new',
@@ -93,23 +99,8 @@ export async function openPeerPort(
       onDnsWarning: (member, text) => log.warn(text, { member }),
       onRejected: ({ who, member, address, reason, text, fatal }) => {
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
-        if (fatal) {
-          // Mark the rejected data so that it is not used again, unless file locks failed and another process now owns the directory.
-          let isTakenOver = false;
-          try {
-            isTakenOver = !disownMember(
-              dataPaths(config.dataDir),
-              text,
-              running?.storage.identity,
-              reason === 'removed',
-            );
-          } finally {
-            const takeoverMessage = `--data-dir: another process has taken ${config.dataDir} over, and the peers have accepted it; exiting`;
-            if (reason === 'removed' && !isTakenOver) running?.onRemoved();
-            else
-              running?.fatal(new StartupError(isTakenOver ? takeoverMessage : `a peer rejected this member: ${text}`));
-          }
-        } else if (reason === 'notReady') log.debug(text, fields);
+        if (fatal) onDataRejected(config.dataDir, text, reason === 'removed', running);
+        else if (reason === 'notReady') log.debug(text, fields);
         else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
       },
     },
@@ -142,8 +133,21 @@ export async function openPeerPort(
       names = publishedNames(booted);
       bootMembership = membership;
       secrets = booted.secrets;
-      peers.setPeers(peerAddresses(config, { memberId: identity.memberId, membership }, names));
+      peers.setPeers(peerAddresses(config, identity.memberId, membership.members, names));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
   };
+}
+
+/** Stops this member, and marks its data so that it is not used again, unless file locks failed and another process now owns it. */
+function onDataRejected(dataDir: string, text: string, isRemoved: boolean, running: PeerPortHost | undefined): void {
+  let isTakenOver = false;
+  try {
+    isTakenOver = !disownMember(dataPaths(dataDir), text, running?.storage.identity, isRemoved);
+  } finally {
+    const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
+    if (isTakenOver) running?.fatal(new StartupError(takeoverMessage));
+    else if (isRemoved) running?.onRemoved();
+    else running?.fatal(new StartupError(`a peer rejected this member: ${text}`));
+  }
 }

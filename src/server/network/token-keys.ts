@@ -9,16 +9,10 @@ import { StartupError } from '../startup-error.ts';
 const curves: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: 'secp384r1', ES512: 'secp521r1' };
 
 /** Throws a `StartupError`. */
-export async function loadTokenKeys({
-  signMethod,
-  publicKeyFile,
-  privateKeyFile,
-  ttlMs,
-}: JwtSettings): Promise<JwtKeys> {
-  const [publicFile, privateFile] = [
-    await readKeyFile('pub-key', publicKeyFile),
-    await readKeyFile('priv-key', privateKeyFile),
-  ];
+export async function loadTokenKeys(settings: JwtSettings): Promise<JwtKeys> {
+  const { signMethod, publicKeyFile, privateKeyFile, ttlMs } = settings;
+  const publicFile = await readKeyFile('pub-key', publicKeyFile);
+  const privateFile = await readKeyFile('priv-key', privateKeyFile);
   if (signMethod.startsWith('HS')) {
     // An empty secret would let anyone sign tokens.
     if (privateFile === undefined || privateFile.length === 0)

@@ -31,14 +31,11 @@ export interface RestoredRevision {
   readonly bumpPending: boolean;
 }
 
-export interface RestoredCounts {
+export interface RestoredState {
   readonly keys: number;
   readonly leases: number;
   /** The size that counts toward the quota. */
   readonly quotaBytes: number;
-}
-
-export interface RestoredState extends RestoredCounts {
   /** A hash of the whole state, including its revision, as 32 hexadecimal digits. */
   readonly digest: string;
 }
@@ -76,11 +73,11 @@ export async function buildRestoredBackend(
     onProgress(keys);
   }
   for (const record of contents.auth()) records.putRecord(authRecord(record));
-  // The history needs a change at the compacted revision, so add a tombstone for an unused key.
+  // The history needs a change at the compacted revision, so add a marker: a tombstone for a key that is not in use.
   put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   scalars.set('bumpPending', Number(bumpPending));
-  // `sweep` and `swept` track the removal of compacted versions, of which there are none. See `BackendMeta` for the fields.
+  // `sweep` and `swept` track the removal of compacted versions, of which there are none. `stamps` is the lease table's change counter.
   const counters = {
     revision,
     compactRevision: revision,

@@ -29,6 +29,7 @@ export interface Contents {
   auth(): readonly AuthRecord[];
 }
 
+/** The contents of a leasehold member's state machine. */
 export class MachineContents implements Contents {
   readonly #machine: StateMachine;
 

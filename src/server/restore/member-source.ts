@@ -1,6 +1,6 @@
 /**
  * Reads the state from a stopped member's data directory, or from a snapshot file of release 0.1.0 (docs/internals/formats.md). The source
- * is never modified: booting repairs the WAL and the backend, so it is done on a copy.
+ * is never modified: loading a member may repair its WAL and backend, so a copy is loaded.
  */
 import { cp } from 'node:fs/promises';
 import { basename, join } from 'node:path';

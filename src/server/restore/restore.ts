@@ -11,13 +11,7 @@ import { bumpDataFormat, oldestDataFormat, usersDataFormat } from '../../base/da
 import type { MemberConfig } from '../../ops/config/config.ts';
 import { checkDataDir } from '../../ops/config/preflight.ts';
 import { removePath } from '../../platform/files.ts';
-import {
-  computeMemberId,
-  type InitialMembership,
-  initialMembership,
-  restoredClusterId,
-  validateInitialMembers,
-} from '../../raft/confchange/bootstrap.ts';
+import { type InitialMembership, restoredClusterId } from '../../raft/confchange/bootstrap.ts';
 import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
 import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
@@ -28,6 +22,7 @@ import { NO_MEMBER } from '../../storage/format/entry.ts';
 import { encodeMembership } from '../../storage/format/membership.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
+import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
 import { StartupError } from '../startup-error.ts';
 import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
@@ -135,13 +130,8 @@ async function restoreInto(
   const { contents } = source;
   const start = restoredRevision(contents.revision, bump);
   // A dry run detects damage, and computes the digest (a hash of the whole state) from which the IDs are derived.
-  const dryRun = await buildRestoredBackend(
-    contents,
-    start,
-    emptyBytes,
-    async () => undefined,
-    (keys) => progress.show(`reading: ${keys} keys`),
-  );
+  const onRead = (keys: number): void => progress.show(`reading: ${keys} keys`);
+  const dryRun = await buildRestoredBackend(contents, start, emptyBytes, async () => undefined, onRead);
   const { clusterId, membership } = newCluster(dryRun.digest, config);
   const self = membership.members.find(({ name }) => name === config.name);
   if (self === undefined) throw new RestoreError(`--initial-cluster: does not include this member, ${config.name}`);
@@ -153,14 +143,9 @@ async function restoreInto(
     base: restoredAt,
     dataFormat: start.bumpPending ? bumpDataFormat : contentsFormat,
     initial: { hardState: { term: restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index }, entries: [] },
-    fill: async (backend) =>
-      void (await buildRestoredBackend(
-        contents,
-        start,
-        encodeMembership(membership),
-        createWriter(backend),
-        onProgress,
-      )),
+    fill: async (backend) => {
+      await buildRestoredBackend(contents, start, encodeMembership(membership), createWriter(backend), onProgress);
+    },
   });
   return formatSummary({ options, source, sourcePath, paths, ...start, state: dryRun, clusterId, self, membership });
 }
@@ -173,27 +158,20 @@ function restoredRevision(source: number, bump: number | undefined): RestoredRev
   }
   if (source + 2 * fixedBump > bumpedRevisionMax)
     throw new RestoreError(`the source's revision, ${source}, is too high for the default bump; set --bump-revision`);
-  // If the source was itself restored, its revision is a time in microseconds, and `fixedBump` would put it up to 1,000 s ahead of the
-  // clock. The move to the current time at startup could then no longer give two restores of one backup different revisions.
+  // A source that was itself restored has a time in microseconds as its revision. Adding `fixedBump` (10^9) could put it ahead of the
+  // clock, and the move to the current time at startup would then not give two restores of one backup different revisions.
   return { revision: source + (source < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
 
 /** Derives the new cluster. The result is the same on all members that are restored from the same state with the same flags. */
 function newCluster(digest: string, { initialCluster, initialClusterToken }: MemberConfig): InitialMembership {
-  const deriveCluster = (token: string): InitialMembership => {
-    const members = initialCluster.map((member) => ({
-      ...member,
-      id: computeMemberId(token, member.name, member.peerUrls),
-    }));
-    const rejection = validateInitialMembers(members);
-    if (rejection !== undefined) throw new RestoreError(`--initial-cluster: ${rejection}`);
-    return initialMembership(token, members);
+  const derive = (token: string): InitialMembership => {
+    const cluster = deriveCluster(token, initialCluster);
+    if (typeof cluster === 'string') throw new RestoreError(`--initial-cluster: ${cluster}`);
+    return cluster;
   };
-  const restored = deriveCluster(`restored ${digest} ${initialClusterToken}`);
-  return {
-    ...restored,
-    clusterId: restoredClusterId(restored.clusterId, deriveCluster(initialClusterToken).clusterId),
-  };
+  const restored = derive(`restored ${digest} ${initialClusterToken}`);
+  return { ...restored, clusterId: restoredClusterId(restored.clusterId, derive(initialClusterToken).clusterId) };
 }
 
 function createWriter(backend: DiskBackend): BatchWriter {

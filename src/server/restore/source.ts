@@ -5,6 +5,7 @@
 import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { errorCode } from '../../platform/error-code.ts';
 import { lockingProcess } from '../../platform/file-locks.ts';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/bbolt/reader.ts';
 import { EtcdState } from '../../storage/bbolt/state.ts';
@@ -38,8 +39,7 @@ export function resolveSource(path: string): string {
   try {
     return realpathSync(path);
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
-    throw new RestoreError(`${path}: cannot be read (${code}); name a snapshot file or a data directory`);
+    throw new RestoreError(`${path}: cannot be read (${errorCode(error)}); name a snapshot file or a data directory`);
   }
 }
 
@@ -109,6 +109,7 @@ function etcdSource(file: OpenFile, description: string, { progress }: SourceOpt
   progress.show('reading');
   try {
     const contents = new EtcdState(new EtcdFile(file), randomInt(2 ** 32));
+    // Read the users now, so that damage in them is reported here.
     contents.auth();
     return { description, contents, notes: [] };
   } catch (error) {
@@ -118,9 +119,6 @@ function etcdSource(file: OpenFile, description: string, { progress }: SourceOpt
 }
 
 function memberSource({ machine, index, term, notes }: MemberState, kind: string): Source {
-  return {
-    description: `${kind}, up to index ${index} of term ${term}`,
-    contents: new MachineContents(machine),
-    notes,
-  };
+  const description = `${kind}, up to index ${index} of term ${term}`;
+  return { description, contents: new MachineContents(machine), notes };
 }

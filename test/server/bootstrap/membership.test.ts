@@ -111,7 +111,7 @@ describe('restart', () => {
     const { identity, membership } = fakeBootResult(firstOfThree());
     const n2 = membership.members.find(({ name }) => name === 'n2')?.id ?? 0n;
     const dialUrls = (dial: string) =>
-      peerAddresses(config(`--peer-dial=${dial}`), { ...identity, membership }, new Map([[n2, 'renamed']]))
+      peerAddresses(config(`--peer-dial=${dial}`), identity.memberId, membership.members, new Map([[n2, 'renamed']]))
         .filter((peer) => peer.fixed)
         .map((peer) => peer.url);
     expect(dialUrls('n2=http://h:2,n3=http://h:3').sort()).toEqual(['http://h:2', 'http://h:3']);
