@@ -77,7 +77,8 @@ export async function buildRestoredBackend(
   put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   scalars.set('bumpPending', Number(bumpPending));
-  // `sweep` and `swept` track the removal of compacted versions, of which there are none. `stamps` is the lease table's change counter.
+  // `sweep` and `swept` track the removal of compacted versions, of which there are none.
+  // `stamps` is the last of the serial numbers that the lessor gives to leases.
   const counters = {
     revision,
     compactRevision: revision,
