@@ -5,7 +5,7 @@
  */
 import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';
-import { runToCompletion, type Steps } from '../base/steps.ts';
+import type { Steps } from '../base/steps.ts';
 import type { Append } from '../raft/message.ts';
 import { decodeForwarded, decodePayload } from '../state/commands/codec.ts';
 import type { OriginatedCommand } from '../state/commands/command.ts';
@@ -21,10 +21,11 @@ interface CachedEntry {
 
 const stepsPerTurnMax = 2;
 
-export type DecodedMessage =
-  | { readonly message: Append }
-  /** `commands` parallels `message.commands`, with undefined for each malformed one. */
-  | { readonly message: ForwardCommands; readonly commands: readonly (OriginatedCommand | undefined)[] };
+export interface DecodedMessage {
+  readonly message: Append | ForwardCommands;
+  /** For a forwarded batch: its commands in order, with undefined for each malformed one. */
+  readonly commands?: readonly (OriginatedCommand | undefined)[];
+}
 
 export class CommandDecoder {
   readonly #valueBytes: (key: Uint8Array) => number;
@@ -53,7 +54,7 @@ export class CommandDecoder {
     for (let budget = stepsPerTurnMax; budget > 0; ) {
       const next = this.#waiting[0];
       if (next === undefined) break;
-      this.#steps ??= this.#decodeMessage(next);
+      this.#steps ??= next.type === 'append' ? this.#decodeAppend(next) : this.#decodeForwarded(next);
       const step = this.#steps.next();
       if (step.done !== true) {
         budget--;
@@ -66,11 +67,6 @@ export class CommandDecoder {
     return messages;
   }
 
-  /** Returns whether the commands of all entries are valid. */
-  validateAll(entries: readonly Entry[]): boolean {
-    return runToCompletion(this.#decodeEntries(entries));
-  }
-
   /** Takes the cached commands of an entry. Returns undefined if they must be decoded again. */
   takeCached({ index, payload }: Entry): readonly OriginatedCommand[] | undefined {
     const decoded = this.#cache.get(index);
@@ -80,8 +76,8 @@ export class CommandDecoder {
     return commands;
   }
 
-  *#decodeMessage(message: Append | ForwardCommands): Steps<DecodedMessage | undefined> {
-    if (message.type === 'append') return (yield* this.#decodeEntries(message.entries)) ? { message } : undefined;
+  /** Also computes how much each large transaction adds to the state, so that the quota check need not do that in one step. */
+  *#decodeForwarded(message: ForwardCommands): Steps<DecodedMessage> {
     const commands = yield* decodeForwarded(message.commands);
     for (let i = 0; i < commands.length; i++) {
       const each = commands[i];
@@ -91,14 +87,18 @@ export class CommandDecoder {
     return { message, commands };
   }
 
-  *#decodeEntries(entries: readonly Entry[]): Steps<boolean> {
-    for (const entry of entries) if (entry.kind === 'commands' && !(yield* this.#decodeEntry(entry))) return false;
-    return true;
+  /** Caches the commands of each entry. Returns undefined if one is invalid. */
+  *#decodeAppend(message: Append): Steps<DecodedMessage | undefined> {
+    for (const entry of message.entries) {
+      if (entry.kind !== 'commands') continue;
+      const commands = yield* decodePayload(entry.payload);
+      if (typeof commands === 'string') return undefined;
+      this.#store(entry, commands);
+    }
+    return { message };
   }
 
-  *#decodeEntry({ index, payload }: Entry): Steps<boolean> {
-    const commands = yield* decodePayload(payload);
-    if (typeof commands === 'string') return false;
+  #store({ index, payload }: Entry, commands: readonly OriginatedCommand[]): void {
     const before = this.#cache.get(index);
     if (before !== undefined) this.#evict(index, before);
     if (this.#bytes + payload.length > decodedBytesMax) {
@@ -107,7 +107,6 @@ export class CommandDecoder {
     }
     this.#cache.set(index, { payload, commands });
     this.#bytes += payload.length;
-    return true;
   }
 
   #evict(index: Index, decoded: CachedEntry): void {

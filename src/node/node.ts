@@ -17,9 +17,13 @@
  * The work per turn is bounded. A large command is applied in steps over many turns, during which only Raft traffic and lease renewals are
  * served (L19).
  *
- * For example, a lease grant arrives as a `propose` input and waits in `Proposals` (`requests/proposals.ts`). `Proposer` appends it to the
- * log. Once it is committed, `Applier` runs it through the state machine, the client gets its response, and `BackendWriter` later stores
- * the lease.
+ * Every write, such as a lease grant, passes through these methods:
+ *
+ * 1. `#admitCommand` queues it in `Proposals`, where it waits for its outcome.
+ * 2. `#submit` has `Proposer` append it to the Raft log.
+ * 3. `#processReady` sends the entry to the followers and to the WAL.
+ * 4. `#applyEntry` runs the committed entry through the state machine, and responds to the client.
+ * 5. `#finishTurn` has `BackendWriter` store the changes.
  *
  * The subfolders:
  *
@@ -35,32 +39,57 @@ import { unreachable } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
 import type { Steps } from '../base/steps.ts';
 import { LessorClock } from '../lessor/primary/clock.ts';
+import type { PrimaryStats } from '../lessor/primary/primary.ts';
 import { Raft } from '../raft/raft.ts';
 import type { Ready } from '../raft/ready.ts';
+import type { RaftStatus } from '../raft/status.ts';
+import type { Command } from '../state/commands/command.ts';
 import { StateMachine } from '../state/state-machine.ts';
 import { WatchHub } from '../state/watch/hub.ts';
-import { type Entry, type Index, NO_MEMBER, type Term } from '../storage/format/entry.ts';
+import type { Entry, Index, Term } from '../storage/format/entry.ts';
 import { Applier } from './applier.ts';
 import { BackendWriter } from './backend-writer.ts';
+import { CommandDecoder, type DecodedMessage } from './command-decoder.ts';
 import { CorruptionChecker } from './corruption/checker.ts';
 import { Health } from './health/health.ts';
 import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
-import { ForwardQueue } from './leader/forward-queue.ts';
 import { LeaderTasks } from './leader/leader-tasks.ts';
 import { LeaseResponder } from './leader/lease-responder.ts';
 import { ReplicationPacer } from './leader/replication-pacer.ts';
 import { LeaseHistory } from './lease-history.ts';
-import { MessageRouter } from './message-router.ts';
 import type { NodeInitialState, NodeOptions } from './options.ts';
+import { isDigestMessage, type PeerMessage } from './peer-message.ts';
 import type { Ports } from './ports.ts';
 import { Proposer } from './proposer.ts';
 import { ClientRequests } from './requests/client-requests.ts';
+import { measureRewrittenBytes } from './requests/quota.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
-import { getNodeStatus, type NodeStatus } from './status.ts';
 
 /** The interval between batches of insertions into the key hash table, which is filled after startup (docs/decisions/0046). */
 const hashIntervalMs = 20;
+
+/** For Maintenance.Status, metrics, health checks and the simulator's traces. */
+export interface NodeStatus {
+  readonly raft: RaftStatus;
+  readonly appliedIndex: Index;
+  readonly backendIndex: Index;
+  /** Whether extra log entries are retained for members that lag or are loading a snapshot. */
+  readonly retainsLog: boolean;
+  readonly revision: number;
+  readonly leases: number;
+  readonly keys: number;
+  readonly sizeBytes: number;
+  /** Requests of this member's clients that wait for an outcome. */
+  readonly waiting: number;
+  readonly isPrimary: boolean;
+  readonly primary: PrimaryStats;
+  /** The total duration of this process's stalls. */
+  readonly stalledMs: number;
+  /** The elapsed and remaining time of a freeze, during which no lease expires. Both are 0 without one. */
+  readonly frozenForMs: number;
+  readonly frozenLeftMs: number;
+}
 
 export class Node {
   readonly options: NodeOptions;
@@ -69,12 +98,11 @@ export class Node {
   readonly #ports: Ports;
   readonly #clock = new LessorClock();
   readonly #clients: ClientRequests;
-  readonly #forwards = new ForwardQueue();
   readonly #backendWriter: BackendWriter;
   readonly #installer: SnapshotInstaller;
   readonly #proposer: Proposer;
   readonly #leaseResponder: LeaseResponder;
-  readonly #router: MessageRouter;
+  readonly #decoder = new CommandDecoder((key) => this.#machine.valueBytes(key));
   readonly #applier: Applier;
   readonly #pacer: ReplicationPacer;
   readonly corruptionChecker: CorruptionChecker;
@@ -85,31 +113,30 @@ export class Node {
   readonly queue = new InputQueue();
   #isTurnRequested = false;
   #ticks = 0;
+  /** When more keys are added to the key hash table, or infinity if none are known to remain. */
   #nextHashMs = Number.POSITIVE_INFINITY;
 
   constructor(options: NodeOptions, restored: NodeInitialState, ports: Ports) {
     this.options = options;
     this.#ports = ports;
     const prng = new Prng(options.seed, 'raft');
-    const { member, boot } = options;
-    this.raft = new Raft({ ...options, id: member, heartbeatTicks: 1, random: () => prng.unit() }, restored.raft);
-    this.#pacer = new ReplicationPacer(this.raft, ports, options.spareBurst);
+    const raft = new Raft(
+      { ...options, id: options.member, heartbeatTicks: 1, random: () => prng.unit() },
+      restored.raft,
+    );
+    this.raft = raft;
+    this.#pacer = new ReplicationPacer(raft, ports, options.spareBurst);
     this.#applier = new Applier((entry) => this.#applyEntry(entry), options);
     this.#machine = this.#applier.attach(restored.machine);
     this.watchHub = new WatchHub(this.#machine.history);
     if (options.steps !== undefined) this.watchHub.scansPerStep = options.steps.size;
     this.#clients = new ClientRequests(options, this.electionTimeoutMs);
-    this.#backendWriter = new BackendWriter(
-      this.raft,
-      ports,
-      this.#machine.appliedIndex,
-      options.logTrailingEntriesMax,
-    );
-    this.#installer = new SnapshotInstaller(this.raft, ports, Number(BigInt.asUintN(32, options.seed)));
-    this.#leaseResponder = new LeaseResponder(member, boot, this.#clients.leaseQueries, ports.peers);
-    this.#proposer = new Proposer(member, boot, this.raft, ports, options.learnersMax);
+    this.#backendWriter = new BackendWriter(raft, ports, this.#machine.appliedIndex, options.logTrailingEntriesMax);
+    this.#installer = new SnapshotInstaller(raft, ports, Number(BigInt.asUintN(32, options.seed)));
+    this.#leaseResponder = new LeaseResponder(options, this.#clients.leaseQueries, ports.peers);
+    this.#proposer = new Proposer(options, raft, ports, this.#clients);
     this.corruptionChecker = new CorruptionChecker(
-      this.raft,
+      raft,
       ports,
       this.#clients,
       this.#backendWriter,
@@ -117,18 +144,7 @@ export class Node {
     );
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
     this.#leaderTasks = this.#createLeaderTasks();
-    this.health = new Health(options, this.raft, ports, this.#clock);
-    this.#router = new MessageRouter({
-      health: this.health,
-      raft: this.raft,
-      peers: ports.peers,
-      clients: this.#clients,
-      forwards: this.#forwards,
-      corruptionChecker: this.corruptionChecker,
-      leaderTasks: () => this.#leaderTasks,
-      machine: () => this.#machine,
-      syncLeadership: (nowMs) => this.#syncLeadership(nowMs),
-    });
+    this.health = new Health(options, raft, ports, this.#clock);
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
@@ -167,7 +183,7 @@ export class Node {
 
   /** Whether this member is shutting down or has no valid state. */
   get rejectsClients(): boolean {
-    return this.#clients.isRejecting;
+    return this.#clients.rejectReason !== undefined;
   }
 
   /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
@@ -178,13 +194,13 @@ export class Node {
     const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
-    this.#router.resume(nowMs);
+    if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode(), nowMs);
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
     if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
-    if (busy) this.#proposer.submitForRenewals(this.#clients.leaseQueries, this.#leaderTasks, nowMs);
+    if (busy) this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
     else this.#submit(nowMs);
     const ready = this.#pacer.takeReady(nowMs, !busy);
     if (ready !== undefined) this.#processReady(ready, nowMs);
@@ -194,12 +210,24 @@ export class Node {
     else this.#finishTurn(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
   }
 
+  /** Queues a client's command, unless this member rejects all requests or has no space for it. */
+  #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: number): void {
+    const machine = this.#machine;
+    const { proposals, quota, rejectReason } = this.#clients;
+    const onNoSpace = (): void => reply({ type: 'unavailable', reason: 'noSpace' });
+    if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
+    else if (quota.admit(command, machine, this.#leaderTasks.hasLatestState, nowMs, onNoSpace)) {
+      const identity = machine.authorizer.proposalCaller(caller);
+      proposals.submit(command, timeoutMs, reply, nowMs, identity, measureRewrittenBytes(command, machine));
+    }
+  }
+
   /** Proposes the waiting commands, or forwards them to the leader. */
   #submit(nowMs: number): void {
     const { leaderTerm } = this.#leaderTasks;
-    if (leaderTerm === undefined) this.#proposer.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);
-    else this.#proposer.propose(leaderTerm, this.#forwards, this.#clients.proposals, this.#leaderTasks, nowMs);
-    this.#proposer.membershipChanges.turn(this.#machine, this.#clients.proposals);
+    if (leaderTerm === undefined) this.#proposer.forward(nowMs);
+    else this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+    this.#proposer.membershipChanges.turn(this.#machine);
     // A snapshot can be installed only while no WAL write is in flight. Under steady load that is only now, before `takeReady` starts the
     // next.
     this.#installer.proceed(this.#backendWriter.writing);
@@ -233,8 +261,8 @@ export class Node {
     const { proposals, quota } = this.#clients;
     const termBefore = machine.appliedTerm;
     const startMs = this.#clock.nowMs;
-    const decoded = this.#router.decoder.takeCached(entry);
-    const applied = yield* machine.applyInSteps(entry, leaderTasks.applyObserver, decoded);
+    const decoded = this.#decoder.takeCached(entry);
+    const applied = yield* machine.applyInSteps(entry, leaderTasks.observer, decoded);
     const { nowMs } = this.#clock;
     this.options.observe?.(entry, applied);
     this.corruptionChecker.onEntryApplied(machine);
@@ -245,8 +273,7 @@ export class Node {
       proposals.resolve(origin, outcome);
       if (outcome.ok) quota.onCommandApplied(command, machine, nowMs);
     }
-    if (entry.kind === 'configuration')
-      this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision, proposals);
+    if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
     leaderTasks.onEntryApplied(entry, termBefore);
     yield* this.watchHub.advanceInSteps();
   }
@@ -254,25 +281,18 @@ export class Node {
   /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next turn. */
   #finishTurn(didApply: boolean, nowMs: number): void {
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
-    this.#proposer.finishTurn(this.#forwards, this.#clients.proposals, nowMs);
+    this.#proposer.finishTurn(nowMs);
     if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.#clients.quota.diskLow);
     if (this.#backendWriter.writing) this.health.backend.writeStarted(nowMs);
-    const hasInput = this.queue.length > 0 || this.#router.decoder.hasPending;
-    if (
-      hasInput ||
-      this.#leaderTasks.hasPendingWork ||
-      this.#installer.loading ||
-      (didApply && this.#hasUnblockedWork())
-    )
-      this.#wake();
+    const hasInput = this.queue.length > 0 || this.#decoder.hasPending || this.#installer.loading;
+    if (hasInput || this.#leaderTasks.hasPendingWork || (didApply && this.#hasUnblockedWork())) this.#wake();
     else this.#leaderTasks.scheduleWake(this.#ports);
     if (Number.isFinite(this.#nextHashMs)) this.#ports.wakeIn(this.#nextHashMs - nowMs);
   }
 
   /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
   #hasUnblockedWork(): boolean {
-    const waiting = this.#clients.proposals.unsent().length + this.#forwards.queued().length;
-    return waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
+    return this.#proposer.waiting > 0 || this.#leaderTasks.needsTurn || this.raft.hasCommitted;
   }
 
   /** The term in which this member is the primary lessor, or undefined (L3). */
@@ -280,13 +300,29 @@ export class Node {
     return this.#leaderTasks.primary.term;
   }
 
-  /** Returns a lease's deadline, or 0 if it is unknown. Only the primary knows deadlines. */
+  /** Returns the deadline of the lease in `slot`, its row in the lease table, or 0 if it is unknown. Only the primary knows deadlines. */
   deadlineMsOf(slot: number): number {
     return this.#leaderTasks.primary.deadlineMsOf(slot);
   }
 
   status(): NodeStatus {
-    return getNodeStatus(this, this.#clients.proposals, this.#leaderTasks.primary, this.#backendWriter, this.#clock);
+    const { appliedIndex, revision, lessor, keyCount, sizeBytes } = this.#machine;
+    return {
+      raft: this.raft.status(),
+      appliedIndex,
+      backendIndex: this.#backendWriter.backendIndex,
+      retainsLog: this.#backendWriter.retainsLog,
+      revision,
+      leases: lessor.count,
+      keys: keyCount,
+      sizeBytes,
+      waiting: this.#clients.proposals.count,
+      isPrimary: this.primaryTerm !== undefined,
+      primary: this.#leaderTasks.primary.stats(),
+      stalledMs: this.#clock.stalledMs,
+      frozenForMs: this.#clock.frozenForMs,
+      frozenLeftMs: this.#clock.frozenLeftMs,
+    };
   }
 
   #wake(): void {
@@ -301,17 +337,19 @@ export class Node {
         this.#tick(nowMs);
         break;
       case 'message':
-        this.#router.receive(input.message, nowMs);
+        this.#handleMessage(input.message, nowMs);
         break;
       case 'linkLost':
         this.raft.reportUnreachable(input.member);
         break;
       case 'propose':
+        this.#admitCommand(input, nowMs);
+        break;
       case 'barrier':
       case 'leaseQuery':
       case 'leaseQueries':
       case 'awaitCompaction':
-        this.#clients.submit(input, this.#machine, this.#leaderTasks.isCurrent, nowMs);
+        this.#clients.submit(input, nowMs);
         break;
       case 'persisted':
         this.raft.persisted();
@@ -352,6 +390,47 @@ export class Node {
     }
   }
 
+  #handleMessage(message: PeerMessage, nowMs: number): void {
+    if (!this.health.accepts(message)) return;
+    switch (message.type) {
+      case 'health':
+        this.health.receive(message);
+        break;
+      case 'append':
+      case 'forwardCommands':
+        this.#handleDecoded(this.#decoder.decode(message), nowMs);
+        break;
+      case 'forwardQueries':
+        this.#syncLeadership(nowMs);
+        this.#leaderTasks.receiveQueries(message, this.#ports);
+        break;
+      case 'forwardRejection':
+      case 'forwardReplies':
+        this.#clients.handleLeaderResponse(message, nowMs);
+        break;
+      case 'ttlTransfer':
+        this.#leaderTasks.receiveTtls(message);
+        break;
+      default:
+        if (isDigestMessage(message)) this.corruptionChecker.receive(message, this.#machine);
+        else this.raft.step(message);
+    }
+  }
+
+  /** Passes appends to Raft, and queues the commands that followers have forwarded. */
+  #handleDecoded(messages: readonly DecodedMessage[], nowMs: number): void {
+    for (const { message, commands } of messages) {
+      if (message.type === 'append') this.raft.step(message);
+      else if (!this.rejectsClients) {
+        const { leaderTerm, hasLatestState } = this.#leaderTasks;
+        const noSpace = (command: Command): boolean =>
+          !this.#clients.quota.admit(command, this.#machine, hasLatestState, nowMs);
+        for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands))
+          this.#ports.peers.send(message.from, rejection);
+      }
+    }
+  }
+
   #hashDeferredKeys(nowMs: number): void {
     this.#nextHashMs = this.#applier.hashDeferredKeys(this.#ports) ? nowMs + hashIntervalMs : Number.POSITIVE_INFINITY;
   }
@@ -368,19 +447,14 @@ export class Node {
       this.#clients.extendDeadlines(blockedMs);
       this.queue.markBlocked();
     }
-    this.#clients.expire(
-      nowMs,
-      this.raft.leader !== NO_MEMBER,
-      this.#leaderTasks.leaderTerm === undefined,
-      this.#machine,
-    );
+    this.#clients.expire(nowMs, this.raft, this.#machine);
   }
 
   /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
   #syncLeadership(nowMs: number): void {
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
-    if (this.#leaderTasks.leaderTerm === undefined) this.#forwards.clear();
-    if (this.#clients.syncLeader(this.raft, nowMs)) this.#forwards.clear();
+    if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
+    if (this.#clients.syncLeader(this.raft, nowMs)) this.#proposer.forwards.clear();
   }
 
   /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */

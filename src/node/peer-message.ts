@@ -5,28 +5,24 @@
  * `boot` counts the starts of the forwarding member. Sequence numbers begin again at each start, so responses echo it. A digest is a
  * checksum of a member's whole state. Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
  */
-import type { Message } from '../raft/message.ts';
+
+import type { LeaseResponse } from '../lessor/primary/primary.ts';
+import type { Envelope, Message } from '../raft/message.ts';
 import type { LeaseId } from '../state/commands/command.ts';
 import type { Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { ChangeRejection } from '../storage/format/member-change.ts';
 
-/** Commands that a follower forwards for its clients, each encoded with its origin. `batch` increases within one boot of the sender. */
-export interface ForwardCommands {
+/** Commands that a follower forwards for its clients, each with its sequence number. `batch` increases within one boot of the sender. */
+export interface ForwardCommands extends Envelope {
   readonly type: 'forwardCommands';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly boot: number;
   readonly batch: number;
   readonly commands: readonly Uint8Array[];
 }
 
 /** The leader rejected these commands, because its queue is full, it has no space, or a membership change is invalid. */
-export interface ForwardRejection {
+export interface ForwardRejection extends Envelope {
   readonly type: 'forwardRejection';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly boot: number;
   readonly reason: 'overloaded' | 'noSpace' | ChangeRejection;
   /** The sequence numbers that the forwarding member gave the rejected commands. */
@@ -40,28 +36,16 @@ export interface PeerQuery {
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
 }
-export interface ForwardQueries {
+export interface ForwardQueries extends Envelope {
   readonly type: 'forwardQueries';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly boot: number;
   readonly queries: readonly PeerQuery[];
 }
 
-/**
- * The response to a `PeerQuery`. `remainingMs` is negative if the lease is due but not yet revoked. `gone` means that the lease does not
- * exist, and `unavailable` that the receiver does not lead in that term and the query should be retried.
- */
-export type PeerResponse =
-  | { readonly seq: number; readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
-  | { readonly seq: number; readonly type: 'gone' }
-  | { readonly seq: number; readonly type: 'unavailable' };
-export interface ForwardReplies {
+/** The response to a `PeerQuery`. `unavailable` means that its receiver does not lead in that term, and that it should be retried. */
+export type PeerResponse = { readonly seq: number } & (LeaseResponse | { readonly type: 'unavailable' });
+export interface ForwardReplies extends Envelope {
   readonly type: 'forwardReplies';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly boot: number;
   readonly responses: readonly PeerResponse[];
 }
@@ -77,31 +61,22 @@ export function isForward(message: PeerMessage): message is Forward {
  * A chunk of remaining TTLs (encoded by `leader/ttl-transfer.ts`), sent to the successor in a leadership transfer. `index` and `entryTerm`
  * identify the sender's last log entry.
  */
-export interface TtlTransfer {
+export interface TtlTransfer extends Envelope {
   readonly type: 'ttlTransfer';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly index: Index;
   readonly entryTerm: Term;
   readonly leases: Uint8Array;
 }
 
 /** The leader asks for the digest of the state right after `index` (D6). Members at that index, or that reach it later, reply. */
-export interface DigestRequest {
+export interface DigestRequest extends Envelope {
   readonly type: 'digestRequest';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly index: Index;
 }
 
 /** The digest of a member's state after `index`, whose entry has `entryTerm`. 32 hexadecimal digits. */
-export interface DigestResponse {
+export interface DigestResponse extends Envelope {
   readonly type: 'digestResponse';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly index: Index;
   readonly entryTerm: Term;
   readonly digest: string;
@@ -111,11 +86,8 @@ export interface DigestResponse {
  * Reports a digest for `index` that differs from the receiver's. If `agreed` is set, a majority of the voters has it and the receiver is
  * corrupt. Otherwise the receiver should check its own memory.
  */
-export interface DigestMismatch {
+export interface DigestMismatch extends Envelope {
   readonly type: 'digestMismatch';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   readonly index: Index;
   readonly digest: string;
   readonly agreed: boolean;
@@ -129,11 +101,8 @@ export function isDigestMessage(message: PeerMessage): message is DigestMessage 
 }
 
 /** A member's view of its own health, sent to every peer several times per election timeout. Times are whole milliseconds. */
-export interface HealthReport {
+export interface HealthReport extends Envelope {
   readonly type: 'health';
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
   /** The sender's leader if that responds to it, the sender if it leads, otherwise `NO_MEMBER`. */
   readonly leader: MemberId;
   /** When the report was sent, on the sender's monotonic clock. */

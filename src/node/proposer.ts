@@ -8,11 +8,13 @@ import type { Raft } from '../raft/raft.ts';
 import { encodeCommand, packCommands } from '../state/commands/codec.ts';
 import type { Command, Origin } from '../state/commands/command.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
-import type { ForwardQueue } from './leader/forward-queue.ts';
+import { ForwardQueue } from './leader/forward-queue.ts';
 import { GroupCommit } from './leader/group-commit.ts';
 import type { LeaderTasks } from './leader/leader-tasks.ts';
 import { MembershipChanges } from './leader/membership-changes.ts';
+import type { NodeOptions } from './options.ts';
 import type { Ports } from './ports.ts';
+import type { ClientRequests } from './requests/client-requests.ts';
 import type { LeaseQueries } from './requests/lease-queries.ts';
 import type { Proposals, Waiter } from './requests/proposals.ts';
 
@@ -30,41 +32,40 @@ export class Proposer {
   readonly #member: MemberId;
   readonly #boot: number;
   readonly #raft: Raft;
-  readonly #ports: Pick<Ports, 'peers' | 'wakeIn'>;
+  readonly #ports: Ports;
   /** The last batch number. It increases within a boot (one run of the process), so the leader can detect duplicates. */
   #batch = 0;
   /** Clients' commands applied in this turn. */
   #appliedCommands = 0;
   readonly #groupCommit: GroupCommit;
   readonly membershipChanges: MembershipChanges;
+  readonly #proposals: Proposals;
+  readonly #leaseQueries: LeaseQueries;
+  /** The commands that followers have forwarded to this leader. */
+  readonly forwards = new ForwardQueue();
 
-  constructor(
-    member: MemberId,
-    boot: number,
-    raft: Raft,
-    ports: Pick<Ports, 'peers' | 'wakeIn'>,
-    learnersMax?: number,
-  ) {
-    this.#groupCommit = new GroupCommit(ports);
-    this.membershipChanges = new MembershipChanges(member, raft, ports.peers, learnersMax);
-    this.#member = member;
-    this.#boot = boot;
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, { proposals, leaseQueries }: ClientRequests) {
+    this.#member = options.member;
+    this.#boot = options.boot;
     this.#raft = raft;
     this.#ports = ports;
+    this.#proposals = proposals;
+    this.#leaseQueries = leaseQueries;
+    this.#groupCommit = new GroupCommit(ports);
+    this.membershipChanges = new MembershipChanges(raft, ports.peers, proposals, options.learnersMax);
+  }
+
+  /** The number of client commands that have yet to be proposed or forwarded. */
+  get waiting(): number {
+    return this.forwards.queued().length + this.#proposals.unsent().length;
   }
 
   /** Proposes the forwarded commands, then those of local clients, then the leader's own. */
-  propose(
-    leaderTerm: Term,
-    forwards: ForwardQueue,
-    proposals: Proposals,
-    leaderTasks: LeaderTasks,
-    nowMs: number,
-  ): void {
-    const waiting = forwards.queued().length + proposals.unsent().length;
+  propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: number): void {
+    const { forwards, waiting } = this;
     if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
       forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
-      proposals.markSent(this.#proposeAll(proposals.unsent(), leaderTasks), leaderTerm);
+      this.#proposals.markSent(this.#proposeAll(this.#proposals.unsent(), leaderTasks), leaderTerm);
     }
     this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);
   }
@@ -73,8 +74,8 @@ export class Proposer {
    * Sends only what renewals need while an entry is applied in part: a leader's `clear` commands, which remove lease checkpoints, or a
    * follower's queries (L19).
    */
-  submitForRenewals(leaseQueries: LeaseQueries, leaderTasks: LeaderTasks, nowMs: number): void {
-    if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(leaseQueries, nowMs);
+  submitForRenewals(leaderTasks: LeaderTasks, nowMs: number): void {
+    if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);
     else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
   }
 
@@ -90,31 +91,31 @@ export class Proposer {
     if (seq !== 0) this.#appliedCommands++;
   }
 
-  finishTurn(forwards: ForwardQueue, proposals: Proposals, nowMs: number): void {
+  finishTurn(nowMs: number): void {
     if (this.#appliedCommands === 0) return;
-    this.#groupCommit.onResponded(this.#appliedCommands, forwards.queued().length + proposals.unsent().length, nowMs);
+    this.#groupCommit.onResponded(this.#appliedCommands, this.waiting, nowMs);
     this.#appliedCommands = 0;
   }
 
   /** Forwards a follower's requests: the turn's commands in as few messages as possible, all queries in another. */
-  forward(proposals: Proposals, leaseQueries: LeaseQueries, nowMs: number): void {
+  forward(nowMs: number): void {
     const to = this.#raft.leader;
     if (to === NO_MEMBER) return;
     const envelope = { from: this.#member, to, term: this.#raft.term, boot: this.#boot };
-    while (proposals.unsent().length > 0) {
-      const batch = this.#nextBatch(proposals.unsent(), 0, entryPayloadBytesMax);
+    while (this.#proposals.unsent().length > 0) {
+      const batch = this.#nextBatch(this.#proposals.unsent(), 0, entryPayloadBytesMax);
       const commands = batch.map((waiter) => waiter.encoded);
       this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
-      proposals.markSent(batch.length, envelope.term);
-      this.membershipChanges.onForwarded(batch[0] as Waiter, to, proposals);
+      this.#proposals.markSent(batch.length, envelope.term);
+      this.membershipChanges.onForwarded(batch[0] as Waiter, to);
     }
-    this.#forwardQueries(leaseQueries, nowMs);
+    this.#forwardQueries(nowMs);
   }
 
-  #forwardQueries(leaseQueries: LeaseQueries, nowMs: number): void {
+  #forwardQueries(nowMs: number): void {
     const { leader: to, term } = this.#raft;
-    if (to === NO_MEMBER || leaseQueries.unsentCount === 0) return;
-    const queries = leaseQueries.takeUnsent(term, nowMs);
+    if (to === NO_MEMBER || this.#leaseQueries.unsentCount === 0) return;
+    const queries = this.#leaseQueries.takeUnsent(term, nowMs);
     if (queries.length === 0) return;
     this.#ports.peers.send(to, { type: 'forwardQueries', from: this.#member, to, term, boot: this.#boot, queries });
   }
@@ -146,12 +147,8 @@ export class Proposer {
     return consumed;
   }
 
-  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older member may not decode. */
-  #nextBatch<T extends { readonly command: Command; readonly encoded: Uint8Array }>(
-    items: readonly T[],
-    start: number,
-    bytesMax: number,
-  ): readonly T[] {
+  /** Returns as many items as fit in one entry or message, and at least one. Stops before an item that an older release may not decode. */
+  #nextBatch<T extends OutgoingCommand>(items: readonly T[], start: number, bytesMax: number): readonly T[] {
     let bytes = 0;
     let end = start;
     while (end < items.length) {

@@ -6,7 +6,7 @@
 import type { Entry, Index, MemberId, Term } from '../storage/format/entry.ts';
 import type { SnapshotMeta } from './types.ts';
 
-interface Envelope {
+export interface Envelope {
   readonly from: MemberId;
   readonly to: MemberId;
   /** The sender's term; for `preVote` the term it would campaign in. */
@@ -102,9 +102,6 @@ export type Message =
   | RoundReply;
 
 /** Opens a snapshot stream from the leader. The stream uses a separate connection. */
-export interface SnapshotHeader {
-  readonly from: MemberId;
-  readonly to: MemberId;
-  readonly term: Term;
+export interface SnapshotHeader extends Envelope {
   readonly meta: SnapshotMeta;
 }

@@ -10,7 +10,15 @@ const origin = { member: 1n, boot: 1, seq: 1 };
 const revokePayload = (id: bigint): Uint8Array =>
   packCommands([encodeCommand({ origin, command: { type: 'revoke', id } })]);
 const validPayload = revokePayload(7n);
-const areValid = (...entries: Entry[]): boolean => new CommandDecoder().validateAll(entries);
+const areValid = (...entries: Entry[]): boolean => receive(new CommandDecoder(), entries);
+
+/** Decodes an append with these entries, and returns whether it is passed on. */
+function receive(decoder: CommandDecoder, entries: readonly Entry[]): boolean {
+  const header = { from: 2n, to: 1n, term: 1, prevIndex: 1, prevTerm: 1, commit: 1, round: 0 };
+  let decoded = decoder.decode({ type: 'append', ...header, entries });
+  while (decoder.hasPending) decoded = decoder.decode();
+  return decoded.length === 1;
+}
 
 test('valid entries are accepted', () => {
   expect(areValid(entry('commands', validPayload))).toBe(true);
@@ -34,7 +42,7 @@ describe('the cache of decoded commands', () => {
   test('returns the commands of a validated entry once', () => {
     const decoder = new CommandDecoder();
     const received = entry('commands', validPayload);
-    decoder.validateAll([received]);
+    receive(decoder, [received]);
     expect(decoder.takeCached(received)).toEqual([{ origin, command: { type: 'revoke', id: 7n } }]);
     expect(decoder.takeCached(received)).toBeUndefined();
   });
@@ -42,10 +50,10 @@ describe('the cache of decoded commands', () => {
   test('misses for a different entry at the same index (D1)', () => {
     const decoder = new CommandDecoder();
     const [first, second] = [entry('commands', revokePayload(1n)), entry('commands', revokePayload(2n))];
-    decoder.validateAll([first]);
-    decoder.validateAll([second]);
+    receive(decoder, [first]);
+    receive(decoder, [second]);
     expect(decoder.takeCached(first)).toBeUndefined();
-    decoder.validateAll([first, entry('commands', validPayload, 3)]);
+    receive(decoder, [first, entry('commands', validPayload, 3)]);
     expect(decoder.takeCached(second)).toBeUndefined();
     expect(decoder.takeCached(entry('commands', validPayload, 3))).toHaveLength(1);
     expect(decoder.takeCached(entry('commands', Uint8Array.from(validPayload), 3))).toBeUndefined();
@@ -58,7 +66,7 @@ describe('the cache of decoded commands', () => {
     const command = { type: 'put' as const, key: value.subarray(0, 1), value, lease: 0n, ...flags };
     const payload = packCommands([encodeCommand({ origin, command })]);
     const entries = [2, 3, 4, 5].map((index) => entry('commands', payload, index));
-    decoder.validateAll(entries);
+    receive(decoder, entries);
     expect(entries.map((each) => decoder.takeCached(each)?.length)).toEqual([undefined, undefined, undefined, 1]);
   });
 });

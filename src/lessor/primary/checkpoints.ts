@@ -61,16 +61,6 @@ export class CheckpointScheduler {
     return this.#isBehind || this.#repeatFrom < this.#repeatTo;
   }
 
-  /** The number of leases whose checkpoint is overdue. */
-  get backlog(): number {
-    return this.#wheel.dueCount;
-  }
-
-  /** When the lease's next checkpoint is due, or 0 if none is scheduled. */
-  dueMsOf(slot: number): number {
-    return this.#wheel.dueAt(slot);
-  }
-
   /** Schedules the first checkpoint after a grant, or after a renewal received at `receiptMs`. */
   onRenewed(slot: number, receiptMs: number): void {
     this.#schedule(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));

@@ -84,11 +84,6 @@ export class PendingRevokes {
   readonly #tickets = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 
-  /** The number of leases with a revoke in flight. */
-  get count(): number {
-    return this.#tickets.size;
-  }
-
   /**
    * Whether a revoke was proposed before the query with this ticket arrived. Later revokes are ignored, because a stream of unauthorized
    * ones could otherwise block renewals forever.

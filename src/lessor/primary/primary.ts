@@ -11,11 +11,14 @@
  * is one iteration of the Raft loop. `../lessor.ts` explains slots, stamps and key-bound leases.
  */
 import { assert } from '../../base/assert.ts';
-import type { Command, LeaseId } from '../../state/commands/command.ts';
+import { promotionSliceLeasesMax } from '../../base/limits.ts';
+import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../state/commands/command.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';
-import { timeToLiveMs } from './deadlines.ts';
-import { PendingRevokes } from './decisions.ts';
-import { LeaderState, type PrimaryCommand } from './leader-state.ts';
+import { CheckpointScheduler } from './checkpoints.ts';
+import { ClearBatcher } from './clears.ts';
+import { checkpointRemainingMs, renewalDeadlineMs, timeToLiveMs } from './deadlines.ts';
+import { PendingDecisions, PendingRevokes } from './decisions.ts';
+import { Expiry } from './expiry.ts';
 import type { LeaseTable } from './lease-table.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from './limits.ts';
 import { PendingWrites } from './pending-writes.ts';
@@ -37,11 +40,8 @@ export interface PrimaryStats {
   /** Commands of each kind decided and not yet applied. */
   readonly expiresInFlight: number;
   readonly clearsInFlight: number;
-  readonly revokesInFlight: number;
   /** How far the oldest unrevoked lease is past its deadline, or 0. */
   readonly oldestOverdueMs: number;
-  /** Leases whose checkpoint is overdue. */
-  readonly checkpointBacklog: number;
   /** Queries that wait for a round or for their read index. */
   readonly queriesWaiting: number;
   readonly blockedLeases: number;
@@ -62,7 +62,24 @@ export interface AddressedResponse<Key> {
   readonly response: LeaseResponse;
 }
 
-/** How many keys of a lease are searched for one that no pending entry writes. */
+/** The commands that only a primary proposes. */
+export type PrimaryCommand = Expire | Checkpoint | Clear;
+
+/** Created at promotion and discarded at demotion, so that nothing carries over to another term (L3). */
+interface LeaderState {
+  readonly term: Term;
+  /** The commands issued for each lease and not yet applied. */
+  readonly decisions: PendingDecisions;
+  readonly expiry: Expiry;
+  readonly checkpoints: CheckpointScheduler;
+  readonly clears: ClearBatcher;
+  /** No lease expires before this time. */
+  readonly graceEndMs: number;
+  /** The slots whose deadlines `continuePromotion` has yet to set. Higher slots were granted after the promotion. */
+  readonly unvisited: { start: number; readonly end: number };
+}
+
+/** A key-bound lease survives the unapplied entries if they leave one of its keys alone. This many of its keys are checked. */
 const keysExaminedMax = 8;
 
 /** One per node. `Key` identifies the caller and is opaque here. */
@@ -102,42 +119,84 @@ export class Primary<Key> {
   promote(term: Term, before: LogEnd, nowMs: number, dueMs = nowMs): void {
     assert(this.#leaderState === undefined, 'L3: promoted twice without a demotion');
     this.remainingTtls.validateTransfer(before);
-    this.#leaderState = new LeaderState(term, this.#table, this.remainingTtls, this.#options.graceMs, nowMs, dueMs);
+    const decisions = new PendingDecisions();
+    const expiry = new Expiry(this.#table, decisions, dueMs);
+    this.#leaderState = {
+      term,
+      decisions,
+      expiry,
+      checkpoints: new CheckpointScheduler(this.#table, decisions, expiry, dueMs),
+      clears: new ClearBatcher(this.#table, decisions),
+      graceEndMs: nowMs + this.#options.graceMs,
+      unvisited: { start: 0, end: this.#table.slotCount },
+    };
     this.#revokes.beginTerm(term);
     this.#nowMs = nowMs;
   }
 
   /** Sets the deadlines of the next slice of leases. Returns true once all have one; only then may leases expire. */
   continuePromotion(nowMs: number): boolean {
-    return this.#requirePromoted().continuePromotion(nowMs);
+    const { unvisited } = this.#requirePromoted();
+    const end = Math.min(unvisited.end, unvisited.start + promotionSliceLeasesMax);
+    for (let slot = unvisited.start; slot < end; slot++) if (this.#table.isLive(slot)) this.#initDeadline(slot, nowMs);
+    unvisited.start = end;
+    if (this.#isPromoting) return false;
+    this.remainingTtls.discardTransfer();
+    return true;
+  }
+
+  get #isPromoting(): boolean {
+    const unvisited = this.#leaderState?.unvisited;
+    return unvisited !== undefined && unvisited.start < unvisited.end;
+  }
+
+  /** Sets a lease's deadline at promotion; a later one from a renewal or an earlier call stays. */
+  #initDeadline(slot: number, nowMs: number): void {
+    const { expiry, checkpoints } = this.#requirePromoted();
+    const transferredMs = this.remainingTtls.transferredDeadlineMs(slot);
+    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));
+    checkpoints.onPromoted(slot, nowMs, transferredMs);
+  }
+
+  /** The deadline of a lease whose TTL was not transferred: from its checkpoint, or else its full TTL. */
+  #fallbackDeadlineMs(slot: number, nowMs: number): number {
+    if (this.#table.remainingMsAt(slot) > 0) return this.remainingTtls.checkpointDeadlineMs(slot);
+    return renewalDeadlineMs(nowMs + this.#options.graceMs, this.#table.grantedMsAt(slot));
   }
 
   /**
    * Stops being the primary, and discards all deadlines, decisions and queries. Returns the keys of the waiting queries, which the caller
    * must fail as unavailable. Safe to call at any time, even before promotion.
    */
-  demote(): { readonly key: Key }[] {
-    const waiters: { readonly key: Key }[] = [];
-    this.#queries.forEach(({ key }) => void waiters.push({ key }));
-    this.#queries.clear();
+  demote(): Key[] {
     this.#revokes.clear();
     this.#writes = new PendingWrites();
     this.#expiredDeadlinesMs = [];
     this.#leaderState = undefined;
-    return waiters;
+    return this.#queries.takeAll().map(({ key }) => key);
   }
 
   // ── notifications from the log and the lease table ──
 
   /** Starts the TTL of a new lease. */
   onGranted(slot: number, nowMs: number): void {
-    this.#leaderState?.renew(slot, nowMs);
+    if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, nowMs);
+  }
+
+  /** Counts the lease's full TTL from `receiptMs`, the time of its grant or of a renewal's arrival. */
+  #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: number): void {
+    expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
+    checkpoints.onRenewed(slot, receiptMs);
   }
 
   /** Stops tracking a revoked or expired lease, and unblocks its queries. */
   onRevoked(slot: number): void {
     if (this.#leaderState === undefined) return;
-    const deadlineMs = this.#leaderState.onRevoked(slot);
+    const { decisions, expiry, checkpoints, clears } = this.#leaderState;
+    const deadlineMs = decisions.onRevoked(slot) ? expiry.deadlineMsOf(slot) : undefined;
+    expiry.remove(slot);
+    checkpoints.remove(slot);
+    clears.remove(slot);
     if (deadlineMs !== undefined) this.#expiredDeadlinesMs.push(deadlineMs);
     this.#queries.unblock(slot);
   }
@@ -163,7 +222,20 @@ export class Primary<Key> {
   onCommandApplied(command: PrimaryCommand): void {
     const leaderState = this.#leaderState;
     if (leaderState === undefined || command.term !== leaderState.term) return;
-    leaderState.onCommandApplied(command, this.#unblock);
+    if (command.type === 'expire') leaderState.expiry.onCommandApplied();
+    if (command.type === 'clear') leaderState.clears.onCommandApplied();
+    this.#removeDecisions(command);
+  }
+
+  /** Resumes expiry and queries for the leases of a command that is no longer pending. */
+  #removeDecisions({ type, leases }: PrimaryCommand): void {
+    const { decisions, expiry } = this.#requirePromoted();
+    for (const { id, stamp } of leases) {
+      const slot = this.#table.slotOf(id);
+      if (slot < 0 || !decisions.remove(slot, type, stamp)) continue;
+      expiry.requeue(slot);
+      this.#queries.unblock(slot);
+    }
   }
 
   /** Records a command that this leader appended at `index`, possibly before its promotion. */
@@ -204,8 +276,13 @@ export class Primary<Key> {
    * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
    * it has committed another entry, which invalidates them. The successor could otherwise use a TTL from before the renewal (L7).
    */
-  exportTtls(nowMs: number): Iterable<RemainingTtl> {
-    return this.#leaderState?.exportTtls(nowMs) ?? [];
+  *exportTtls(nowMs: number): Generator<RemainingTtl> {
+    for (let slot = 0; slot < this.#table.slotCount; slot++) {
+      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : 0;
+      if (deadlineMs === 0) continue;
+      const remainingMs = checkpointRemainingMs(deadlineMs, nowMs, this.#table.grantedMsAt(slot));
+      yield { slot, stamp: this.#table.stampAt(slot), remainingMs };
+    }
   }
 
   /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the time since. */
@@ -215,7 +292,7 @@ export class Primary<Key> {
 
   // ── renewals and time-to-live queries ──
 
-  /** Queues a query. A renewal extends the deadline immediately, so that the lease does not expire while it waits. */
+  /** Queues a query. A renewal extends the deadline immediately, which is always safe, so that the lease does not expire while it waits. */
   submit(query: LeaseQuery<Key>): void {
     this.#queries.push(query);
     const leaderState = this.#leaderState;
@@ -223,11 +300,13 @@ export class Primary<Key> {
     const slot = this.#table.slotOf(query.id);
     if (slot < 0) return;
     const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
+    const grantedMs = this.#table.grantedMsAt(slot);
     if (Number.isFinite(deadlineMs)) {
       const remainingMs = Math.max(0, timeToLiveMs(deadlineMs, query.receiptMs));
-      this.#options.observeMargin?.(remainingMs, this.#table.grantedMsAt(slot));
+      this.#options.observeMargin?.(remainingMs, grantedMs);
     }
-    leaderState.postpone(slot, query.receiptMs);
+    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));
+    leaderState.checkpoints.postpone(slot, query.receiptMs);
   }
 
   /** Records that a quorum confirmed all tickets (see `Raft.readIndex`) up to `upTo` in this term, with read index `index`. */
@@ -260,7 +339,7 @@ export class Primary<Key> {
       return undefined;
     }
     if (slot < 0) return gone;
-    leaderState.ensureDeadline(slot, nowMs);
+    if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, nowMs);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (kind === 'timeToLive' && !this.#queries.isBlocked(slot)) {
       return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(leaderState.expiry.deadlineMsOf(slot), nowMs) };
@@ -277,7 +356,7 @@ export class Primary<Key> {
    * until its full TTL has passed since `receiptMs` (L1).
    */
   #renew(leaderState: LeaderState, slot: number, receiptMs: number, grantedMs: number): LeaseResponse {
-    leaderState.renew(slot, receiptMs);
+    this.#startTtl(leaderState, slot, receiptMs);
     if (this.#renewResponse.grantedMs !== grantedMs)
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
     return this.#renewResponse;
@@ -310,7 +389,8 @@ export class Primary<Key> {
 
   /** Whether work is left over, so that the next turn should follow immediately. */
   get hasPendingWork(): boolean {
-    return this.#leaderState?.hasPendingWork ?? false;
+    if (this.#leaderState === undefined) return false;
+    return this.#isPromoting || this.#leaderState.expiry.isBehind || this.#leaderState.checkpoints.isBehind;
   }
 
   /** Whether a renewal waits for a clear that the next `decide` can propose. */
@@ -331,19 +411,28 @@ export class Primary<Key> {
    */
   decide(dueMs: number, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     this.#dueMs = dueMs;
-    return this.#requirePromoted().decide(dueMs, limits, this.#isBlocked);
+    const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
+    const clears = this.decideClears(limits);
+    // No lease may expire during promotion, because `continuePromotion` may still extend its deadline.
+    if (this.#isPromoting) return clears;
+    const expiryLimits = dueMs < graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;
+    return clears.concat(checkpoints.decide(term, dueMs, limits), expiry.findExpiredLeases(term, dueMs, expiryLimits));
   }
 
   /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
-  decideClears(): PrimaryCommand[] {
+  decideClears(limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     const leaderState = this.#leaderState;
-    return leaderState?.clears.decide(leaderState.term, defaultPrimaryLimits, this.#isBlocked) ?? [];
+    return leaderState?.clears.decide(leaderState.term, limits, this.#isBlocked) ?? [];
   }
 
   /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
   onProposalDropped(command: Command): void {
     assert(isPrimaryCommand(command), 'L13: not a decision of the primary');
-    this.#requirePromoted().onProposalDropped(command, this.#dueMs, this.#unblock);
+    const { expiry, clears, checkpoints } = this.#requirePromoted();
+    if (command.type === 'expire') expiry.onProposalDropped();
+    else if (command.type === 'clear') clears.onProposalDropped();
+    else for (const { id } of command.leases) checkpoints.onProposalDropped(this.#table.slotOf(id), this.#dueMs);
+    this.#removeDecisions(command);
   }
 
   stats(): PrimaryStats {
@@ -352,12 +441,10 @@ export class Primary<Key> {
       backlog: leaderState?.expiry.backlog ?? 0,
       expiresInFlight: leaderState?.expiry.commandsInFlight ?? 0,
       clearsInFlight: leaderState?.clears.commandsInFlight ?? 0,
-      revokesInFlight: this.#revokes.count,
       oldestOverdueMs: leaderState?.expiry.oldestOverdueMs(Math.max(this.#nowMs, this.#dueMs)) ?? 0,
-      checkpointBacklog: leaderState?.checkpoints.backlog ?? 0,
       queriesWaiting: this.#queries.waiting,
       blockedLeases: this.#queries.blockedLeases,
-      promoting: leaderState?.promoting ?? false,
+      promoting: this.#isPromoting,
     };
   }
 
@@ -373,6 +460,6 @@ export class Primary<Key> {
 
 const gone: LeaseResponse = { type: 'gone' };
 
-function isPrimaryCommand(command: Command): command is PrimaryCommand {
+export function isPrimaryCommand(command: Command): command is PrimaryCommand {
   return command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear';
 }

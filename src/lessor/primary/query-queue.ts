@@ -14,10 +14,7 @@ export interface LeaseQuery<Key> {
   readonly key: Key;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /**
-   * The `Raft.readIndex` (`src/raft/raft.ts`) ticket of a quorum round requested after the query arrived. It is never lower than that of an
-   * earlier query.
-   */
+  /** The number of a ReadIndex request made after the query arrived. It is never lower than that of an earlier query. */
   readonly ticket: number;
   /** The arrival time, on the `LessorClock.leaseMs` (`clock.ts`) clock. */
   readonly receiptMs: number;
@@ -133,15 +130,9 @@ export class QueryQueue<Key> {
     for (const query of queue) this.#unblocked.push(query);
   }
 
-  /** Calls `visit` with every query that waits. */
-  forEach(visit: (query: LeaseQuery<Key>) => void): void {
-    for (const query of this.#unblocked) visit(query);
-    for (const queue of this.#blocked.values()) queue.forEach(visit);
-    for (const query of this.#deferred) visit(query);
-    for (let i = this.#start; i < this.#queue.length; i++) visit(this.#queue[i] as LeaseQuery<Key>);
-  }
-
-  clear(): void {
+  /** Removes and returns every query that waits. */
+  takeAll(): LeaseQuery<Key>[] {
+    const all = [this.#unblocked, ...this.#blocked.values(), this.#deferred, this.#queue.slice(this.#start)].flat();
     this.#queue = [];
     this.#start = 0;
     this.#confirmedEnd = 0;
@@ -149,6 +140,7 @@ export class QueryQueue<Key> {
     this.#deferredRenewals.clear();
     this.#blocked.clear();
     this.#unblocked = [];
+    return all;
   }
 
   /** Drops the consumed front of the queue once it is the larger half. */

@@ -9,6 +9,7 @@
  */
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../base/limits.ts';
 import { runToCompletion } from '../../base/steps.ts';
+import { isPrimaryCommand } from '../../lessor/primary/primary.ts';
 import { decodeForwarded } from '../../state/commands/codec.ts';
 import type { Command, OriginatedCommand } from '../../state/commands/command.ts';
 import type { MemberId, Term } from '../../storage/format/entry.ts';
@@ -103,21 +104,15 @@ export class ForwardQueue {
   }
 }
 
+/** The size that counts towards the limit. It is capped so that one huge command does not fill the queue. */
 function countedBytes({ encoded }: ForwardedCommand): number {
   return Math.min(encoded.length, forwardedBytesMax / 4);
 }
 
 /**
- * Whether only the leader may create the command. Such commands are never forwarded (L13). `clear` removes lease checkpoints, `sweep`
+ * Whether only the leader may create the command. Such commands are never forwarded (L13). Besides the lessor's, `sweep`
  * removes compacted key versions, `raise` upgrades the data format, and `frozen` records how much longer lease expiry is suspended.
  */
-function isLeaderOnly({ type }: Command): boolean {
-  return (
-    type === 'expire' ||
-    type === 'checkpoint' ||
-    type === 'clear' ||
-    type === 'sweep' ||
-    type === 'raise' ||
-    type === 'frozen'
-  );
+function isLeaderOnly(command: Command): boolean {
+  return isPrimaryCommand(command) || command.type === 'sweep' || command.type === 'raise' || command.type === 'frozen';
 }

@@ -3,32 +3,34 @@
  * first entry of the leader's term is applied, and demoted as soon as the role or term changes.
  * Invariants (docs/internals/invariants.md): L3 (only confirmed leaders expire leases), L13 (expiry applies only in its term).
  *
- * Besides the primary's, those commands are compaction steps (`sweep`, from `SweepScheduler`), format upgrades (`raise`, from
- * `FormatUpgrade`) and checkpoints of a freeze, during which no lease expires (`frozen`, from `FreezeCheckpointer`). `../node.ts` explains
- * turns, rounds and boots.
+ * Besides the primary's, those commands are compaction steps (`sweep`), upgrades of the data format (`raise`), and the countdown
+ * (`frozen`) of a *freeze*, a period in which an operator has suspended lease expiry (L17).
+ *
+ * A *query* is a renewal or a time-to-live request. It waits for a *round* of ReadIndex heartbeats, and its *ticket* is the number of its
+ * ReadIndex request. A *turn* is one iteration of the Raft loop. `src/lessor/lessor.ts` explains slots and stamps.
  */
 import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
+import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Revocation } from '../../lessor/apply.ts';
 import { isFrozen } from '../../lessor/freeze.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { defaultPrimaryLimits } from '../../lessor/primary/limits.ts';
-import { Primary } from '../../lessor/primary/primary.ts';
+import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Command, LeaseId } from '../../state/commands/command.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
 import type { Entry, Index, MemberId, Term } from '../../storage/format/entry.ts';
-import { LeaseHistory } from '../lease-history.ts';
+import { decodeMembership } from '../../storage/format/membership.ts';
+import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
-import type { ForwardQueries, ForwardReplies, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
+import type { ForwardQueries, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
-import { FormatUpgrade } from './format-upgrade.ts';
-import { FreezeCheckpointer } from './freeze-checkpointer.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
-/** Identifies a query by the member that sent it (possibly this one), that member's boot number and a sequence number. */
+/** Identifies a query by the member that sent it (possibly this one), how often that member has started, and a sequence number. */
 export interface QueryKey {
   readonly member: MemberId;
   readonly boot: number;
@@ -63,7 +65,7 @@ class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
 
 type LeaseClock = Omit<LessorClock, 'advance'>;
 
-/** The minimum interval between repeats of all checkpoints, however often followers rejoin. */
+/** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
 const repeatIntervalMs = 1_000;
 /**
  * The interval between turns while the expiry clock (`LessorClock.dueMs`), which pauses in a process stall, catches up. The time between
@@ -72,16 +74,19 @@ const repeatIntervalMs = 1_000;
 const catchUpIntervalMs = 20;
 /** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
+/** How often the remaining duration of a freeze is logged. A restarted member may end the freeze late by up to this much. */
+const freezeCheckpointIntervalMs = 10_000;
+/** The delay before a `frozen` or `raise` command is considered again, in case it was lost or not yet possible. */
+const retryMs = 100;
 
 export class LeaderTasks {
   readonly primary: Primary<QueryKey>;
   readonly #raft: Raft;
-  readonly #member: MemberId;
-  readonly #tickMs: number;
+  readonly #options: NodeOptions;
   readonly #machine: StateMachine;
   readonly #sweepScheduler: SweepScheduler;
-  readonly #formatUpgrade: FormatUpgrade;
-  readonly #freezeCheckpointer: FreezeCheckpointer;
+  #nextFormatCheckMs = Number.NEGATIVE_INFINITY;
+  #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
   /** Queries that have no round yet, because they arrived before promotion or since the last turn. */
   #inbox: ReceivedQuery[] = [];
   readonly #clock: LeaseClock;
@@ -105,8 +110,6 @@ export class LeaderTasks {
     onCheckpointed: (slot) => this.primary.onCheckpointed(slot, this.#clock.leaseMs),
     onCleared: (slot) => this.primary.onCleared(slot),
   };
-  /** The observer while not promoted. It records only revocations and the times of checkpoints. */
-  readonly #followerObserver: LeaseObserver = { ...this.observer, onGranted: ignore, onCleared: ignore };
 
   constructor(
     options: NodeOptions,
@@ -114,45 +117,32 @@ export class LeaderTasks {
     machine: StateMachine,
     electionTimeoutMs: number,
     clock: LeaseClock,
-    leaseHistory = new LeaseHistory(),
+    leaseHistory: LeaseHistory,
   ) {
     this.#clock = clock;
     this.#leaseHistory = leaseHistory;
     leaseHistory.onStateLoaded(raft.lastIndex);
-    this.#member = options.member;
-    this.#tickMs = options.tickMs;
+    this.#options = options;
     this.#raft = raft;
     this.#machine = machine;
     this.#sweepScheduler = new SweepScheduler(machine);
-    this.#formatUpgrade = new FormatUpgrade(options, machine);
-    this.#freezeCheckpointer = new FreezeCheckpointer(machine, clock);
-    const { observeLag, observeMargin } = options;
-    this.primary = new Primary<QueryKey>(
-      {
-        graceMs: electionTimeoutMs / 2,
-        ...(observeLag === undefined ? {} : { observeLag }),
-        ...(observeMargin === undefined ? {} : { observeMargin }),
-      },
-      machine.lessor,
-      clock.leaseMs,
-    );
-  }
-
-  get applyObserver(): LeaseObserver {
-    return this.primary.term === undefined ? this.#followerObserver : this.observer;
+    this.primary = new Primary({ ...options, graceMs: electionTimeoutMs / 2 }, machine.lessor, clock.leaseMs);
   }
 
   get leaderTerm(): Term | undefined {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
 
+  get #isPrimary(): boolean {
+    return this.primary.term !== undefined && this.primary.term === this.leaderTerm;
+  }
+
   /**
    * Whether no member can have a newer state: this member is the primary and has applied every committed entry. Only then may an alarm
    * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
    */
-  get isCurrent(): boolean {
-    const isPrimary = this.primary.term !== undefined && this.primary.term === this.leaderTerm;
-    return isPrimary && this.#machine.appliedIndex === this.#raft.commit;
+  get hasLatestState(): boolean {
+    return this.#isPrimary && this.#machine.appliedIndex === this.#raft.commit;
   }
 
   /** Whether work is left over, so that the next turn should follow immediately. */
@@ -168,13 +158,13 @@ export class LeaderTasks {
 
   /** Schedules a turn before the next tick if the primary, the expiry clock or a compaction sweep needs one. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    const { dueMs: nowMs, leaseMs } = this.#clock;
+    const { nowMs, dueMs, leaseMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
-    const dueMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(nowMs + this.#tickMs);
-    if (dueMs !== undefined) ports.wakeIn(Math.max(0, dueMs - nowMs));
-    const sweepMs = this.#sweepScheduler.dueInMs(this.#clock.nowMs);
+    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(dueMs + this.#options.tickMs);
+    if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
+    const sweepMs = this.#sweepScheduler.dueInMs(nowMs);
     if (sweepMs !== undefined) ports.wakeIn(sweepMs);
-    if (nowMs < leaseMs && !this.#isFrozen()) ports.wakeIn(catchUpIntervalMs);
+    if (dueMs < leaseMs && !this.#isFrozen()) ports.wakeIn(catchUpIntervalMs);
   }
 
   /**
@@ -183,14 +173,12 @@ export class LeaderTasks {
    */
   syncRole(): readonly QueryKey[] {
     this.#leaseHistory.observe(this.#raft.leader, this.#clock);
-    if (this.primary.term === undefined || this.primary.term === this.leaderTerm) {
-      return this.leaderTerm === undefined ? this.#inbox.splice(0).map((query) => query.key) : [];
-    }
-    const waiting = this.primary.demote().map((query) => query.key);
+    const unticketed = this.leaderTerm === undefined ? this.#inbox.splice(0) : [];
+    if (this.primary.term === undefined || this.#isPrimary) return unticketed;
+    const waiting = this.primary.demote();
     this.#isPromoting = false;
     this.#ttlsSentAt = undefined;
-    if (this.leaderTerm !== undefined) return waiting;
-    return [...waiting, ...this.#inbox.splice(0).map((query) => query.key)];
+    return [...waiting, ...unticketed];
   }
 
   /** Promotes the primary if `entry` is the first of the term that this member leads (L3). `termBefore` is the previous entry's term. */
@@ -217,18 +205,14 @@ export class LeaderTasks {
     if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
     this.#ttlsSentAt = index;
     for (const leases of encodeTtls(lessor, this.primary.exportTtls(this.#clock.leaseMs)))
-      ports.peers.send(to, { type: 'ttlTransfer', from: this.#member, to, term, index, entryTerm, leases });
+      ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
   }
 
   /** Stores the TTLs sent by the previous leader. They may arrive after this member is elected. */
   receiveTtls({ index, entryTerm, leases }: TtlTransfer): void {
     if (this.primary.term !== undefined) return;
-    const { lessor } = this.#machine;
-    this.primary.remainingTtls.receiveTransfer(
-      { index, term: entryTerm },
-      decodeTtls(lessor, leases),
-      this.#clock.leaseMs,
-    );
+    const ttls = decodeTtls(this.#machine.lessor, leases);
+    this.primary.remainingTtls.receiveTransfer({ index, term: entryTerm }, ttls, this.#clock.leaseMs);
   }
 
   /** Sets the deadlines of the next slice of leases, if any is left. */
@@ -241,21 +225,14 @@ export class LeaderTasks {
     append(this.#inbox, new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
   }
 
-  /** Queues a follower's queries. Returns `unavailable` responses if this member does not lead in their term. */
-  receiveQueries(message: ForwardQueries): ForwardReplies | undefined {
-    if (this.leaderTerm === message.term) {
-      for (const query of message.queries) this.submitQuery(message.from, message.boot, query);
-      return undefined;
+  /** Queues a follower's queries. Responds with `unavailable` if this member does not lead in their term. */
+  receiveQueries({ from, term, boot, queries }: ForwardQueries, ports: Pick<Ports, 'peers'>): void {
+    if (this.leaderTerm === term) {
+      for (const query of queries) this.submitQuery(from, boot, query);
+      return;
     }
-    const responses = message.queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
-    return {
-      type: 'forwardReplies',
-      from: this.#member,
-      to: message.from,
-      term: message.term,
-      boot: message.boot,
-      responses,
-    };
+    const responses = queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
+    ports.peers.send(from, { type: 'forwardReplies', from: this.#raft.id, to: from, term, boot, responses });
   }
 
   /** Whether another turn is needed immediately, for new commands or a round. */
@@ -265,7 +242,7 @@ export class LeaderTasks {
 
   /** Whether this member is the primary and has queries without a round. */
   get needsTicket(): boolean {
-    return this.#inbox.length > 0 && this.primary.term !== undefined && this.primary.term === this.leaderTerm;
+    return this.#inbox.length > 0 && this.#isPrimary;
   }
 
   assignTicket(ticket: number): void {
@@ -297,11 +274,34 @@ export class LeaderTasks {
       this.#nextRepeatMs = dueMs + repeatIntervalMs;
     }
     const maintenance =
-      this.#freezeCheckpointer.decide() ??
-      this.#formatUpgrade.decide(peers, nowMs) ??
-      this.#sweepScheduler.decide(term, nowMs);
+      this.#checkpointFreeze() ?? this.#upgradeFormat(peers, nowMs) ?? this.#sweepScheduler.decide(term, nowMs);
     const commands = this.primary.decide(dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
+  }
+
+  /** Returns the command, if due, that lowers the stored duration of a freeze from `beforeMs` to `leftMs`. At 0, the freeze ends. */
+  #checkpointFreeze(): Command | undefined {
+    const beforeMs = this.#machine.scalars.get('frozenMs');
+    if (beforeMs === 0 || this.#clock.hostMs < this.#nextFreezeCheckMs) return undefined;
+    const leftMs = Math.ceil(this.#clock.frozenLeftMs);
+    if (leftMs > 0 && beforeMs - leftMs < freezeCheckpointIntervalMs) return undefined;
+    this.#nextFreezeCheckMs = this.#clock.hostMs + retryMs;
+    return { type: 'frozen', beforeMs, leftMs };
+  }
+
+  /**
+   * Returns the command that upgrades a new cluster to this release's data format, once all members are connected and support it. An
+   * existing cluster is upgraded only by the first command that needs the format, and can be downgraded until then (docs/decisions/0037).
+   */
+  #upgradeFormat(peers: Ports['peers'], nowMs: number): Command | undefined {
+    const format = extrasDataFormat;
+    if (this.#options.isNew !== true || nowMs < this.#nextFormatCheckMs) return undefined;
+    if (this.#machine.scalars.get('format') >= format) return undefined;
+    this.#nextFormatCheckMs = nowMs + retryMs;
+    const members = decodeMembership(this.#machine.configuration)?.members ?? [];
+    const supportsFormat = (id: MemberId): boolean =>
+      id === this.#raft.id || peers.supportedFormat === undefined || (peers.supportedFormat(id) ?? 0) >= format;
+    return members.length > 0 && members.every(({ id }) => supportsFormat(id)) ? { type: 'raise', format } : undefined;
   }
 
   /** Takes back a command from `decide` that could not be proposed. */
@@ -320,29 +320,23 @@ export class LeaderTasks {
     // The TTL began in an earlier turn, but the client cannot renew until it gets this response. Restart the TTL.
     for (const id of tookSeveralTurns ? grantedLeaseIds(command) : []) {
       const slot = this.#machine.lessor.slotOf(id);
-      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore)
-        this.applyObserver.onGranted(slot);
+      if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.observer.onGranted(slot);
     }
     if (command.type === 'sweep') this.#sweepScheduler.onApplied(command);
     if (this.primary.term === undefined) return;
     if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
-    else if (command.type === 'expire' || command.type === 'checkpoint' || command.type === 'clear') {
+    else if (isPrimaryCommand(command)) {
       this.primary.onCommandApplied(command);
       this.#mayDecide = true;
     } else if (command.type === 'compact' || command.type === 'sweep') this.#mayDecide = true;
   }
 
   #onRevoked(slot: number, revocation: Revocation): void {
-    const { lessor, appliedIndex } = this.#machine;
+    const { lessor } = this.#machine;
+    const index = this.#machine.appliedIndex + 1;
     const deadlineMs = revocation.cause === 'expired' ? this.primary.deadlineMsOf(slot) : 0;
     const lateMs = deadlineMs > 0 ? Math.max(1, this.#clock.leaseMs - deadlineMs) : 0;
-    this.#leaseHistory.recordRevocation(
-      lessor.idAt(slot),
-      lessor.grantedMsAt(slot),
-      revocation,
-      appliedIndex + 1,
-      lateMs,
-    );
+    this.#leaseHistory.recordRevocation(lessor.idAt(slot), lessor.grantedMsAt(slot), revocation, index, lateMs);
     this.primary.onRevoked(slot);
   }
 
@@ -351,8 +345,8 @@ export class LeaderTasks {
   }
 
   /** Returns the responses that can be sent now, in order. */
-  takeResponses(): ReturnType<Primary<QueryKey>['takeResponses']> {
-    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];
+  takeResponses(): AddressedResponse<QueryKey>[] {
+    if (!this.#isPrimary) return [];
     if (this.#areResponsesPaused()) return [];
     this.primary.commitTo(this.#raft.commit);
     return this.primary.takeResponses(this.#clock.leaseMs);
@@ -364,5 +358,3 @@ function grantedLeaseIds(command: Command): readonly LeaseId[] {
   if (command.type === 'grant') return [command.id];
   return command.type === 'txn' ? (command.leases ?? []).map(({ id }) => id) : [];
 }
-
-function ignore(): void {}

@@ -1,10 +1,11 @@
 /**
- * Delivers the primary's responses to local clients and, in batches, to the members that forwarded the queries.
+ * Delivers the responses to renewals and time-to-live queries: to local clients and, in batches, to the members that forwarded them.
  *
  * A response names the boot (process run) that sent the query, because sequence numbers start again after a restart.
  */
 import type { AddressedResponse, LeaseResponse } from '../../lessor/primary/primary.ts';
 import type { MemberId, Term } from '../../storage/format/entry.ts';
+import type { NodeOptions } from '../options.ts';
 import type { PeerResponse } from '../peer-message.ts';
 import type { PeersPort } from '../ports.ts';
 import type { LeaseQueries } from '../requests/lease-queries.ts';
@@ -16,7 +17,7 @@ export class LeaseResponder {
   readonly #leaseQueries: LeaseQueries;
   readonly #peers: PeersPort;
 
-  constructor(member: MemberId, boot: number, queries: LeaseQueries, peers: PeersPort) {
+  constructor({ member, boot }: NodeOptions, queries: LeaseQueries, peers: PeersPort) {
     this.#member = member;
     this.#boot = boot;
     this.#leaseQueries = queries;
@@ -26,54 +27,44 @@ export class LeaseResponder {
   /** Rejects queries so that they are retried, because leadership was lost before they were served. */
   sendUnavailable(keys: readonly QueryKey[], term: Term, nowMs: number): void {
     if (keys.length === 0) return;
-    const remote = new RemoteResponses();
+    const batches: Batch[] = [];
     for (const key of keys) {
-      if (key.member !== this.#member) remote.add(key, { seq: key.seq, type: 'unavailable' });
+      if (key.member !== this.#member) batchFor(batches, key).responses.push({ seq: key.seq, type: 'unavailable' });
       else if (key.boot === this.#boot) this.#leaseQueries.retryLater(key.seq, nowMs);
     }
-    this.#send(remote, term);
+    this.#send(batches, term);
   }
 
   /** Sends the responses in order, in one message per member and boot. */
   send(responses: readonly AddressedResponse<QueryKey>[], term: Term): void {
     if (responses.length === 0) return;
-    const remote = new RemoteResponses();
+    const batches: Batch[] = [];
     for (const { key, response } of responses) {
-      if (key.member !== this.#member) remote.add(key, toPeerResponse(key.seq, response));
+      if (key.member !== this.#member) batchFor(batches, key).responses.push(toPeerResponse(key.seq, response));
       else if (key.boot === this.#boot) this.#leaseQueries.resolve(key.seq, response);
     }
-    this.#send(remote, term);
+    this.#send(batches, term);
   }
 
-  #send(remote: RemoteResponses, term: Term): void {
-    for (const { member: to, boot, responses } of remote.groups)
+  #send(batches: readonly Batch[], term: Term): void {
+    for (const { member: to, boot, responses } of batches)
       this.#peers.send(to, { type: 'forwardReplies', from: this.#member, to, term, boot, responses });
   }
 }
 
-interface Group {
+/** The responses for one boot of another member. */
+interface Batch {
   readonly member: MemberId;
   readonly boot: number;
   readonly responses: PeerResponse[];
 }
 
-/** Responses for other members, grouped by member and boot. There are few groups, and the responses of one are mostly consecutive. */
-class RemoteResponses {
-  readonly groups: Group[] = [];
-  #last: Group | undefined;
-
-  add({ member, boot }: QueryKey, response: PeerResponse): void {
-    let group = this.#last;
-    if (group?.member !== member || group.boot !== boot) {
-      group = this.groups.find((each) => each.member === member && each.boot === boot);
-      if (group === undefined) {
-        group = { member, boot, responses: [] };
-        this.groups.push(group);
-      }
-      this.#last = group;
-    }
-    group.responses.push(response);
-  }
+/** Finds or adds the batch for the sender of a query. */
+function batchFor(batches: Batch[], { member, boot }: QueryKey): Batch {
+  for (const batch of batches) if (batch.member === member && batch.boot === boot) return batch;
+  const batch = { member, boot, responses: [] };
+  batches.push(batch);
+  return batch;
 }
 
 function toPeerResponse(seq: number, response: LeaseResponse): PeerResponse {

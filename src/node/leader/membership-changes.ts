@@ -43,22 +43,22 @@ interface Request {
 }
 
 export class MembershipChanges {
-  readonly #member: MemberId;
   readonly #learnersMax: number;
   readonly #raft: Raft;
   readonly #peers: PeersPort;
+  readonly #proposals: Proposals;
   #queue: Request[] = [];
   /** A data format that every member is known to support. */
   #commonFormat = oldestDataFormat;
   /** Commands to reject at the end of this turn because a member cannot decode them. */
   #unsupported: Pick<Request, 'origin' | 'term'>[] = [];
-  /** Latest configuration and applied membership as of the last turn; undefined before the first. */
+  /** As of the last call of `turn`: the latest configuration in the log, and the applied membership, encoded and decoded. */
   #latest: Configuration | undefined;
   #appliedBytes: Uint8Array | undefined;
   #applied: Membership | undefined;
 
-  constructor(member: MemberId, raft: Raft, peers: PeersPort, learnersMax = 1) {
-    this.#member = member;
+  constructor(raft: Raft, peers: PeersPort, proposals: Proposals, learnersMax = 1) {
+    this.#proposals = proposals;
     this.#learnersMax = learnersMax;
     this.#raft = raft;
     this.#peers = peers;
@@ -73,8 +73,8 @@ export class MembershipChanges {
   }
 
   /** Fails the first command of a forwarded batch if `leader` is too old to decode it, because it would drop the command silently. */
-  onForwarded({ command, seq, sentTerm }: Waiter, leader: MemberId, proposals: Proposals): void {
-    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) proposals.reject([seq], sentTerm, 'oldMember');
+  onForwarded({ command, seq, sentTerm }: Waiter, leader: MemberId): void {
+    if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
   }
 
   /** Whether some member may be unable to decode the command. It must then start a batch, because only the first command is checked. */
@@ -93,12 +93,12 @@ export class MembershipChanges {
     return true;
   }
 
-  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per turn. */
-  turn(machine: StateMachine, proposals: Proposals): void {
+  /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per iteration of the Raft loop. */
+  turn(machine: StateMachine): void {
     this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
     if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
-    for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember', proposals);
-    if (this.#raft.role === 'leader') this.#processQueue(machine, proposals);
+    for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember');
+    if (this.#raft.role === 'leader') this.#processQueue(machine);
     const { configuration } = this.#raft;
     if (configuration !== this.#latest || machine.configuration !== this.#appliedBytes) {
       this.#updatePeers();
@@ -108,18 +108,19 @@ export class MembershipChanges {
   }
 
   /** Responds to the client that requested an applied configuration entry, if it is local. */
-  onEntryApplied({ payload }: Entry, revision: number, proposals: Proposals): void {
+  onEntryApplied({ payload }: Entry, revision: number): void {
     const origin = decodeMembership(payload)?.change?.origin;
-    if (origin !== undefined) proposals.resolve(origin, { ok: true, revision, result: { type: 'done', touched: 1 } });
+    if (origin !== undefined)
+      this.#proposals.resolve(origin, { ok: true, revision, result: { type: 'done', touched: 1 } });
   }
 
-  #processQueue({ authorizer }: StateMachine, proposals: Proposals): void {
+  #processQueue({ authorizer }: StateMachine): void {
     if (this.#queue.length === 0 && !this.#applied?.change?.autoPromote.length) return;
     const { term } = this.#raft;
     if (this.#queue.some((request) => request.term !== term)) this.#queue = [];
-    for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded', proposals);
+    for (const request of this.#queue.splice(queuedMax)) this.#reject(request, 'overloaded');
     for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined))
-      this.#reject(request, 'permissionDenied', proposals);
+      this.#reject(request, 'permissionDenied');
     this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
     const raft = this.#raft.status();
     const latest = raft.membership ?? this.#applied;
@@ -127,12 +128,12 @@ export class MembershipChanges {
     const context = this.#changeContext(raft);
     const promotion = nextAutoPromotion(latest, context);
     if (promotion !== undefined)
-      this.#propose(applyConfChange(latest, promotion, context, { member: this.#member, boot: 0, seq: 0 }));
-    else this.#proposeNext(latest, context, proposals);
+      this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
+    else this.#proposeNext(latest, context);
   }
 
   /** Rejects invalid requests until one is proposed or has to wait. */
-  #proposeNext(latest: Membership, context: ChangeContext, proposals: Proposals): void {
+  #proposeNext(latest: Membership, context: ChangeContext): void {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
       const { change, origin } = request;
       const next = latest.members.some(({ id }) => this.#lacksFormat(id))
@@ -140,13 +141,13 @@ export class MembershipChanges {
         : applyConfChange(latest, change, context, origin);
       // A new leader does not yet know which followers are healthy.
       if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
-      if (typeof next !== 'string' && change.action === 'remove' && change.member === this.#member) {
+      if (typeof next !== 'string' && change.action === 'remove' && change.member === this.#raft.id) {
         if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
           request.transferAttempted = true;
           return;
         }
-        this.#reject(request, 'unhealthy', proposals);
-      } else if (typeof next === 'string') this.#reject(request, next, proposals);
+        this.#reject(request, 'unhealthy');
+      } else if (typeof next === 'string') this.#reject(request, next);
       else {
         if (this.#propose(next)) this.#queue.shift();
         return;
@@ -160,14 +161,10 @@ export class MembershipChanges {
     return this.#raft.propose('configuration', encodeMembership(next)).type === 'accepted';
   }
 
-  #reject(
-    { origin, term }: Pick<Request, 'origin' | 'term'>,
-    reason: ChangeRejection | 'overloaded',
-    proposals: Proposals,
-  ): void {
+  #reject({ origin, term }: Pick<Request, 'origin' | 'term'>, reason: ChangeRejection | 'overloaded'): void {
     const { member: to, boot, seq } = origin;
-    const from = this.#member;
-    if (to === from) proposals.reject([seq], term, reason);
+    const from = this.#raft.id;
+    if (to === from) this.#proposals.reject([seq], term, reason);
     else this.#peers.send(to, { type: 'forwardRejection', from, to, term, boot, reason, seqs: [seq] });
   }
 
@@ -175,7 +172,7 @@ export class MembershipChanges {
     const byId = new Map(followers.map((follower) => [follower.member, follower]));
     const isHealthy = (id: MemberId): boolean => byId.get(id)?.isHealthy === true;
     return {
-      leader: this.#member,
+      leader: this.#raft.id,
       isHealthy,
       isStable: (id) => isHealthy(id) && this.#peers.isSteady?.(id) !== false,
       isInSync: (id) => byId.get(id)?.isInSync === true,

@@ -1,9 +1,9 @@
 /**
- * Admits the requests of this member's clients and passes each to its queue: proposals, read barriers, lease queries or compaction waits.
+ * Holds the pending requests of this member's clients in four queues: proposals, read barriers (linearizable reads), lease queries and
+ * waits for a compaction. It passes on the events that concern several queues, such as timeouts, leader changes and shutdown.
  * Every request gets a response. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 import type { Raft } from '../../raft/raft.ts';
-import type { Command } from '../../state/commands/command.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import { type Index, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
 import type { Input } from '../input.ts';
@@ -13,14 +13,11 @@ import type { ForwardRejection, ForwardReplies } from '../peer-message.ts';
 import { CompactionWaits } from './compaction-waits.ts';
 import { LeaseQueries } from './lease-queries.ts';
 import { Proposals } from './proposals.ts';
-import { measureRewrittenBytes, Quota } from './quota.ts';
+import { Quota } from './quota.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import type { RejectReason } from './response.ts';
 
-export type ClientInput = Extract<
-  Input,
-  { readonly type: 'propose' | 'barrier' | 'leaseQuery' | 'leaseQueries' | 'awaitCompaction' }
->;
+type NonCommandInput = Extract<Input, { readonly type: 'barrier' | 'leaseQuery' | 'leaseQueries' | 'awaitCompaction' }>;
 
 export class ClientRequests {
   readonly proposals: Proposals;
@@ -42,9 +39,9 @@ export class ClientRequests {
     this.leaseQueries = new LeaseQueries(electionTimeoutMs);
   }
 
-  /** Whether all requests are rejected, because this member is shutting down or has no valid state. */
-  get isRejecting(): boolean {
-    return this.#rejectReason !== undefined;
+  /** Set while all requests are rejected, because this member is shutting down or has no valid state. */
+  get rejectReason(): RejectReason | undefined {
+    return this.#rejectReason;
   }
 
   /** Whether any request waits for the log or for other members. */
@@ -52,25 +49,14 @@ export class ClientRequests {
     return this.proposals.count + this.reads.count + this.leaseQueries.count > 0;
   }
 
-  /** Queues or rejects a request. `isCurrent` means that no member has a newer state than `machine`. */
-  submit(input: ClientInput, machine: StateMachine, isCurrent: boolean, nowMs: number): void {
+  /** Queues or rejects a request other than a command. */
+  submit(input: NonCommandInput, nowMs: number): void {
     if (input.type === 'leaseQueries') this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
     else if (this.#rejectReason !== undefined) input.reply({ type: 'unavailable', reason: this.#rejectReason });
     else if (input.type === 'barrier') this.reads.submit(input.timeoutMs, input.reply, nowMs);
     else if (input.type === 'leaseQuery')
       this.leaseQueries.submit(input.kind, input.id, input.timeoutMs, input.reply, nowMs);
-    else if (input.type === 'awaitCompaction')
-      this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
-    else {
-      const reject = (): void => input.reply({ type: 'unavailable', reason: 'noSpace' });
-      if (this.quota.lacksSpaceFor(input.command, machine)) this.quota.raiseAlarm(machine, nowMs, reject);
-      else if (isCurrent && machine.alarms.checkCommand(input.command) === 'noSpace') reject();
-      else {
-        const { command, timeoutMs, reply, caller } = input;
-        const identity = machine.authorizer.proposalCaller(caller);
-        this.proposals.submit(command, timeoutMs, reply, nowMs, identity, measureRewrittenBytes(command, machine));
-      }
-    }
+    else this.compactionWaits.submit(input.revision, input.timeoutMs, input.reply, nowMs);
   }
 
   /** Redirects lease queries if the leader has changed since the last call. Returns whether it has. */
@@ -82,7 +68,7 @@ export class ClientRequests {
     return true;
   }
 
-  /** Requests one ReadIndex quorum round for all new read barriers and lease queries. */
+  /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its number (the ticket). */
   requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: number): void {
     if (leaderTasks.leaderTerm !== undefined)
       for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs))
@@ -101,26 +87,18 @@ export class ClientRequests {
     else for (const response of message.responses) this.leaseQueries.onResponse(response, nowMs);
   }
 
-  /** Returns the space check for forwarded commands. It is the same as for local ones, but does not wait for the alarm to be raised. */
-  createSpaceCheck(machine: StateMachine, isCurrent: boolean, nowMs: number): (command: Command) => boolean {
-    return (command) => {
-      const lacksSpace = this.quota.lacksSpaceFor(command, machine);
-      if (lacksSpace) this.quota.raiseAlarm(machine, nowMs);
-      return lacksSpace || (isCurrent && machine.alarms.checkCommand(command) === 'noSpace');
-    };
-  }
-
   /** Completes the requests that waited for entries to be applied or for the backend to be written. */
   onApplied(machine: StateMachine, backendIndex: Index): void {
     this.reads.appliedTo(machine.appliedIndex);
     this.compactionWaits.poll(machine, backendIndex);
   }
 
-  /** Fails requests that have timed out. `lossy` means that the leader is another member, so messages may be lost. */
-  expire(nowMs: number, hasLeader: boolean, lossy: boolean, machine: StateMachine): void {
+  /** Fails requests that have timed out. */
+  expire(nowMs: number, { leader, role }: Raft, machine: StateMachine): void {
+    const hasLeader = leader !== NO_MEMBER;
     this.proposals.expire(nowMs, hasLeader, machine.commandsInProgress);
     this.reads.expire(nowMs, hasLeader);
-    this.leaseQueries.expire(nowMs, hasLeader, lossy);
+    this.leaseQueries.expire(nowMs, hasLeader, role !== 'leader');
     this.compactionWaits.expire(nowMs);
   }
 

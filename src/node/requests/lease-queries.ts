@@ -4,10 +4,10 @@
  * Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 
-import { unreachable } from '../../base/assert.ts';
 import { append } from '../../base/collections/append.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { waitingRequestsMax } from '../../base/limits.ts';
+import type { LeaseResponse } from '../../lessor/primary/primary.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { Term } from '../../storage/format/entry.ts';
 import type { PeerQuery, PeerResponse } from '../peer-message.ts';
@@ -47,11 +47,8 @@ export class LeaseQueries {
     reply: (response: ClientLeaseResponse) => void,
     nowMs: number,
   ): void {
-    this.#add(
-      new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) }),
-      nowMs + timeoutMs,
-      nowMs,
-    );
+    const query = new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) });
+    this.#add(query, nowMs + timeoutMs, nowMs);
   }
 
   /** Queues a batch of queries, or fails them all if `rejectReason` is set. */
@@ -90,28 +87,16 @@ export class LeaseQueries {
 
   /** Handles a leader's response. Ignores late and duplicate ones. */
   onResponse(response: PeerResponse, nowMs: number): void {
-    switch (response.type) {
-      case 'unavailable':
-        this.retryLater(response.seq, nowMs);
-        return;
-      case 'gone':
-        this.resolve(response.seq, { type: 'gone' });
-        return;
-      case 'alive': {
-        const { type, grantedMs, remainingMs } = response;
-        this.resolve(response.seq, { type, grantedMs, remainingMs });
-        return;
-      }
-      default:
-        unreachable(response);
-    }
+    const { seq, type } = response;
+    if (type === 'unavailable') this.retryLater(seq, nowMs);
+    else if (type === 'gone') this.resolve(seq, { type });
+    else this.resolve(seq, { type, grantedMs: response.grantedMs, remainingMs: response.remainingMs });
   }
 
   /** Completes a query with the primary's response. */
-  resolve(seq: number, response: Exclude<ClientLeaseResponse, { type: 'unavailable' }>): void {
+  resolve(seq: number, response: LeaseResponse): void {
     const query = this.#pending.get(seq);
-    if (query === undefined) return;
-    this.#complete(query, response);
+    if (query !== undefined) this.#complete(query, response);
   }
 
   /** Schedules a retry of a query whose receiver was not the leader. */
@@ -132,10 +117,10 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails queries that have timed out. If messages may be lost (`lossy`), resends those without a response after a quarter of an election
-   * timeout, or a whole one under load.
+   * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent after a quarter of
+   * an election timeout, or a whole one under load.
    */
-  expire(nowMs: number, hasLeader: boolean, lossy: boolean): void {
+  expire(nowMs: number, hasLeader: boolean, isLeaderRemote: boolean): void {
     const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
     let unchanged = true;
     for (const query of this.#pending.values()) {
@@ -143,7 +128,7 @@ export class LeaseQueries {
       const isUnsent = query.sentTerm === 0;
       if (isUnsent && !hasLeader && waitedMs >= this.#electionTimeoutMs) this.#fail(query, 'noLeader');
       else if (nowMs >= query.deadlineMs) this.#fail(query, 'timedOut');
-      else if (lossy && !isUnsent && waitedMs >= resendMs) this.#requeue(query, nowMs);
+      else if (isLeaderRemote && !isUnsent && waitedMs >= resendMs) this.#requeue(query, nowMs);
       else continue;
       unchanged = false;
     }
@@ -155,8 +140,9 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails the queries that get no prompt response, so that their clients try another member (V13). As in etcd, renewals fail with "no
-   * leader" only after three election timeouts, because that error ends the sessions of Go clients that require a leader.
+   * Fails the queries that get no prompt response, so that their clients try another member (V13). This one has been cut off from the
+   * cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election timeouts, because that error ends the
+   * sessions of Go clients that require a leader.
    */
   failWhileCutOff(cutOffMs: number, nowMs: number): void {
     const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
@@ -183,7 +169,7 @@ export class LeaseQueries {
     this.#unsent.push(query);
   }
 
-  #fail(query: ClientLeaseQuery, reason: 'noLeader' | 'timedOut' | 'stopped' | 'corrupt'): void {
+  #fail(query: ClientLeaseQuery, reason: RejectReason | 'timedOut'): void {
     this.#complete(query, { type: 'unavailable', reason });
   }
 

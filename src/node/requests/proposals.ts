@@ -1,7 +1,7 @@
 /**
  * Tracks the commands of this member's clients from submission to outcome. `Proposer` (`src/node/proposer.ts`) sends them. Each command
- * carries its *origin* (member, boot number, which counts its starts, and sequence number), so a member responds to its own clients when it
- * applies the command, without a message from the leader.
+ * carries its *origin*: the member, its boot number (how often it has started) and a sequence number. A member can therefore respond to
+ * its own clients when it applies the command, without a message from the leader.
  *
  * A command is either unsent, or sent to the leader of one term, which may have proposed it. Once an entry of a newer term is applied, no
  * entry of the older term can follow, so its remaining commands are safely sent again. Invariants (docs/internals/invariants.md): K3 (at
@@ -41,10 +41,10 @@ export class Proposals {
   readonly #boot: number;
   readonly #electionTimeoutMs: number;
   readonly #waiting = new AscendingMap<Waiter>();
+  /** In the order of submission. */
   #unsent: Waiter[] = [];
   #waitingBytes = 0;
   #seq = 0;
-  #oldestSentTerm: Term = UNSENT;
 
   /** A command fails if it stays unsent for `electionTimeoutMs`. */
   constructor(member: MemberId, boot: number, electionTimeoutMs: number) {
@@ -104,7 +104,6 @@ export class Proposals {
       'K3: only unsent commands can be sent, and only in a valid term',
     );
     for (let i = 0; i < count; i++) (this.#unsent[i] as Waiter).sentTerm = term;
-    if (count > 0 && (this.#oldestSentTerm === UNSENT || term < this.#oldestSentTerm)) this.#oldestSentTerm = term;
     this.#unsent = count === this.#unsent.length ? [] : this.#unsent.slice(count);
   }
 
@@ -132,15 +131,13 @@ export class Proposals {
 
   /** Requeues the commands sent in terms before `term`. Now that an entry of `term` is applied, they can never commit. */
   onTermApplied(term: Term, nowMs: number): void {
-    if (this.#oldestSentTerm === UNSENT || this.#oldestSentTerm >= term) return;
-    this.#oldestSentTerm = UNSENT;
     for (const waiter of this.#waiting.values()) {
-      if (waiter.sentTerm === UNSENT) continue;
-      if (waiter.sentTerm < term) this.#requeue(waiter, nowMs);
-      else if (this.#oldestSentTerm === UNSENT || waiter.sentTerm < this.#oldestSentTerm)
-        this.#oldestSentTerm = waiter.sentTerm;
+      if (waiter.sentTerm === UNSENT || waiter.sentTerm >= term) continue;
+      waiter.sentTerm = UNSENT;
+      waiter.queuedAtMs = nowMs;
+      this.#unsent.push(waiter);
     }
-    this.#sortUnsent();
+    this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
   /** Fails all sent commands with an unknown outcome, because the snapshot may include them. */
@@ -166,8 +163,7 @@ export class Proposals {
         this.#fail(waiter, hasLeader ? 'overloaded' : 'noLeader');
       else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
     }
-    if (this.#unsent.some((waiter) => !this.#waiting.has(waiter.seq)))
-      this.#unsent = this.#unsent.filter((waiter) => this.#waiting.has(waiter.seq));
+    this.#unsent = this.#unsent.filter((waiter) => this.#waiting.has(waiter.seq));
   }
 
   /** Fails all commands, at shutdown or when the state is invalid. The outcome of those already sent is unknown. */
@@ -179,17 +175,6 @@ export class Proposals {
 
   #isLocal({ member, boot, seq }: Origin): boolean {
     return member === this.#member && boot === this.#boot && seq !== 0;
-  }
-
-  #requeue(waiter: Waiter, nowMs: number): void {
-    waiter.sentTerm = UNSENT;
-    waiter.queuedAtMs = nowMs;
-    this.#unsent.push(waiter);
-  }
-
-  /** Restores the order of submission. */
-  #sortUnsent(): void {
-    this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
   #fail(waiter: Waiter, reason: UnavailableReason): void {

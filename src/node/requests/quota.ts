@@ -9,17 +9,12 @@ import { internalCaller } from '../../state/auth/caller.ts';
 import type { Command } from '../../state/commands/command.ts';
 import { growthBytes, mayGrowState, rewrittenBytes } from '../../state/quota.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
 import type { SpaceReport } from '../input.ts';
+import type { NodeOptions } from '../options.ts';
 import type { Proposals } from './proposals.ts';
 
-export interface QuotaOptions {
-  readonly member: MemberId;
-  readonly quotaBytes: number;
-}
-
 export class Quota {
-  readonly #options: QuotaOptions;
+  readonly #options: NodeOptions;
   readonly #proposals: Proposals;
   readonly #timeoutMs: number;
   #diskLow = false;
@@ -29,7 +24,7 @@ export class Quota {
   #raising = false;
 
   /** `timeoutMs` is how long the first rejected client waits for the alarm to be raised. */
-  constructor(options: QuotaOptions, proposals: Proposals, timeoutMs: number) {
+  constructor(options: NodeOptions, proposals: Proposals, timeoutMs: number) {
     this.#options = options;
     this.#proposals = proposals;
     this.#timeoutMs = timeoutMs;
@@ -43,21 +38,28 @@ export class Quota {
    * Handles a measurement. A briefly full disk raises no alarm, because alarms persist and compacting the log may free enough. Low memory
    * raises it at once, because the host has already confirmed it with a second measurement.
    */
-  onSpaceReport(
-    { freeBytes, reserveBytes, memoryLow = false }: SpaceReport,
-    machine: StateMachine,
-    nowMs: number,
-  ): void {
+  onSpaceReport(report: SpaceReport, machine: StateMachine, nowMs: number): void {
+    const { freeBytes, reserveBytes, memoryLow = false } = report;
     const low = freeBytes < reserveBytes;
     if (!this.#diskLow) this.#lowSinceMs = nowMs;
     this.#diskLow = low;
     this.#memoryLow = memoryLow;
     const diskExhausted = low && (freeBytes < reserveBytes / 2 || nowMs - this.#lowSinceMs >= diskLowMsMax);
-    if (diskExhausted || memoryLow) this.raiseAlarm(machine, nowMs);
+    if (diskExhausted || memoryLow) this.#raiseAlarm(machine, nowMs);
   }
 
-  /** Whether this member lacks space for the command's data. */
-  lacksSpaceFor(command: Command, machine: StateMachine): boolean {
+  /**
+   * Returns whether there is space for the command. If not, calls `onRejected`, possibly only after raising the alarm. An existing alarm
+   * counts only if `isLatest`, meaning that no member has a newer state than `machine`.
+   */
+  admit(command: Command, machine: StateMachine, isLatest: boolean, nowMs: number, onRejected?: () => void): boolean {
+    if (this.#lacksSpaceFor(command, machine)) this.#raiseAlarm(machine, nowMs, onRejected);
+    else if (isLatest && machine.alarms.checkCommand(command) === 'noSpace') onRejected?.();
+    else return true;
+    return false;
+  }
+
+  #lacksSpaceFor(command: Command, machine: StateMachine): boolean {
     const bytes = growthBytes(command);
     if (bytes === 0) return false;
     if (this.#diskLow || this.#memoryLow) return true;
@@ -67,14 +69,14 @@ export class Quota {
   /** Checks the quota again after a command is applied, because concurrent commands can exceed it together. */
   onCommandApplied(command: Command, machine: StateMachine, nowMs: number): void {
     if (machine.sizeBytes < this.#options.quotaBytes || machine.alarms.has('noSpace')) return;
-    if (mayGrowState(command)) this.raiseAlarm(machine, nowMs);
+    if (mayGrowState(command)) this.#raiseAlarm(machine, nowMs);
   }
 
   /**
    * Raises this member's alarm if necessary. Calls `done` once that has succeeded or failed, so that a rejected client can see the alarm.
    * Only the first of concurrent callers waits.
    */
-  raiseAlarm(machine: StateMachine, nowMs: number, done: () => void = () => undefined): void {
+  #raiseAlarm(machine: StateMachine, nowMs: number, done: () => void = () => undefined): void {
     const { member } = this.#options;
     if (this.#raising || machine.alarms.hasForMember(member, 'noSpace')) {
       done();
@@ -85,13 +87,9 @@ export class Quota {
       this.#raising = false;
       done();
     };
-    this.#proposals.submit(
-      { type: 'alarm', action: 'activate', member, kind: 'noSpace' },
-      this.#timeoutMs,
-      onResponse,
-      nowMs,
-      machine.authorizer.proposalCaller(internalCaller),
-    );
+    const alarm: Command = { type: 'alarm', action: 'activate', member, kind: 'noSpace' };
+    const caller = machine.authorizer.proposalCaller(internalCaller);
+    this.#proposals.submit(alarm, this.#timeoutMs, onResponse, nowMs, caller);
   }
 }
 

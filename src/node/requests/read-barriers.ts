@@ -14,12 +14,13 @@ interface Barrier {
 }
 interface TicketedBarriers {
   readonly ticket: number;
-  readonly barriers: readonly Barrier[];
+  barriers: readonly Barrier[];
 }
 interface ConfirmedBarriers {
   readonly index: Index;
-  readonly barriers: readonly Barrier[];
+  barriers: readonly Barrier[];
 }
+type FailureCheck = (barrier: Barrier) => 'timedOut' | 'noLeader' | undefined;
 
 export class ReadBarriers {
   readonly #electionTimeoutMs: number;
@@ -90,31 +91,16 @@ export class ReadBarriers {
   }
 
   expire(nowMs: number, hasLeader: boolean): void {
-    const failIfLate = (barrier: Barrier): boolean => {
-      if (nowMs < barrier.deadlineMs) return false;
-      this.#complete(barrier, { type: 'unavailable', reason: 'timedOut' });
-      return true;
-    };
-    this.#queued = this.#queued.filter((barrier) => {
-      if (!hasLeader && nowMs - barrier.queuedAtMs >= this.#electionTimeoutMs) {
-        this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
-        return false;
-      }
-      return !failIfLate(barrier);
-    });
-    this.#inFlight = removeLate(this.#inFlight, failIfLate);
-    this.#confirmed = removeLate(this.#confirmed, failIfLate);
+    const timeout: FailureCheck = ({ deadlineMs }) => (nowMs < deadlineMs ? undefined : 'timedOut');
+    this.#queued = this.#failSome(this.#queued, (barrier) =>
+      !hasLeader && nowMs - barrier.queuedAtMs >= this.#electionTimeoutMs ? 'noLeader' : timeout(barrier),
+    );
+    this.#failTicketed(timeout);
   }
 
-  /** Fails the barriers that have waited for an election timeout, so that their clients try another member. */
+  /** Call while this member is cut off from the cluster. Fails barriers after an election timeout, so that clients try another member. */
   failWhileCutOff(nowMs: number): void {
-    const failIfLate = (barrier: Barrier): boolean => {
-      if (nowMs - barrier.queuedAtMs < this.#electionTimeoutMs) return false;
-      this.#complete(barrier, { type: 'unavailable', reason: 'noLeader' });
-      return true;
-    };
-    this.#inFlight = removeLate(this.#inFlight, failIfLate);
-    this.#confirmed = removeLate(this.#confirmed, failIfLate);
+    this.#failTicketed(({ queuedAtMs }) => (nowMs - queuedAtMs < this.#electionTimeoutMs ? undefined : 'noLeader'));
   }
 
   failAll(reason: RejectReason): void {
@@ -122,6 +108,21 @@ export class ReadBarriers {
     this.#queued = [];
     this.#inFlight = [];
     this.#confirmed = [];
+  }
+
+  #failTicketed(check: FailureCheck): void {
+    for (const group of [...this.#inFlight, ...this.#confirmed]) group.barriers = this.#failSome(group.barriers, check);
+    this.#inFlight = this.#inFlight.filter(({ barriers }) => barriers.length > 0);
+    this.#confirmed = this.#confirmed.filter(({ barriers }) => barriers.length > 0);
+  }
+
+  /** Fails the barriers for which `check` returns a reason, and returns the others. */
+  #failSome(barriers: readonly Barrier[], check: FailureCheck): Barrier[] {
+    return barriers.filter((barrier) => {
+      const reason = check(barrier);
+      if (reason !== undefined) this.#complete(barrier, { type: 'unavailable', reason });
+      return reason === undefined;
+    });
   }
 
   #all(): readonly Barrier[] {
@@ -132,16 +133,4 @@ export class ReadBarriers {
     this.#count--;
     barrier.reply(response);
   }
-}
-
-function removeLate<T extends { readonly barriers: readonly Barrier[] }>(
-  groups: readonly T[],
-  failIfLate: (barrier: Barrier) => boolean,
-): T[] {
-  const kept: T[] = [];
-  for (const group of groups) {
-    const barriers = group.barriers.filter((barrier) => !failIfLate(barrier));
-    if (barriers.length > 0) kept.push({ ...group, barriers });
-  }
-  return kept;
 }

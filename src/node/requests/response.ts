@@ -1,4 +1,6 @@
 /** The node's responses to client requests. Each request gets exactly one. */
+
+import type { LeaseResponse } from '../../lessor/primary/primary.ts';
 import type { Outcome } from '../../state/commands/outcome.ts';
 
 /** The reason why a request has no outcome. */
@@ -21,17 +23,15 @@ export type UnavailableReason =
 /** The reason why a member rejects all requests: it is shutting down, its state is corrupt, or it is waiting for a snapshot. */
 export type RejectReason = 'stopped' | 'corrupt' | 'noLeader';
 
-export type ProposalResponse =
-  | { readonly type: 'outcome'; readonly outcome: Outcome }
-  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
+interface Unavailable {
+  readonly type: 'unavailable';
+  readonly reason: UnavailableReason;
+}
 
-/** `grantedMs` is the lease's full TTL and `remainingMs` the time until it expires. `gone` means that it does not exist. */
-export type ClientLeaseResponse =
-  | { readonly type: 'alive'; readonly grantedMs: number; readonly remainingMs: number }
-  | { readonly type: 'gone' }
-  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
+export type ProposalResponse = { readonly type: 'outcome'; readonly outcome: Outcome } | Unavailable;
+
+/** The response to a renewal or a time-to-live query. */
+export type ClientLeaseResponse = LeaseResponse | Unavailable;
 
 /** `reached` means that the wait is over: a linearizable read may proceed, or a physical compaction is complete. */
-export type BarrierResponse =
-  | { readonly type: 'reached' }
-  | { readonly type: 'unavailable'; readonly reason: UnavailableReason };
+export type BarrierResponse = { readonly type: 'reached' } | Unavailable;

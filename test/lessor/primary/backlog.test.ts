@@ -29,7 +29,7 @@ test('a renewal does not overtake a deferred renewal of its lease', () => {
 test('a demotion returns the deferred queries', () => {
   const harness = new PrimaryHarness().lead().query('a', 7n);
   expect(harness.confirm(harness.ticket, harness.index + 1).takeResults()).toEqual([]);
-  expect(harness.primary.demote()).toEqual([{ key: 'a' }]);
+  expect(harness.primary.demote()).toEqual(['a']);
 });
 
 test('overlapping revokes that are denied do not starve a renewal', () => {

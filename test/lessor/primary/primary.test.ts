@@ -267,7 +267,7 @@ test('demotion discards deadlines and decisions, and returns the waiting queries
   harness.query('a', 1n).query('b', 2n).confirm();
   expect(harness.takeResults()).toEqual([]);
   harness.query('c', 2n);
-  expect(harness.primary.demote().map((waiter) => waiter.key)).toEqual(['a', 'b', 'c']);
+  expect(harness.primary.demote()).toEqual(['a', 'b', 'c']);
   expect(harness.primary.demote()).toEqual([]);
   expect(harness.primary.term).toBeUndefined();
   expect(() => harness.primary.decide(harness.nowMs)).toThrow('L3');

@@ -15,7 +15,7 @@ export const backlogMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/node/proposer.ts',
-        'if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(leaseQueries, nowMs);',
+        'if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);',
         'if (leaderTasks.leaderTerm === undefined) return;',
       ),
     ],

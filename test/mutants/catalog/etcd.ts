@@ -36,8 +36,8 @@ const queuedExpires = (onLoss: string): ReturnType<typeof edit>[] => [
     : [
         edit(
           proposer,
-          '    while (proposals.unsent().length > 0) {\n',
-          `${onLoss}    while (proposals.unsent().length > 0) {\n`,
+          '    while (this.#proposals.unsent().length > 0) {\n',
+          `${onLoss}    while (this.#proposals.unsent().length > 0) {\n`,
         ),
       ]),
 ];
@@ -93,23 +93,15 @@ export const etcdMutants: readonly Mutant[] = [
         '    if (term === undefined || term !== this.leaderTerm) return [];\n    const mayExpire',
         '    if (term === undefined) return [];\n    const mayExpire',
       ),
-      edit(
-        'src/node/node.ts',
-        'this.#proposer.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs);',
-        'this.#proposer.forward(this.#clients.proposals, this.#clients.leaseQueries, nowMs, this.#leaderTasks);',
-      ),
+      edit('src/node/node.ts', 'this.#proposer.forward(nowMs);', 'this.#proposer.forward(nowMs, this.#leaderTasks);'),
+      edit(proposer, 'forward(nowMs: number): void {', 'forward(nowMs: number, leaderTasks: LeaderTasks): void {'),
       edit(
         proposer,
-        'forward(proposals: Proposals, leaseQueries: LeaseQueries, nowMs: number): void {',
-        'forward(proposals: Proposals, leaseQueries: LeaseQueries, nowMs: number, leaderTasks: LeaderTasks): void {',
-      ),
-      edit(
-        proposer,
-        '    while (proposals.unsent().length > 0) {\n',
+        '    while (this.#proposals.unsent().length > 0) {\n',
         `    const origin = { member: this.#member, boot: this.#boot, seq: 0 };
     const commands = leaderTasks.decide(this.#ports.peers).map((command) => encodeCommand({ origin, command }));
     if (commands.length > 0) this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
-    while (proposals.unsent().length > 0) {
+    while (this.#proposals.unsent().length > 0) {
 `,
       ),
       ...acceptAllForwards,
@@ -133,9 +125,9 @@ export const etcdMutants: readonly Mutant[] = [
     edits: [
       noRound,
       edit(
-        'src/lessor/primary/leader-state.ts',
-        'renewalDeadlineMs(nowMs + this.#graceMs,',
-        'renewalDeadlineMs(nowMs + 0 * this.#graceMs,',
+        'src/lessor/primary/primary.ts',
+        'renewalDeadlineMs(nowMs + this.#options.graceMs,',
+        'renewalDeadlineMs(nowMs + 0 * this.#options.graceMs,',
       ),
     ],
     caughtBy: ['L1', 'R12', 'L2'],
@@ -148,11 +140,10 @@ export const etcdMutants: readonly Mutant[] = [
     edits: [
       edit(
         leaderTasks,
-        '    const waiting = this.primary.demote().map((query) => query.key);\n',
+        '    const waiting = this.primary.demote();\n',
         `    const tookSeveralTurns = this.primary.blockedRenewals();
     const waiting = this.primary
       .demote()
-      .map((query) => query.key)
       .filter((key) => !tookSeveralTurns.some((one) => one.key === key));
     this.#late.push(...tookSeveralTurns);
 `,
@@ -164,8 +155,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#areResponsesPaused',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (this.primary.term === undefined || this.primary.term !== this.leaderTerm) return [];\n    if (this.#areResponsesPaused',
+        '    if (!this.#isPrimary) return [];\n    if (this.#areResponsesPaused',
+        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary) return [];\n    if (this.#areResponsesPaused',
       ),
       edit(
         primary,
@@ -182,8 +173,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         'src/lessor/primary/query-queue.ts',
-        '  /** Calls `visit` with every query that waits. */\n',
-        "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Calls `visit` with every query that waits. */\n",
+        '  /** Removes and returns every query that waits. */\n',
+        "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Removes and returns every query that waits. */\n",
       ),
     ],
     caughtBy: ['L1', 'L6', 'L2'],

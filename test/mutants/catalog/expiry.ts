@@ -5,7 +5,6 @@ import { acceptAllForwards, noTermCheck, promotedLate, unstampedExpire } from '.
 
 const primary = 'src/lessor/primary/primary.ts';
 const expiry = 'src/lessor/primary/expiry.ts';
-const leaderState = 'src/lessor/primary/leader-state.ts';
 const deadlines = 'src/lessor/primary/deadlines.ts';
 const leaderTasks = 'src/node/leader/leader-tasks.ts';
 const proposer = 'src/node/proposer.ts';
@@ -22,10 +21,10 @@ export const expiryMutants: readonly Mutant[] = [
         '    this.#fill(slot, this.#lastStamp, grantedMs, 0);\n    this.wallMs[slot] = Date.now();\n',
       ),
       edit(
-        leaderState,
-        '    this.expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
+        primary,
+        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
         `    const grantedAtMs = (this.#table as unknown as { wallMs: number[] }).wallMs[slot] ?? Date.now();
-    this.expiry.track(slot, Math.max(1, this.#fallbackDeadlineMs(slot, nowMs) + grantedAtMs - Date.now()));
+    expiry.track(slot, Math.max(1, this.#fallbackDeadlineMs(slot, nowMs) + grantedAtMs - Date.now()));
 `,
       ),
     ],
@@ -66,8 +65,8 @@ export const expiryMutants: readonly Mutant[] = [
     edits: [
       edit(
         leaderTasks,
-        '    const waiting = this.primary.demote().map((query) => query.key);\n',
-        '    if (this.leaderTerm === undefined) return [];\n    const waiting = this.primary.demote().map((query) => query.key);\n',
+        '    const waiting = this.primary.demote();\n',
+        '    if (this.leaderTerm === undefined) return unticketed;\n    const waiting = this.primary.demote();\n',
       ),
     ],
     caughtBy: ['L3', 'L13'],
@@ -92,13 +91,13 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         proposer,
-        '    while (proposals.unsent().length > 0) {\n',
+        '    while (this.#proposals.unsent().length > 0) {\n',
         `    if (this.#inFlight.length > 0) {
       const commands = this.#inFlight.map(({ encoded }) => encoded);
       this.#inFlight = [];
       this.#ports.peers.send(to, { ...envelope, type: 'forwardCommands', batch: ++this.#batch, commands });
     }
-    while (proposals.unsent().length > 0) {
+    while (this.#proposals.unsent().length > 0) {
 `,
       ),
       ...acceptAllForwards,
@@ -184,18 +183,8 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '    this.#leaderState = new LeaderState(term, this.#table, this.remainingTtls, this.#options.graceMs, nowMs, dueMs);\n',
-        '    this.#leaderState = new LeaderState(term, this.#table, this.remainingTtls, this.#options.graceMs, nowMs, dueMs);\n    this.#leaderState.kept = this.#kept;\n',
-      ),
-      edit(
-        leaderState,
-        '  readonly #slicesEnd: number;\n',
-        '  readonly #slicesEnd: number;\n  kept: LeaderState | undefined;\n',
-      ),
-      edit(
-        leaderState,
-        '    this.expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
-        '    this.expiry.track(slot, this.kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs)));\n',
+        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
+        '    expiry.track(slot, this.#kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs)));\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],

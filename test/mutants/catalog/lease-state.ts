@@ -177,8 +177,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a new leader restarts the freeze',
     edits: [
       edit(
-        'src/node/leader/freeze-checkpointer.ts',
-        'if (leftMs > 0 && beforeMs - leftMs < checkpointIntervalMs) return undefined;',
+        'src/node/leader/leader-tasks.ts',
+        'if (leftMs > 0 && beforeMs - leftMs < freezeCheckpointIntervalMs) return undefined;',
         'if (leftMs > 0) return undefined;',
       ),
     ],

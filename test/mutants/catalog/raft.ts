@@ -177,7 +177,7 @@ export const raftMutants: readonly Mutant[] = [
           input.reply({ type: 'reached' });
           break;
         }
-        this.#clients.submit(input, this.#machine, this.#leaderTasks.isCurrent, nowMs);
+        this.#clients.submit(input, nowMs);
         break;
 `,
       ),

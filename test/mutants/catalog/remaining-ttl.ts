@@ -3,7 +3,7 @@ import { edit, type Mutant } from '../mutant.ts';
 
 const leaderTasks = 'src/node/leader/leader-tasks.ts';
 const remainingTtls = 'src/lessor/primary/remaining-ttls.ts';
-const leaderState = 'src/lessor/primary/leader-state.ts';
+const primary = 'src/lessor/primary/primary.ts';
 
 export const remainingTtlMutants: readonly Mutant[] = [
   {
@@ -54,9 +54,9 @@ export const remainingTtlMutants: readonly Mutant[] = [
         'checkpointDeadlineMs(slot: number, nowMs: number): number {',
       ),
       edit(
-        leaderState,
-        'this.#remainingTtls.checkpointDeadlineMs(slot)',
-        'this.#remainingTtls.checkpointDeadlineMs(slot, nowMs)',
+        primary,
+        'this.remainingTtls.checkpointDeadlineMs(slot)',
+        'this.remainingTtls.checkpointDeadlineMs(slot, nowMs)',
       ),
     ],
     caughtBy: ['L4', 'L7'],

@@ -16,14 +16,18 @@ const decreasingDeadline = [
   ),
 ];
 /** A renewal that waits does not move the deadline. */
-const noPostpone = edit(primary, '    leaderState.postpone(slot, query.receiptMs);\n', '');
+const noPostpone = edit(
+  primary,
+  '    leaderState.expiry.extend(slot, renewalDeadlineMs(query.receiptMs, grantedMs));\n    leaderState.checkpoints.postpone(slot, query.receiptMs);\n',
+  '',
+);
 /** Acknowledges a renewal once its clear is applied, without checking the conditions again. */
 const noRecheckAfterClear = [
   edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  readonly #permitted = new Set<number>();\n'),
   edit(
     primary,
     "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');\n",
-    '    this.#permitted.add(slot);\n',
+    '    if (this.term !== undefined) this.#permitted.add(slot);\n',
   ),
   edit(
     primary,

@@ -4,11 +4,15 @@
  */
 
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';
-import { ForwardQueue } from '../../../src/node/leader/forward-queue.ts';
 import { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
+import { LeaseHistory } from '../../../src/node/lease-history.ts';
 import type { NodeOptions } from '../../../src/node/options.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
+import type { Ports } from '../../../src/node/ports.ts';
 import { Proposer } from '../../../src/node/proposer.ts';
+import type { ClientRequests } from '../../../src/node/requests/client-requests.ts';
+import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
+import { Proposals } from '../../../src/node/requests/proposals.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
@@ -32,7 +36,6 @@ export class ModelMember {
   readonly machine = new StateMachine();
   readonly leaderTasks: LeaderTasks;
   readonly proposer: Proposer;
-  readonly forwards = new ForwardQueue();
   readonly clock = new LessorClock();
   readonly sent: PeerMessage[] = [];
   log: Entry[] = [];
@@ -68,10 +71,21 @@ export class ModelMember {
     const options = { member: id } as NodeOptions;
     const raft = this.raft as unknown as Raft;
     // Deadlines get no grace period, because no invariant may depend on it.
-    this.leaderTasks = new LeaderTasks(options, raft, this.machine, 0, this.clock);
-    this.proposer = new Proposer(id, 1, raft, {
-      peers: { send: (_to, message) => void this.sent.push(message) },
+    this.leaderTasks = new LeaderTasks(options, raft, this.machine, 0, this.clock, new LeaseHistory());
+    this.proposer = this.createProposer(new Proposals(id, 1, 1_000));
+  }
+
+  createProposer(proposals: Proposals): Proposer {
+    const ports = {
+      peers: { send: (_to: MemberId, message: PeerMessage) => this.sent.push(message) },
       wakeIn: () => {},
-    });
+    };
+    const clients = { proposals, leaseQueries: new LeaseQueries(1_000) } as ClientRequests;
+    return new Proposer(
+      { member: this.id, boot: 1 } as NodeOptions,
+      this.raft as unknown as Raft,
+      ports as unknown as Ports,
+      clients,
+    );
   }
 }

@@ -4,9 +4,7 @@
  * on a quorum. Checks L1, L2, L2-mirror and L8.
  */
 
-import { ForwardQueue } from '../../../src/node/leader/forward-queue.ts';
 import type { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
-import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
 import { Proposals } from '../../../src/node/requests/proposals.ts';
 import { committedIndex, hasQuorum } from '../../../src/raft/quorum.ts';
 import type { Command } from '../../../src/state/commands/command.ts';
@@ -166,13 +164,7 @@ export class LeaseModel {
   propose(leader: ModelMember, command: Command): void {
     const proposals = new Proposals(leader.id, ++this.#seq, 1_000);
     proposals.submit(command, 1_000, () => undefined, leader.clock.nowMs);
-    leader.proposer.propose(
-      leader.raft.term,
-      new ForwardQueue(),
-      proposals,
-      idleLeaderTasks(leader),
-      leader.clock.nowMs,
-    );
+    leader.createProposer(proposals).propose(leader.raft.term, idleLeaderTasks(leader), leader.clock.nowMs);
     leader.leaderTasks.onProposed(command);
   }
 
@@ -181,23 +173,17 @@ export class LeaseModel {
     this.#syncRole(leader);
     leader.leaderTasks.continuePromotion();
     if (leader.leaderTasks.leaderTerm === undefined) {
-      leader.proposer.forward(new Proposals(leader.id, 1, 1_000), new LeaseQueries(1_000), leader.clock.nowMs);
+      leader.proposer.forward(leader.clock.nowMs);
       return;
     }
-    leader.proposer.propose(
-      leader.raft.term,
-      leader.forwards,
-      new Proposals(leader.id, 1, 1_000),
-      leader.leaderTasks,
-      leader.clock.nowMs,
-    );
+    leader.proposer.propose(leader.raft.term, leader.leaderTasks, leader.clock.nowMs);
   }
 
   /** Delivers the commands that `from` forwarded. */
   deliverForwards(from: ModelMember, to: ModelMember): void {
     for (const message of from.sent.splice(0))
       if (message.type === 'forwardCommands')
-        to.forwards.accept(message, to.id, to.leaderTasks.leaderTerm, () => false);
+        to.proposer.forwards.accept(message, to.id, to.leaderTasks.leaderTerm, () => false);
   }
 
   /** Applies what the member knows to be committed, as far as `upTo`. */
@@ -206,7 +192,7 @@ export class LeaseModel {
     while (member.machine.appliedIndex < Math.min(upTo, member.commit)) {
       const entry = member.log[member.machine.appliedIndex] as Entry;
       const { appliedTerm } = member.machine;
-      for (const { command } of member.machine.apply(entry, member.leaderTasks.applyObserver))
+      for (const { command } of member.machine.apply(entry, member.leaderTasks.observer))
         member.leaderTasks.onCommandApplied(command);
       member.leaderTasks.onEntryApplied(entry, appliedTerm);
       member.leaderTasks.continuePromotion();
