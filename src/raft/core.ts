@@ -26,17 +26,87 @@ import type { Configuration } from '../storage/format/membership.ts';
 import { Configurations } from './confchange/configurations.ts';
 import { RaftLog } from './log.ts';
 import type { Message, SnapshotHeader } from './message.ts';
-import type { RaftInitialState, RaftOptions } from './options.ts';
+import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
-import {
-  type Campaign,
-  createReadTickets,
-  type Leadership,
-  type PendingInstall,
-  type PendingMessage,
-  type ReadTickets,
-} from './state.ts';
-import type { Role } from './types.ts';
+import type { RaftInitialState, RaftOptions, ReadState, Role } from './types.ts';
+
+/** A follower's request for a read index: its boot number, which counts its starts, and the number of the request within that boot. */
+interface ReadIndexRequest {
+  readonly boot: number;
+  readonly context: number;
+}
+
+/** A heartbeat exchange in progress, by which a quorum confirms the leader (`read-index.ts`). */
+export interface RoundInFlight {
+  /** Replies that echo this number or a later one were sent after the round began. */
+  readonly number: number;
+  readonly index: Index;
+  /** The highest local ticket that the round confirms, or 0. */
+  readonly upTo: number;
+  /** The followers' requests that the round confirms. */
+  readonly requests: ReadonlyMap<MemberId, ReadIndexRequest>;
+  readonly acks: Set<MemberId>;
+}
+
+/** State of a leader; dropped when it steps down. */
+export interface Leadership {
+  /** Invariant: contains exactly the other members of the latest configuration (R15). */
+  readonly followers: Map<MemberId, Progress>;
+  /** The index of the first entry of this term. No round begins until it is committed (R12). */
+  readonly termStart: Index;
+  /** Ticks since the election. */
+  ticks: number;
+  /** The two latest samples of the last log index, taken every `electionTicks`. A follower that has reached the older is in sync. */
+  syncGoals: readonly [Index, Index];
+  heartbeatElapsed: number;
+  uncommittedBytes: number;
+  /** The target of a leadership transfer, or `NO_MEMBER`. Invariant: no proposal is accepted while it is set (R14). */
+  leadTransferee: MemberId;
+  transferElapsed: number;
+  /** Number of times that a silent follower has returned. */
+  rejoinCount: number;
+  /** The newest round number. Every heartbeat and append carries it. */
+  newestRound: number;
+  round: RoundInFlight | undefined;
+  /** The followers' requests that wait for the next round. */
+  pendingRequests: Map<MemberId, ReadIndexRequest>;
+}
+
+/** The ReadIndex requests of this member, each identified by an increasing number, its ticket. */
+export class ReadTickets {
+  /** The last ticket issued in this boot. */
+  last = 0;
+  /** Highest ticket that waits for a round to begin; 0 for none. */
+  waiting = 0;
+  /** Highest ticket of the current round; 0 for none. */
+  inFlight = 0;
+  confirmed: ReadState | undefined;
+  /** A leader change has invalidated tickets, and no `Ready` has reported that yet. */
+  lost = false;
+  /** The last request number that this follower sent. Responses from `firstContext` to `context` belong to the request in flight. */
+  context = 0;
+  firstContext = 0;
+  /** Ticks since this follower last sent its request. */
+  requestElapsed = 0;
+}
+
+/** A snapshot that is being written to disk. */
+interface PendingInstall {
+  readonly header: SnapshotHeader;
+  readonly hardVersion: number;
+  readonly commit: Index;
+}
+
+/** A message that may have to wait for the disk. */
+interface PendingMessage {
+  readonly message: Message;
+  /** The sender's term; the message is dropped once that term is over. */
+  readonly term: Term;
+  /** The number of changes of term or vote that must be durable first. */
+  readonly hardVersion: number;
+  /** The highest log index that must be on disk first; 0 for none. */
+  readonly requiredIndex: Index;
+}
 
 export class Core {
   readonly id: MemberId;
@@ -67,12 +137,13 @@ export class Core {
   randomizedElectionTimeout = 0;
   /** The remaining ticks during which pre-votes repeat quickly. Set to an election timeout when the connection to the leader breaks. */
   fastCampaignTicks = 0;
-  campaign: Campaign | undefined = undefined;
+  /** The votes received in this member's pre-vote or election, if one is in progress. */
+  votes: Map<MemberId, boolean> | undefined = undefined;
   /** Invariant: defined exactly if the role is leader. */
   leadership: Leadership | undefined = undefined;
-  readonly tickets: ReadTickets;
+  readonly tickets = new ReadTickets();
 
-  /** Incremented by every change of term or vote. Invariant: #hardDurable <= #hardWritten <= #hardVersion. */
+  /** The number of changes of term or vote that were made, submitted to the WAL, and synced. None exceeds the one before it. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;
@@ -104,7 +175,6 @@ export class Core {
     assert(this.commit <= this.log.lastIndex, 'R13: the log ends below the commit index');
     assert(this.log.lastTerm <= this.term, 'R13: the log is of a later term than the hard state');
     assert(this.needsSnapshot || this.applying >= this.log.base.index, 'R13: the log begins above the applied index');
-    this.tickets = createReadTickets();
     this.resetElectionTimer();
     // Halve the first timeout, so that members that start together elect a leader sooner. An existing leader is not disrupted: its
     // heartbeats arrive well before that, and pre-vote protects it.
@@ -209,7 +279,7 @@ export class Core {
       this.enterTerm(term, NO_MEMBER);
     }
     this.role = 'follower';
-    this.campaign = undefined;
+    this.votes = undefined;
     this.leadership = undefined;
     this.setLeader(leader);
     if (!wasFollower || leader !== NO_MEMBER) this.resetElectionTimer();
@@ -299,7 +369,7 @@ export class Core {
   }
 
   /**
-   * Returns the next committed entries, up to the byte limit of one `Ready` (`ready.ts`). They are all durable locally, so the backend
+   * Returns the next committed entries, up to the byte limit of one `Ready` (`types.ts`). They are all durable locally, so the backend
    * never runs ahead of the log. Returns none while a snapshot is needed.
    */
   takeCommitted(): readonly Entry[] {

@@ -45,15 +45,15 @@ export function handlePreVote(core: Core, message: PreVote): void {
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
   // The sender's log is older. It may have ignored our request while it still had a leader, so repeat the request.
-  const unanswered = core.role === 'preCandidate' && core.campaign?.votes.has(message.from) === false;
+  const unanswered = core.role === 'preCandidate' && core.votes?.has(message.from) === false;
   if (!granted && message.term === core.term + 1 && unanswered) sendPreVote(core, message.from);
 }
 
 export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
-  const { campaign } = core;
-  if (core.role !== 'preCandidate' || campaign === undefined) return;
+  const { votes } = core;
+  if (core.role !== 'preCandidate' || votes === undefined) return;
   if (message.granted && message.term !== core.term + 1) return;
-  if (!campaign.votes.has(message.from)) campaign.votes.set(message.from, message.granted);
+  if (!votes.has(message.from)) votes.set(message.from, message.granted);
   tallyVotes(core);
 }
 
@@ -69,18 +69,18 @@ export function handleVote(core: Core, message: Vote): void {
 }
 
 export function handleVoteReply(core: Core, message: VoteReply): void {
-  const { campaign } = core;
-  if (core.role !== 'candidate' || campaign === undefined) return;
+  const { votes } = core;
+  if (core.role !== 'candidate' || votes === undefined) return;
   // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of an older term.
   if (!core.hardStateDurable) {
     if (message.granted) core.dropInvalid('an unsolicited vote');
     return;
   }
-  const isDuplicate = campaign.votes.has(message.from);
-  if (!isDuplicate) campaign.votes.set(message.from, message.granted);
+  const isDuplicate = votes.has(message.from);
+  if (!isDuplicate) votes.set(message.from, message.granted);
   tallyVotes(core);
   // Two candidates in one term may both lose: retry sooner than after a whole election timeout.
-  if (!isDuplicate && !message.granted && core.campaign === campaign) campaignSoon(core);
+  if (!isDuplicate && !message.granted && core.votes === votes) campaignSoon(core);
 }
 
 /** Campaigns at the leader's request (Raft thesis §3.10). There is no pre-vote, and members may vote despite an active leader. */
@@ -90,19 +90,19 @@ export function handleTimeoutNow(core: Core, message: TimeoutNow): void {
 
 /** Counts a candidate's vote for itself once that vote is durable. Called after each WAL write. */
 export function maybeCountOwnVote(core: Core): void {
-  if (core.role !== 'candidate' || core.campaign === undefined || !core.hardStateDurable) return;
-  if (core.campaign.votes.has(core.id)) return;
-  core.campaign.votes.set(core.id, true);
+  if (core.role !== 'candidate' || core.votes === undefined || !core.hardStateDurable) return;
+  if (core.votes.has(core.id)) return;
+  core.votes.set(core.id, true);
   tallyVotes(core);
 }
 
 function becomePreCandidate(core: Core): void {
   core.setLeader(NO_MEMBER);
   core.role = 'preCandidate';
-  core.campaign = { votes: new Map([[core.id, true]]), transfer: false };
+  core.votes = new Map([[core.id, true]]);
   if (core.fastCampaignTicks > 0) campaignSoon(core);
   else core.resetElectionTimer();
-  forEachOtherVoter(core, (to) => sendPreVote(core, to));
+  for (const to of otherVoters(core)) sendPreVote(core, to);
   tallyVotes(core);
 }
 
@@ -138,30 +138,23 @@ function becomeCandidate(core: Core, transfer: boolean): void {
   core.setLeader(NO_MEMBER);
   core.enterTerm(core.term + 1, core.id);
   core.role = 'candidate';
-  core.campaign = { votes: new Map(), transfer };
+  core.votes = new Map();
   core.resetElectionTimer();
   const { lastIndex, lastTerm } = core.log;
   const { id: from, term } = core;
-  forEachOtherVoter(core, (to) =>
-    core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex),
-  );
+  for (const to of otherVoters(core))
+    core.send({ type: 'vote', from, to, term, lastIndex, lastTerm, transfer }, lastIndex);
 }
 
 function tallyVotes(core: Core): void {
-  const { campaign } = core;
-  if (campaign === undefined) return;
-  switch (voteResult(core.configuration, campaign.votes)) {
-    case 'won':
-      if (core.role === 'preCandidate') becomeCandidate(core, false);
-      else becomeLeader(core);
-      return;
-    case 'lost':
-      core.becomeFollower(core.term, NO_MEMBER);
-      return;
-    case 'open':
-  }
+  if (core.votes === undefined) return;
+  const result = voteResult(core.configuration, core.votes);
+  if (result === 'open') return;
+  if (result === 'lost') core.becomeFollower(core.term, NO_MEMBER);
+  else if (core.role === 'preCandidate') becomeCandidate(core, false);
+  else becomeLeader(core);
 }
 
-function forEachOtherVoter(core: Core, visit: (voter: MemberId) => void): void {
-  for (const voter of core.configuration.voters) if (voter !== core.id) visit(voter);
+function otherVoters(core: Core): MemberId[] {
+  return core.configuration.voters.filter((voter) => voter !== core.id);
 }

@@ -1,6 +1,8 @@
 /**
  * Handles appends and heartbeats on a follower (Raft thesis §3.5). The log is truncated only at a conflict, and an acknowledgement is held
  * back until its entries are durable. A message that conflicts with committed entries is counted and dropped.
+ *
+ * The log's *base* is its last compacted entry. Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
  * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9.
  */
 import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
@@ -78,13 +80,17 @@ export function respondToStaleTerm(core: Core, { type, from: to }: Message): voi
 
 /** Follows `from` as the leader of our term. Returns false if we lead, or follow another leader in this term. */
 function acceptLeader(core: Core, from: MemberId): boolean {
-  if (core.role === 'leader' || (core.leader !== NO_MEMBER && core.leader !== from)) {
+  if (hasOtherLeader(core, from)) {
     core.dropInvalid('a second leader in one term');
     return false;
   }
   if (core.role !== 'follower' || core.leader === NO_MEMBER) core.becomeFollower(core.term, from);
   core.electionElapsed = 0;
   return true;
+}
+
+export function hasOtherLeader(core: Core, member: MemberId): boolean {
+  return core.role === 'leader' || (core.leader !== NO_MEMBER && core.leader !== member);
 }
 
 function rejectAppend(core: Core, message: Append): void {

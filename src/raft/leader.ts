@@ -1,23 +1,26 @@
 /**
- * Accepts proposals, handles followers' responses and advances the commit index on the leader. Appends are sent in parallel with the
- * leader's own fsync, so it counts itself only up to its last durable entry. Only entries of the current term are committed by counting
- * replicas; older ones are committed with them (Raft thesis §3.6.2, Figure 8). Invariants (docs/internals/invariants.md): R2, R7, R8, R9,
- * R10, R14, R15, V2.
+ * Log replication on the leader: `propose` appends an entry, `broadcastAppend` sends it, `handleAppendReply` records who has it, and
+ * `maybeCommit` commits it. Appends are sent in parallel with the leader's own fsync, so it counts itself only up to its last durable
+ * entry. Only entries of the current term are committed by counting replicas; older ones are committed with them (Raft thesis §3.6.2).
+ *
+ * Messages that no client waits for can be deferred; the caller has the clock and decides when to flush them. That includes messages to a
+ * *spare* follower, which the last quorum did not need and which has forwarded no client request recently (docs/decisions/0039).
+ *
+ * A *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`).
+ * Invariants (docs/internals/invariants.md): R2, R7, R8, R9, R10, R12, R14, R15, V2.
  */
 import { assert } from '../base/assert.ts';
-import { uncommittedBytesMax } from '../base/limits.ts';
-import { type EntryKind, type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';
+import { type Entry, type EntryKind, type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';
-import type { Core } from './core.ts';
+import type { Core, Leadership } from './core.ts';
+import { totalPayloadBytes } from './log.ts';
 import type { AppendReply, HeartbeatReply } from './message.ts';
 import { Progress } from './progress.ts';
 import { committedIndex, countVoterChanges, hasQuorum, isVoter } from './quorum.ts';
-import { receiveAck, recheckRound, renumberRound } from './read-index.ts';
-import type { ProposeResult } from './ready.ts';
-import { sendAppend, sendHeartbeat } from './replication.ts';
-import { recordCommitQuorum } from './spares.ts';
-import type { Leadership } from './state.ts';
+import { maybeCompleteRound, receiveAck } from './read-index.ts';
 import { maybeSendTimeoutNow, tickTransfer } from './transfer.ts';
+import type { ProposeResult } from './types.ts';
 
 /** Makes an elected candidate the leader. Appends an empty entry, so that entries of older terms can be committed. */
 export function becomeLeader(core: Core): void {
@@ -25,7 +28,7 @@ export function becomeLeader(core: Core): void {
   assert(core.hardStateDurable, 'R6: elected with a vote that is not on disk');
   const next = core.log.lastIndex + 1;
   core.role = 'leader';
-  core.campaign = undefined;
+  core.votes = undefined;
   core.setLeader(core.id);
   core.leadership = {
     followers: new Map(core.peerIds().map((member) => [member, new Progress(next)])),
@@ -79,7 +82,8 @@ function switchToConfig(core: Core, leadership: Leadership, before: Configuratio
   for (const member of peerIds) {
     if (!leadership.followers.has(member)) leadership.followers.set(member, new Progress(log.lastIndex));
   }
-  recheckRound(core);
+  // The acknowledgements so far may form a quorum of the new configuration.
+  if (leadership.round !== undefined) maybeCompleteRound(core, leadership.round);
 }
 
 /** Advances the leader's timers for snapshots, transfer and heartbeats. Steps down if no quorum is active (CheckQuorum). */
@@ -100,7 +104,8 @@ export function tickLeader(core: Core, leadership: Leadership): void {
   tickTransfer(core, leadership);
   if (++leadership.heartbeatElapsed < core.heartbeatTicks) return;
   leadership.heartbeatElapsed = 0;
-  renumberRound(core);
+  // The heartbeats retry the round in flight, under a new number.
+  if (leadership.round !== undefined) leadership.newestRound++;
   for (const [member, progress] of leadership.followers) {
     sendHeartbeat(core, leadership, member, progress);
     progress.stalledIntervals = progress.hasUnacknowledged ? progress.stalledIntervals + 1 : 0;
@@ -181,7 +186,7 @@ export function maybeCommit(core: Core, leadership: Leadership): void {
   );
   if (index <= core.commit || core.log.term(index) !== core.term) return;
   core.commitTo(index);
-  recordCommitQuorum(leadership, index);
+  for (const progress of leadership.followers.values()) progress.missedCommitQuorum = progress.match < index;
 }
 
 /** Whether completing the current write would have no effect until a follower responds: it commits nothing, and nothing waits for it. */
@@ -203,4 +208,107 @@ function markActive(progress: Progress, needsSnapshot: boolean): void {
   progress.needsSnapshot = needsSnapshot;
   if (needsSnapshot) progress.requestSnapshot();
   else if (progress.state !== 'snapshot' && progress.stream === 'wanted') progress.stream = 'none';
+}
+
+// ── sending ──
+
+/** Selects the deferrable messages to send now. */
+export interface FlushOptions {
+  /** Send a new commit index even without entries. A follower whose clients wait for it always receives it immediately. */
+  readonly commit: boolean;
+  /** Send to spare followers, which the last quorum did not need. */
+  readonly spares: boolean;
+}
+
+/** Which deferrable messages a broadcast sent or held back. */
+export interface BroadcastResult {
+  /** Whether a follower has not been sent the latest commit index. */
+  commitDeferred: boolean;
+  sparesDeferred: boolean;
+  sparesFlushed: boolean;
+}
+
+export const flushAll: FlushOptions = { commit: true, spares: true };
+export const emptyBroadcast: Readonly<BroadcastResult> = {
+  commitDeferred: false,
+  sparesDeferred: false,
+  sparesFlushed: false,
+};
+
+/** Sends each follower as much as flow control allows, except for deferred messages. */
+export function broadcastAppend(core: Core, leadership: Leadership, flush: FlushOptions): BroadcastResult {
+  const result = { ...emptyBroadcast };
+  // Heartbeats for a ReadIndex round go first, because their responses do not wait for the disk.
+  for (const [member, progress] of leadership.followers) {
+    if (progress.sentRound >= (leadership.round?.number ?? 0)) continue;
+    if (progress.missedRoundQuorum && deferIfSpare(leadership, progress, flush, result)) continue;
+    sendHeartbeat(core, leadership, member, progress);
+  }
+  for (const [member, progress] of leadership.followers) {
+    const hasEntries = progress.next <= core.log.lastIndex && !progress.isFull;
+    // If the entries are deferred, so is the commit index, which their append will carry.
+    if (hasEntries && progress.missedCommitQuorum && deferIfSpare(leadership, progress, flush, result)) continue;
+    maybeSendAppend(core, leadership, member, progress);
+    if (progress.state !== 'replicate' || Math.min(core.commit, progress.match) <= progress.sentCommit) continue;
+    if (flush.commit || progress.awaitedIndex > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
+    else result.commitDeferred = true;
+  }
+  return result;
+}
+
+/** Returns whether to hold back a message to a follower that the last quorum did not need, and records that in `result`. */
+function deferIfSpare(
+  leadership: Leadership,
+  progress: Progress,
+  flush: FlushOptions,
+  result: BroadcastResult,
+): boolean {
+  if (progress.state !== 'replicate' || progress.activeClientTicks > 0) return false;
+  if (leadership.leadTransferee !== NO_MEMBER) return false;
+  if (flush.spares) result.sparesFlushed = true;
+  else result.sparesDeferred = true;
+  return !flush.spares;
+}
+
+/** The payload limit of a probe. A larger entry waits until the follower has responded. */
+const probeBytesMax = 2 * appendBytesMax;
+
+function maybeSendAppend(core: Core, leadership: Leadership, member: MemberId, progress: Progress): void {
+  const { log } = core;
+  while (progress.state !== 'snapshot') {
+    if (progress.next <= log.base.index) {
+      progress.becomeSnapshot();
+      return;
+    }
+    const hasEntries = progress.next <= log.lastIndex;
+    if (progress.state === 'probe' ? progress.paused : !hasEntries || progress.isFull) return;
+    let entries = hasEntries ? log.slice(progress.next, log.lastIndex, core.appendBytesMax) : [];
+    // Keep probes small, because an unacknowledged one is soon repeated.
+    if (progress.state === 'probe' && totalPayloadBytes(entries) > probeBytesMax) entries = [];
+    sendAppend(core, leadership, member, progress, entries);
+    progress.sentEntries(entries.at(-1)?.index ?? progress.next - 1, totalPayloadBytes(entries));
+  }
+}
+
+function sendAppend(
+  core: Core,
+  leadership: Leadership,
+  to: MemberId,
+  progress: Progress,
+  entries: readonly Entry[],
+): void {
+  const prevIndex = progress.next - 1;
+  const prevTerm = core.log.term(prevIndex);
+  assert(prevTerm !== undefined, 'R9: the entry before an append is not in the log');
+  const { id: from, term, commit } = core;
+  const round = leadership.newestRound;
+  core.send({ type: 'append', from, to, term, prevIndex, prevTerm, entries, commit, round });
+  progress.sentCommit = Math.max(progress.sentCommit, Math.min(commit, prevIndex + entries.length));
+}
+
+function sendHeartbeat(core: Core, leadership: Leadership, to: MemberId, progress: Progress): void {
+  const commit = Math.min(core.commit, progress.match);
+  core.send({ type: 'heartbeat', from: core.id, to, term: core.term, commit, round: leadership.newestRound });
+  progress.sentCommit = Math.max(progress.sentCommit, commit);
+  progress.sentRound = leadership.newestRound;
 }

@@ -85,7 +85,7 @@ export class RaftLog {
   }
 
   /** Entries `from` … `to`, up to `bytesMax` payload bytes but at least one if there is any. `from` is above the base. */
-  slice(from: Index, to: Index, bytesMax: number): Entry[] {
+  slice(from: Index, to = this.lastIndex, bytesMax = Number.POSITIVE_INFINITY): Entry[] {
     assert(from > this.#base.index, 'entries at or below the base are compacted');
     const start = from - this.#base.index - 1;
     const end = Math.min(to - this.#base.index, this.#entries.length);
@@ -140,10 +140,6 @@ export class RaftLog {
 
   /** Takes the entries for the next write: at most `bytesMax` payload bytes, but at least one entry if any waits. */
   takeUnwritten(bytesMax: number): Entry[] {
-    if (this.#written === this.lastIndex) {
-      this.#inFlightIndex = this.#written;
-      return [];
-    }
     const entries = this.slice(this.#written + 1, this.lastIndex, bytesMax);
     this.#written += entries.length;
     this.#inFlightIndex = this.#written;
@@ -177,7 +173,7 @@ export class RaftLog {
   }
 }
 
-function totalPayloadBytes(entries: readonly Entry[]): number {
+export function totalPayloadBytes(entries: readonly Entry[]): number {
   let bytes = 0;
   for (const { payload } of entries) bytes += payload.length;
   return bytes;

@@ -4,7 +4,7 @@
  * A quorum *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`). `boot` counts the starts of a member.
  */
 import type { Entry, Index, MemberId, Term } from '../storage/format/entry.ts';
-import type { SnapshotMeta } from './types.ts';
+import type { Configuration } from '../storage/format/membership.ts';
 
 export interface Envelope {
   readonly from: MemberId;
@@ -103,5 +103,6 @@ export type Message =
 
 /** Opens a snapshot stream from the leader. The stream uses a separate connection. */
 export interface SnapshotHeader extends Envelope {
-  readonly meta: SnapshotMeta;
+  /** The last entry that the snapshot includes, and the configuration at that entry. */
+  readonly meta: { readonly index: Index; readonly term: Term; readonly configuration: Configuration };
 }

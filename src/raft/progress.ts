@@ -51,7 +51,8 @@ export class Progress {
   /** The newest ReadIndex round number sent to the follower in a heartbeat. */
   sentRound = 0;
   /**
-   * Whether the last commit, and the last round, reached a quorum without this follower. Its messages may then be delayed (`spares.ts`).
+   * Whether the last commit, and the last ReadIndex round, reached a quorum without this follower. Messages to it may then be delayed.
+   * The two are separate because a follower with a hung disk still responds to heartbeats.
    */
   missedCommitQuorum = false;
   missedRoundQuorum = false;
@@ -131,28 +132,17 @@ export class Progress {
 
   /** Returns to one append at a time, from `next` or just above `match`. */
   becomeProbe(next: Index): void {
-    this.#state = 'probe';
-    this.#next = Math.max(next, this.#match + 1);
-    this.paused = false;
-    this.stalledIntervals = 0;
-    this.#clearWindow();
+    this.#resetState('probe', Math.max(next, this.#match + 1));
   }
 
   /** Starts pipelining appends, now that the logs match up to `match`. */
   becomeReplicate(): void {
-    this.#state = 'replicate';
-    this.#next = this.#match + 1;
-    this.paused = false;
-    this.stalledIntervals = 0;
-    this.#clearWindow();
+    this.#resetState('replicate', this.#match + 1);
   }
 
   /** Stops appends and requests a snapshot, because the follower needs compacted entries. */
   becomeSnapshot(): void {
-    this.#state = 'snapshot';
-    this.#next = this.#match + 1;
-    this.paused = false;
-    this.#clearWindow();
+    this.#resetState('snapshot', this.#match + 1);
     this.requestSnapshot();
   }
 
@@ -181,7 +171,11 @@ export class Progress {
     else if (this.needsSnapshot) this.requestSnapshot();
   }
 
-  #clearWindow(): void {
+  #resetState(state: ProgressState, next: Index): void {
+    this.#state = state;
+    this.#next = next;
+    this.paused = false;
+    this.stalledIntervals = 0;
     this.#inFlight = [];
     this.#inFlightBytes = 0;
   }

@@ -10,7 +10,7 @@
  * `Core` holds the state. The rules are functions over it:
  *
  * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
- * - `leader.ts`, `replication.ts`, `progress.ts`: proposals, flow control and the commit index.
+ * - `leader.ts`, `progress.ts`: proposals, flow control and the commit index.
  * - `follower.ts`, `snapshot.ts`: appends, heartbeats and snapshots from the leader.
  * - `read-index.ts`: quorum rounds, which confirm leadership for reads and lease renewals.
  * - `confchange/`: membership changes, one voter at a time.
@@ -51,7 +51,12 @@ import {
 import { handleAppendEntries, handleHeartbeat, respondToStaleTerm } from './follower.ts';
 import { assertInvariants } from './invariants.ts';
 import {
+  type BroadcastResult,
+  broadcastAppend,
   canDeferPersisted,
+  emptyBroadcast,
+  type FlushOptions,
+  flushAll,
   handleAppendReply,
   handleFollowerUnreachable,
   handleHeartbeatReply,
@@ -62,7 +67,6 @@ import {
   tickLeader,
 } from './leader.ts';
 import type { Message, SnapshotHeader } from './message.ts';
-import type { RaftInitialState, RaftOptions } from './options.ts';
 import {
   beginRound,
   handleRoundReply,
@@ -71,13 +75,10 @@ import {
   takeTicketsLost,
   tickReadIndex,
 } from './read-index.ts';
-import type { ProposeResult, Ready } from './ready.ts';
-import { type BroadcastResult, broadcastAppend, emptyBroadcast, type FlushOptions, flushAll } from './replication.ts';
 import { beginInstall, discardState, finishInstall, peerHasState } from './snapshot.ts';
-import { recordClientActivity } from './spares.ts';
 import { getStatus, type RaftStatus } from './status.ts';
 import { beginTransfer } from './transfer.ts';
-import type { Role } from './types.ts';
+import type { ProposeResult, RaftInitialState, RaftOptions, Ready, Role } from './types.ts';
 import { validateMessage } from './validate.ts';
 
 export type { RaftInitialState, RaftOptions };
@@ -183,8 +184,9 @@ export class Raft {
   /** Records that a client of `member` waits for the last proposed entry, so that its commit is announced without delay. */
   markCommitAwaited(member: MemberId): void {
     const progress = this.#core.leadership?.followers.get(member);
-    if (progress !== undefined) progress.awaitedIndex = this.#core.log.lastIndex;
-    recordClientActivity(this.#core, member);
+    if (progress === undefined) return;
+    progress.awaitedIndex = this.#core.log.lastIndex;
+    progress.activeClientTicks = this.#core.electionTicks;
   }
 
   /**

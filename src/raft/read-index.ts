@@ -13,11 +13,9 @@
  */
 import { assert } from '../base/assert.ts';
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import type { Core } from './core.ts';
+import type { Core, ReadTickets, RoundInFlight } from './core.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
-import { recordClientActivity, recordRoundQuorum } from './spares.ts';
-import type { ReadTickets, RoundInFlight } from './state.ts';
 
 /** Issues a ticket for a round that begins after this call; undefined without a known leader. */
 export function requestReadIndex(core: Core): number | undefined {
@@ -74,16 +72,6 @@ export function receiveAck(core: Core, from: MemberId, round: number): void {
   maybeCompleteRound(core, current);
 }
 
-/** Rechecks the round after a configuration change, because its acknowledgements may now form a quorum. */
-export function recheckRound(core: Core): void {
-  if (core.leadership?.round !== undefined) maybeCompleteRound(core, core.leadership.round);
-}
-
-/** Retries the round in flight under a new number. Called once per heartbeat interval. */
-export function renumberRound(core: Core): void {
-  if (core.leadership?.round !== undefined) core.leadership.newestRound++;
-}
-
 /** Repeats a follower's request under a new context after two heartbeat intervals without a response. */
 export function tickReadIndex(core: Core): void {
   const { tickets } = core;
@@ -97,8 +85,8 @@ export function tickReadIndex(core: Core): void {
  */
 export function handleRoundRequest(core: Core, { from, boot, context }: RoundRequest): void {
   const { leadership, id, term, commit } = core;
-  recordClientActivity(core, from);
   const progress = leadership?.followers.get(from);
+  if (progress !== undefined) progress.activeClientTicks = core.electionTicks;
   const isConfirmed = hasQuorum(core.configuration, (voter) => voter === id || voter === from);
   if (progress !== undefined && isConfirmed && core.ownTermCommitted) {
     progress.awaitedIndex = Math.max(progress.awaitedIndex, commit);
@@ -124,12 +112,12 @@ function sendRoundRequest(core: Core): void {
 }
 
 /** Confirms all requests of the round if a quorum, including this member, has acknowledged it. */
-function maybeCompleteRound(core: Core, round: RoundInFlight): void {
+export function maybeCompleteRound(core: Core, round: RoundInFlight): void {
   const { leadership, tickets, id, term } = core;
   assert(leadership?.round === round, 'R12: a round of another term');
   if (!hasQuorum(core.configuration, (voter) => voter === id || round.acks.has(voter))) return;
   leadership.round = undefined;
-  recordRoundQuorum(leadership, round.acks);
+  for (const [member, progress] of leadership.followers) progress.missedRoundQuorum = !round.acks.has(member);
   if (round.upTo > 0) {
     tickets.confirmed = { upTo: round.upTo, index: round.index };
     tickets.inFlight = 0;

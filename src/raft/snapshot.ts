@@ -6,7 +6,7 @@
 import { assert } from '../base/assert.ts';
 import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
-import { acceptAppend } from './follower.ts';
+import { acceptAppend, hasOtherLeader } from './follower.ts';
 import type { SnapshotHeader } from './message.ts';
 import { pickTransferee } from './transfer.ts';
 import { validateSnapshotHeader } from './validate.ts';
@@ -19,11 +19,9 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
     return undefined;
   }
   if (core.writeOutstanding || header.term < core.term) return undefined;
-  if (header.term === core.term) {
-    if (core.role === 'leader' || (core.leader !== NO_MEMBER && core.leader !== header.from)) {
-      core.dropInvalid('a snapshot of a second leader in one term');
-      return undefined;
-    }
+  if (header.term === core.term && hasOtherLeader(core, header.from)) {
+    core.dropInvalid('a snapshot of a second leader in one term');
+    return undefined;
   }
   core.becomeFollower(header.term, header.from);
   const { log, commit } = core;
@@ -37,7 +35,7 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
     core.dropInvalid('a snapshot that contradicts a committed entry');
     return undefined;
   }
-  const entries = matchesLog ? log.slice(index + 1, log.lastIndex, Number.POSITIVE_INFINITY) : [];
+  const entries = matchesLog ? log.slice(index + 1) : [];
   return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
 }
 
@@ -66,11 +64,7 @@ export function finishInstall(core: Core): void {
   const { header } = core.finishInstall();
   const { index, term, configuration } = header.meta;
   core.log.restore({ index, term });
-  core.configurations.restore(
-    configuration,
-    index,
-    core.log.slice(index + 1, core.log.lastIndex, Number.POSITIVE_INFINITY),
-  );
+  core.configurations.restore(configuration, index, core.log.slice(index + 1));
   core.commitTo(index);
   core.applying = index;
   core.needsSnapshot = false;

@@ -41,6 +41,7 @@ export interface RaftStatus {
   readonly commit: Index;
   /** The last index given to the node to apply. */
   readonly applying: Index;
+  /** The last compacted entry. */
   readonly base: LogBase;
   readonly lastIndex: Index;
   readonly lastTerm: Term;
@@ -53,8 +54,6 @@ export interface RaftStatus {
   /** Whether this member is the leader and may propose another configuration (R15). */
   readonly canChangeConfiguration: boolean;
   readonly writeOutstanding: boolean;
-  /** Ticks since the outstanding write began. */
-  readonly writeTicks: number;
   readonly needsSnapshot: boolean;
   readonly installing: boolean;
   readonly leadTransferee: MemberId;
@@ -103,7 +102,6 @@ export function getStatus(core: Core): RaftStatus {
     membership: core.configurations.latestMembership,
     canChangeConfiguration: canChangeConfiguration(core),
     writeOutstanding: core.writeOutstanding,
-    writeTicks: core.writeTicks,
     needsSnapshot: core.needsSnapshot,
     installing: core.installing !== undefined,
     leadTransferee: leadership?.leadTransferee ?? NO_MEMBER,

@@ -4,10 +4,9 @@
  * too. Invariants (docs/internals/invariants.md): R14 (no commands during leadership transfer).
  */
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import type { Core } from './core.ts';
+import type { Core, Leadership } from './core.ts';
 import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
-import type { Leadership } from './state.ts';
 
 /**
  * Starts a transfer to `target`, or to the best follower for `NO_MEMBER`. Returns false if this member is not the leader or the target

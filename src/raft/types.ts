@@ -1,13 +1,71 @@
-/** Types shared by Raft and its callers. */
-import type { Index, Term } from '../storage/format/entry.ts';
+/** The inputs and outputs of `Raft` (`raft.ts`): its settings, the state recovered from disk, and the `Ready` that it returns. */
+import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';
+import type { Message, SnapshotHeader } from './message.ts';
 
-/** The last entry that a snapshot includes, and the configuration at that entry. */
-export interface SnapshotMeta {
-  readonly index: Index;
-  readonly term: Term;
-  readonly configuration: Configuration;
-}
+export type SnapshotMeta = SnapshotHeader['meta'];
 
 /** A member's role in its term (Raft thesis §3.4, §9.6). */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
+
+export interface RaftOptions {
+  readonly id: MemberId;
+  /** The boot number, which increases at every start of this member. */
+  readonly boot: number;
+  /** Shortest election timeout, in ticks; the longest is just under twice that. etcd's default is 10. */
+  readonly electionTicks: number;
+  /** Ticks between heartbeats. */
+  readonly heartbeatTicks: number;
+  /** Entry payload bytes in one append; the default is in `base/limits.ts`. */
+  readonly appendBytesMax?: number | undefined;
+  /** The only source of randomness: seeded numbers in [0, 1), different in every boot. */
+  random(): number;
+}
+
+export interface RaftInitialState {
+  readonly hardState: HardState;
+  /** The last compacted entry. */
+  readonly base: LogBase;
+  /** The configuration at `base`, or a later one from the backend. The log's configuration entries apply on top of it. */
+  readonly configuration: Configuration;
+  readonly entries: readonly Entry[];
+  /** The backend's applied index. Invariant: applied >= base.index, unless `needsSnapshot`. */
+  readonly applied: Index;
+  /**
+   * Set if the backend is lost and the log does not begin at 1. The member neither campaigns nor applies entries until it installs a
+   * snapshot.
+   */
+  readonly needsSnapshot: boolean;
+}
+
+/** The result of `propose`. An accepted entry is committed only when its term and index appear in `Ready.committed`. */
+export type ProposeResult =
+  | { readonly type: 'accepted'; readonly term: Term; readonly index: Index }
+  | { readonly type: 'notLeader'; readonly leader: MemberId }
+  /** Too many bytes are uncommitted, a transfer or configuration change is in progress, or the disk is stuck. Retry later. */
+  | { readonly type: 'busy' };
+
+/**
+ * Confirms every ticket (a number returned by `Raft.readIndex` in `raft.ts`) up to and including `upTo`: a quorum was in the leader's term
+ * after each was issued.
+ */
+export interface ReadState {
+  readonly upTo: number;
+  /** The read index, which is the commit index when the confirmation began. A read waits until it is applied locally. */
+  readonly index: Index;
+}
+
+/** Pending work. All parts can be processed concurrently, because it contains only messages whose state is already durable. */
+export interface Ready {
+  /** Messages to send now, in this order. */
+  readonly messages: readonly Message[];
+  /** The records to write and sync before calling `persisted`. At most one write is outstanding. */
+  readonly write: WriteGroup | undefined;
+  /** Newly committed entries, in log order, each returned once. */
+  readonly committed: readonly Entry[];
+  readonly readState: ReadState | undefined;
+  /** Set after a change of term or leader. Earlier tickets that this `Ready` does not confirm must be requested again. */
+  readonly roundsLost: boolean;
+  /** The members to send a snapshot to. Call `reportSnapshot` once for each, whether sending succeeds or fails. */
+  readonly snapshotsWanted: readonly MemberId[];
+}

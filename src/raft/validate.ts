@@ -6,7 +6,7 @@
 import { peerReassembledBytesMax } from '../base/limits.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import { decodeMembership, isValidConfiguration } from '../storage/format/membership.ts';
-import type { Append, AppendReply, Message, SnapshotHeader } from './message.ts';
+import type { Append, AppendReply, Envelope, Message, SnapshotHeader } from './message.ts';
 
 /** Upper limit for terms, indexes, rounds and contexts: far below the point where adding one loses precision. */
 const numberMax = 2 ** 52;
@@ -53,10 +53,7 @@ export function validateSnapshotHeader(header: SnapshotHeader, self: MemberId): 
 }
 
 /** Accepts senders outside our configuration, because they may belong to a newer one. The handshake rejects other clusters. */
-function validateEnvelope(
-  { from, to, term }: { readonly from: MemberId; readonly to: MemberId; readonly term: number },
-  self: MemberId,
-): string | undefined {
+function validateEnvelope({ from, to, term }: Envelope, self: MemberId): string | undefined {
   if (to !== self) return 'addressed to another member';
   if (from === self || from === NO_MEMBER) return 'an invalid sender';
   return isValidUint(term) && term >= 1 ? undefined : 'an invalid term';

@@ -8,7 +8,7 @@
  */
 import { commitNoticeMsMax } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
-import type { Ready } from '../../raft/ready.ts';
+import type { Ready } from '../../raft/types.ts';
 import type { Ports } from '../ports.ts';
 
 /** The interval between sends to spare followers. After an idle period, `spareBurstMax` extra sends are allowed (docs/decisions/0039). */

@@ -14,6 +14,7 @@ import {
   memberTextBytesMax,
   memberUrlsMax,
 } from '../../storage/format/membership.ts';
+import { sortById } from './changer.ts';
 
 /** Ids and first entry of a new cluster; each member derives the same from the same flags. */
 export interface InitialMembership {
@@ -25,7 +26,7 @@ export interface InitialMembership {
 
 /** A member's id: a hash of the cluster's token, its name and its sorted peer URLs. Never `NO_MEMBER`. */
 export function computeMemberId(token: string, name: string, peerUrls: readonly string[]): MemberId {
-  return hash64(['member', token, name, ...[...peerUrls].sort()]);
+  return hash64(['member', token, name, ...peerUrls.toSorted()]);
 }
 
 /** Returns an error message for the operator, or undefined if the initial member list is valid. */
@@ -59,7 +60,7 @@ export function validateInitialMembers(members: readonly MemberDescriptor[]): st
 export function initialMembership(token: string, members: readonly MemberDescriptor[]): InitialMembership {
   const error = validateInitialMembers(members);
   assert(error === undefined, `R10: ${error}`);
-  const sorted = members.map((member) => ({ ...member, peerUrls: [...member.peerUrls].sort() })).sort(byId);
+  const sorted = sortById(members.map((member) => ({ ...member, peerUrls: member.peerUrls.toSorted() })));
   const membership = { configuration: { voters: sorted.map(({ id }) => id), learners: [] }, members: sorted };
   const lines = sorted.flatMap(({ id, name, peerUrls }) => [id.toString(16), name, `${peerUrls.length}`, ...peerUrls]);
   return { clusterId: hash64(['cluster', token, ...lines]), membership, payload: encodeMembership(membership) };
@@ -91,10 +92,6 @@ export function initialLog(payload: Uint8Array): WriteGroup {
 
 /** The initial log of a member that joins an existing cluster. */
 export const emptyLog: WriteGroup = { hardState: { term: 0, vote: NO_MEMBER, commit: 0 }, entries: [] };
-
-function byId(a: MemberDescriptor, b: MemberDescriptor): number {
-  return a.id < b.id ? -1 : a.id > b.id ? 1 : 0;
-}
 
 /** FNV-1a over length-prefixed texts, mixed so that every input bit reaches every bit of the hash; never 0. */
 function hash64(texts: readonly string[]): bigint {

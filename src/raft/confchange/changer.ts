@@ -3,7 +3,7 @@
  * as a learner, so a mistyped URL or a machine that never starts cannot cost the quorum. The checks are etcd's, in a fixed order.
  * Invariants (docs/internals/invariants.md): R15 (one voter change at a time).
  */
-import { assert } from '../../base/assert.ts';
+import { assert, unreachable } from '../../base/assert.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import type { ChangeRejection, MemberChange } from '../../storage/format/member-change.ts';
 import {
@@ -36,54 +36,39 @@ export function applyConfChange(
 ): Membership | ChangeRejection {
   const rejection = validateChange(membership, change, context);
   if (rejection !== undefined) return rejection;
-  const { configuration, members } = membership;
   const { action, member: id } = change;
-  const autoPromote = membership.change?.autoPromote ?? [];
-  const without = (ids: readonly MemberId[]): readonly MemberId[] => ids.filter((each) => each !== id);
+  const peerUrls = change.peerUrls.toSorted();
+  const adding = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
+  const without = (ids: readonly MemberId[]): MemberId[] => ids.filter((each) => each !== id);
+  let { members } = membership;
+  let { voters, learners } = membership.configuration;
+  let autoPromote = membership.change?.autoPromote ?? [];
   const others = members.filter((member) => member.id !== id);
-  const next = (
-    parts: { readonly [part in 'voters' | 'learners' | 'autoPromote']?: readonly MemberId[] },
-    list = members,
-  ) =>
-    ({
-      configuration: {
-        voters: parts.voters ?? configuration.voters,
-        learners: parts.learners ?? configuration.learners,
-      },
-      members: list,
-      change: { number: membershipVersion(membership) + 1, autoPromote: parts.autoPromote ?? autoPromote, origin },
-    }) satisfies Membership;
   switch (action) {
     case 'add':
-    case 'addLearner': {
-      const learners = sortAscending([...configuration.learners, id]);
-      const list = sortById([...members, { id, name: '', peerUrls: sortAscending(change.peerUrls) }]);
-      return next(
-        { learners, autoPromote: action === 'add' ? sortAscending([...autoPromote, id]) : autoPromote },
-        list,
-      );
-    }
-    case 'remove':
-      return next(
-        {
-          voters: without(configuration.voters),
-          learners: without(configuration.learners),
-          autoPromote: without(autoPromote),
-        },
-        others,
-      );
+    case 'addLearner':
+      members = sortById([...members, { id, name: '', peerUrls }]);
+      learners = adding(learners);
+      if (action === 'add') autoPromote = adding(autoPromote);
+      break;
     case 'update': {
       const member = members.find((each) => each.id === id);
       assert(member !== undefined, 'R15: an update of an unknown member');
-      return next({}, sortById([...others, { ...member, peerUrls: sortAscending(change.peerUrls) }]));
+      members = sortById([...others, { ...member, peerUrls }]);
+      break;
     }
+    case 'remove':
     case 'promote':
-      return next({
-        voters: sortAscending([...configuration.voters, id]),
-        learners: without(configuration.learners),
-        autoPromote: without(autoPromote),
-      });
+      if (action === 'remove') members = others;
+      voters = action === 'remove' ? without(voters) : adding(voters);
+      learners = without(learners);
+      autoPromote = without(autoPromote);
+      break;
+    default:
+      unreachable(action);
   }
+  const number = membershipVersion(membership) + 1;
+  return { configuration: { voters, learners }, members, change: { number, autoPromote, origin } };
 }
 
 /** Returns the promotion of the first learner that was added as a voter and is ready to become one. */
@@ -156,10 +141,6 @@ function isPeerUrl(url: string): boolean {
   return /^unix:\/\/\S+$/.test(url) || (/^https?:\/\/[^\s/?#@]+:\d{1,5}$/.test(url) && URL.canParse(url));
 }
 
-function sortAscending<T extends MemberId | string>(values: readonly T[]): readonly T[] {
-  return [...values].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0));
-}
-
-function sortById(members: readonly MemberDescriptor[]): readonly MemberDescriptor[] {
-  return [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
+export function sortById(members: readonly MemberDescriptor[]): readonly MemberDescriptor[] {
+  return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }

@@ -23,24 +23,22 @@ export class Configurations {
     this.append(entries);
   }
 
+  get #last(): IndexedConfiguration {
+    return this.#history.at(-1) as IndexedConfiguration;
+  }
+
   get latest(): Configuration {
-    return (this.#history.at(-1) as IndexedConfiguration).configuration;
+    return this.#last.configuration;
   }
 
   /** The membership of `latest`, or undefined if its entry has been applied and compacted. */
   get latestMembership(): Membership | undefined {
-    return (this.#history.at(-1) as IndexedConfiguration).membership;
+    return this.#last.membership;
   }
 
   /** Index of the entry that holds `latest`, or the base if the log no longer has it. */
   get latestIndex(): Index {
-    return (this.#history.at(-1) as IndexedConfiguration).from;
-  }
-
-  /** The configuration in force at `index`, which is at or above the base. */
-  at(index: Index): Configuration {
-    return (this.#history.findLast(({ from }) => from <= index) ?? (this.#history[0] as IndexedConfiguration))
-      .configuration;
+    return this.#last.from;
   }
 
   /** Records the configurations among newly appended entries. Payloads from peers have already been validated. */
@@ -55,8 +53,7 @@ export class Configurations {
 
   /** Discards the configurations at `index` and above. */
   truncateFrom(index: Index): void {
-    while (this.#history.length > 1 && (this.#history.at(-1) as IndexedConfiguration).from >= index)
-      this.#history.pop();
+    while (this.#history.length > 1 && this.#last.from >= index) this.#history.pop();
   }
 
   /** Discards the configurations that were superseded at or before `index`. */

@@ -12,7 +12,6 @@ const change = (index: number, count: number): Entry => ({
 test('R10: the latest appended configuration is active until its entry is truncated', () => {
   const configurations = new Configurations(voters(3), 0, [change(1, 3), entry(2, 1), change(3, 5)]);
   expect(configurations.latest).toEqual(voters(5));
-  expect(configurations.at(2)).toEqual(voters(3));
   configurations.truncateFrom(3);
   expect(configurations.latest).toEqual(voters(3));
   configurations.append([change(3, 4), change(4, 5)]);

@@ -3,8 +3,7 @@
  * backend.
  */
 
-import type { RaftInitialState } from '../../../src/raft/options.ts';
-import type { SnapshotMeta } from '../../../src/raft/types.ts';
+import type { RaftInitialState, SnapshotMeta } from '../../../src/raft/types.ts';
 import type { Entry, HardState, Index, LogBase, Term, WriteGroup } from '../../../src/storage/format/entry.ts';
 import type { Configuration, Membership } from '../../../src/storage/format/membership.ts';
 

@@ -4,9 +4,8 @@
 
 import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
 import type { Message } from '../../../src/raft/message.ts';
-import type { RaftInitialState } from '../../../src/raft/options.ts';
 import { Raft } from '../../../src/raft/raft.ts';
-import type { ReadState, Ready } from '../../../src/raft/ready.ts';
+import type { RaftInitialState, ReadState, Ready } from '../../../src/raft/types.ts';
 import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
 import type { Configuration } from '../../../src/storage/format/membership.ts';
 
