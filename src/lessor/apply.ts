@@ -79,13 +79,8 @@ export function applyRevoke(
 ): DoneResult | Rejection | Steps<DoneResult> {
   const slot = lessor.slotOf(id);
   if (slot === NO_SLOT) return rejectWith('leaseNotFound');
-  if (lessor.keyCountAt(slot) > kv.changesPerStep) return applyRevokeInSteps(lessor, kv, slot, observer);
+  if (lessor.keyCountAt(slot) > kv.changesPerStep) return revokeLeaseInSteps(lessor, kv, slot, 'revoked', observer);
   revokeLease(lessor, kv, slot, 'revoked', observer);
-  return { type: 'done', touched: 1 };
-}
-
-function* applyRevokeInSteps(lessor: Lessor, kv: KvStore, slot: number, observer: Observer): Steps<DoneResult> {
-  yield* revokeLeaseInSteps(lessor, kv, slot, 'revoked', observer);
   return { type: 'done', touched: 1 };
 }
 
@@ -145,7 +140,7 @@ function* revokeLeaseInSteps(
   slot: number,
   cause: RevokeCause,
   observer: Observer,
-): Steps<void> {
+): Steps<DoneResult> {
   const revision = kv.revisions.current + 1;
   const keyCount = lessor.keyCountAt(slot);
   const pauses = new PauseCounter(kv.changesPerStep);
@@ -155,9 +150,10 @@ function* revokeLeaseInSteps(
     if (pauses.due()) yield true;
   }
   finishRevoke(lessor, kv, slot, { cause, keyCount, revision }, observer);
+  return { type: 'done', touched: 1 };
 }
 
-/** Removes a lease whose keys have been deleted, and closes the revision. */
+/** Removes a lease whose keys have been deleted, and commits the revision of those deletes. */
 function finishRevoke(lessor: Lessor, kv: KvStore, slot: number, revocation: Revocation, observer: Observer): void {
   observer?.onRevoked(slot, revocation);
   const revision = revocation.revision === 0 ? kv.revisions.current : revocation.revision;

@@ -69,7 +69,8 @@ export class Lessor {
   /** Key-bound leases that have lost their last key since `takeEmptied`. */
   readonly #emptied: LeaseId[] = [];
   readonly #pages = new LeasePages();
-  readonly #sum = new RecordSum();
+  /** The running checksum of all live leases. It is part of the state digest, which members compare to detect corruption. */
+  readonly sum = new RecordSum();
   /** A buffer for encoding one lease for the checksum. */
   readonly #scratch = Buffer.alloc(LEASE_BYTES);
 
@@ -164,9 +165,9 @@ export class Lessor {
     this.#lastStamp += 1;
     this.changeCount++;
     const slot = this.#ids.add(id);
-    this.#pages.beforeGrant(slot);
+    this.#pages.beforeChange(slot, 1);
     this.#fill(slot, this.#lastStamp, grantedMs, 0);
-    this.#addToSum(slot);
+    this.#addToChecksum(slot);
     return slot;
   }
 
@@ -174,8 +175,8 @@ export class Lessor {
   revoke(slot: number): void {
     assert(this.isLive(slot), 'L2: only a live lease can be revoked');
     assert(this.keyCountAt(slot) === 0, 'L5: a revoked lease still has keys');
-    this.#pages.beforeRevoke(slot);
-    this.#subtractFromSum(slot);
+    this.#pages.beforeChange(slot, -1);
+    this.#subtractFromChecksum(slot);
     this.changeCount++;
     this.#stamps.set(slot, 0);
     if (this.remainingMsAt(slot) !== 0) this.#remainingMs.set(slot, 0);
@@ -232,11 +233,6 @@ export class Lessor {
     return this.count * leaseQuotaBytes;
   }
 
-  /** The running checksum of all live leases. It is part of the state digest, which members compare to detect corruption. */
-  get sum(): RecordSum {
-    return this.#sum;
-  }
-
   get pendingBackendBytes(): number {
     return this.#pages.pendingBytes;
   }
@@ -266,7 +262,7 @@ export class Lessor {
   finishRestore(lastStamp: number, sum: RecordSum): boolean {
     if (lastStamp < this.#lastStamp) return false;
     this.#lastStamp = lastStamp;
-    this.#sum.addSum(sum);
+    this.sum.addSum(sum);
     return true;
   }
 
@@ -291,22 +287,22 @@ export class Lessor {
     if (remainingMs !== 0) this.#remainingMs.set(slot, remainingMs);
   }
 
-  #addToSum(slot: number): void {
+  #addToChecksum(slot: number): void {
     this.#write(slot, this.#scratch, 0);
-    this.#sum.add(this.#scratch, 0, LEASE_BYTES);
+    this.sum.add(this.#scratch, 0, LEASE_BYTES);
   }
 
-  #subtractFromSum(slot: number): void {
+  #subtractFromChecksum(slot: number): void {
     this.#write(slot, this.#scratch, 0);
-    this.#sum.subtract(this.#scratch, 0, LEASE_BYTES);
+    this.sum.subtract(this.#scratch, 0, LEASE_BYTES);
   }
 
   #update(slot: number, stamp: number, remainingMs: number): void {
-    this.#pages.beforeUpdate(slot);
-    this.#subtractFromSum(slot);
+    this.#pages.beforeChange(slot, 0);
+    this.#subtractFromChecksum(slot);
     this.#stamps.set(slot, stamp);
     this.#remainingMs.set(slot, remainingMs);
-    this.#addToSum(slot);
+    this.#addToChecksum(slot);
   }
 
   #write(slot: number, bytes: Buffer, offset: number): void {

@@ -44,16 +44,18 @@ export class LeasePages {
     return this.#pendingBytes;
   }
 
-  beforeGrant(slot: number): void {
-    this.#markDirty(slot, 1);
-  }
-
-  beforeRevoke(slot: number): void {
-    this.#markDirty(slot, -1);
-  }
-
-  beforeUpdate(slot: number): void {
-    this.#markDirty(slot, 0);
+  /** Call before a lease is granted, updated or revoked. `added` is the change in the number of leases. */
+  beforeChange(slot: number, added: -1 | 0 | 1): void {
+    const page = pageOf(slot);
+    for (const save of this.#savers) save(page);
+    this.#count(page, added);
+    if (this.#isDirty[page] === 1) {
+      this.#pendingBytes += added * LEASE_BYTES;
+      return;
+    }
+    this.#isDirty[page] = 1;
+    this.#dirty.push(page);
+    this.#pendingBytes += this.#pageBytes(page);
   }
 
   /** Counts a lease that was loaded from the backend. */
@@ -119,19 +121,6 @@ export class LeasePages {
     assert(end === start + this.#pageBytes(page), 'D3: a page holds as many leases as were counted');
     writeLeasePageHeader(bytes, start, page, slots);
     return end;
-  }
-
-  #markDirty(slot: number, added: -1 | 0 | 1): void {
-    const page = pageOf(slot);
-    for (const save of this.#savers) save(page);
-    this.#count(page, added);
-    if (this.#isDirty[page] === 1) {
-      this.#pendingBytes += added * LEASE_BYTES;
-      return;
-    }
-    this.#isDirty[page] = 1;
-    this.#dirty.push(page);
-    this.#pendingBytes += this.#pageBytes(page);
   }
 
   #count(page: number, added: number): void {

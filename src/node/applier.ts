@@ -18,8 +18,9 @@ export class Applier {
   #machine: StateMachine | undefined;
   #entries: readonly Entry[] = [];
   #next = 0;
+  /** The remaining work of the entry that is partly applied. */
   #steps: Steps<void> | undefined;
-  /** The entry that was applied in part at the last tick, and when that was. */
+  /** The value of `#steps` at the last tick, and the time of that tick. */
   #stepsAtTick: Steps<void> | undefined;
   #tickMs = 0;
 

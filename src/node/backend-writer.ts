@@ -201,13 +201,8 @@ export class BackendWriter {
     for (const [member, index] of this.#delivered) {
       const follower = followers.find((each) => each.member === member);
       const reachedIndex = Math.max(index, follower?.match ?? 0);
-      if (
-        follower === undefined ||
-        follower.silentTicks > silentTicksMax ||
-        reachedIndex >= tail ||
-        reachedIndex < lowestIndex
-      )
-        this.#delivered.delete(member);
+      const isAlive = follower !== undefined && follower.silentTicks <= silentTicksMax;
+      if (!isAlive || reachedIndex >= tail || reachedIndex < lowestIndex) this.#delivered.delete(member);
       else from = Math.min(from, reachedIndex);
     }
     return from;

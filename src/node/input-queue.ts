@@ -15,6 +15,7 @@ const operationWork = 6;
  * while.
  */
 const blockedWeight = 5;
+/** The size from which a write counts as large. */
 export const largeBytesMin = 16 * 1024;
 
 export class InputQueue {

@@ -50,7 +50,7 @@ export type Input =
       /** Set if sending failed because our backend failed verification. */
       readonly damaged?: boolean;
     }
-  /** A complete snapshot has been received, staged and verified. */
+  /** A complete snapshot has been received, verified and saved, but is not yet in use. */
   | {
       readonly type: 'snapshotStaged';
       readonly header: SnapshotHeader;

@@ -1,25 +1,9 @@
-/**
- * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
- * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
- * Invariants (docs/internals/invariants.md): R16 (new voters catch up first).
- */
-import type { StateMachine } from '../state/state-machine.ts';
 import type { MemberId } from '../storage/format/entry.ts';
 import type { Membership } from '../storage/format/membership.ts';
-import type { Input } from './input.ts';
-
-/** The part of `Node` that serves the member list. */
-interface MembershipSource {
-  readonly machine: StateMachine;
-  enqueue(input: Input): void;
-}
+import type { Node } from './node.ts';
 
 /** Calls `reply` with the payload of the latest applied member list, read linearizably; undefined if none completes in time. */
-export function readMembership(
-  node: MembershipSource,
-  timeoutMs: number,
-  reply: (members: Uint8Array | undefined) => void,
-): void {
+export function readMembership(node: Node, timeoutMs: number, reply: (members: Uint8Array | undefined) => void): void {
   node.enqueue({
     type: 'barrier',
     timeoutMs,

@@ -228,8 +228,7 @@ export class Node {
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
     this.#proposer.membershipChanges.turn(this.#machine);
-    // A snapshot can be installed only while no WAL write is in flight. Under steady load that is only now, before `takeReady` starts the
-    // next.
+    // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.
     this.#installer.proceed(this.#backendWriter.writing);
   }
 
@@ -466,8 +465,8 @@ export class Node {
 
   /** Switches to an installed snapshot (R11). The outcomes of skipped commands are unknown, and watchers continue from their revision. */
   #finishInstall(nowMs: number): void {
-    const { machine, index } = this.#installer.finishInstall();
-    this.#backendWriter.onSnapshotInstalled(index);
+    const machine = this.#installer.finishInstall();
+    this.#backendWriter.onSnapshotInstalled(machine.appliedIndex);
     this.#clients.proposals.onSnapshotInstalled();
     this.#replaceMachine(machine, nowMs);
     this.corruptionChecker.onSnapshotInstalled(machine);

@@ -1,15 +1,17 @@
 /**
  * A node's parameters: its identity, its timeouts, and the state found on disk.
  *
- * `node.ts` explains turns and steps.
+ * A turn is one iteration of the Raft loop. A large command is applied in bounded steps, a few in each turn.
  */
+
+import type { PrimaryOptions } from '../lessor/primary/primary.ts';
 import type { RaftInitialState } from '../raft/raft.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { Entry, MemberId } from '../storage/format/entry.ts';
 import type { MemoryCheckOptions } from './corruption/memory-check-scheduler.ts';
 
-export interface NodeOptions {
+export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observeMargin'> {
   readonly member: MemberId;
   /** The boot number, which increases at every start of this member. Together with `member`, it identifies the origin of commands. */
   readonly boot: number;
@@ -44,10 +46,6 @@ export interface NodeOptions {
   readonly coldSteps?: number;
   /** Receives every applied entry, after its effects and before its replies: for metrics and the simulator's checkers. */
   readonly observe?: (entry: Entry, commands: readonly AppliedCommand[]) => void;
-  /** Receives, on the primary, the time from each lease's deadline until its expiry was applied. */
-  readonly observeLag?: (lagMs: number) => void;
-  /** On the primary: receives a lease's remaining time and granted TTL at each renewal request. */
-  readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
 }
 
 /** `size` is the number of keys read or changed in one step. */

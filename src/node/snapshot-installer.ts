@@ -11,7 +11,6 @@ import { loadStateInSteps } from '../state/load/state-loader.ts';
 import type { BackendCorruption } from '../state/schema/verifier.ts';
 import { StateMachine } from '../state/state-machine.ts';
 import type { RecordStream } from '../storage/format/backend.ts';
-import type { Index } from '../storage/format/entry.ts';
 import type { Ports } from './ports.ts';
 
 /** The minimum work per turn, so that loading finishes even on a busy member. */
@@ -34,7 +33,7 @@ export class SnapshotInstaller {
   readonly #ports: Ports;
   readonly #seed: number;
   #loading: SnapshotLoad | undefined;
-  #staged: LoadedSnapshot | undefined;
+  #loaded: LoadedSnapshot | undefined;
   #installing: LoadedSnapshot | undefined;
 
   /** `seed` randomizes the hash tables of the loaded state machines. */
@@ -57,7 +56,7 @@ export class SnapshotInstaller {
   /** Starts loading a staged snapshot, one that has been received and saved but is not yet in use. */
   beginLoad(header: SnapshotHeader, records: RecordStream): void {
     assert(this.#installing === undefined, 'R11: a snapshot was staged during an installation');
-    this.#staged = undefined;
+    this.#loaded = undefined;
     this.#loading = { header, steps: loadStateInSteps(records, this.#seed), isWaiting: false };
   }
 
@@ -86,36 +85,31 @@ export class SnapshotInstaller {
   }
 
   #maybeBeginInstall(): void {
-    if (this.#staged === undefined || this.#raft.writeOutstanding) return;
-    const { header } = this.#staged;
+    if (this.#loaded === undefined || this.#raft.writeOutstanding) return;
+    const { header } = this.#loaded;
     const log = this.#raft.beginInstall(header);
     if (log === undefined) this.#ports.snapshots.discard();
     else {
-      this.#installing = this.#staged;
+      this.#installing = this.#loaded;
       this.#ports.snapshots.install(header, log);
     }
-    this.#staged = undefined;
+    this.#loaded = undefined;
   }
 
   /** Completes the installation once it is durable, and returns the new state. */
-  finishInstall(): { readonly machine: StateMachine; readonly index: Index } {
+  finishInstall(): StateMachine {
     const done = this.#installing;
     assert(done !== undefined, 'R11: no installation is in progress');
     this.#installing = undefined;
     this.#raft.finishInstall();
-    return { machine: done.machine, index: done.header.meta.index };
+    return done.machine;
   }
 
   /** Discards an invalid snapshot instead of asserting, because it came from a peer and through a disk. */
   #finishLoad(header: SnapshotHeader, machine: StateMachine | BackendCorruption): void {
     const { index, term } = header.meta;
-    if (machine instanceof StateMachine && machine.appliedIndex === index && machine.appliedTerm === term)
-      this.#staged = { header, machine };
-    else
-      this.#ports.snapshots.discard(
-        machine instanceof StateMachine
-          ? 'the index or term in its header does not match its contents'
-          : machine.message,
-      );
+    if (!(machine instanceof StateMachine)) this.#ports.snapshots.discard(machine.message);
+    else if (machine.appliedIndex === index && machine.appliedTerm === term) this.#loaded = { header, machine };
+    else this.#ports.snapshots.discard('the index or term in its header does not match its contents');
   }
 }

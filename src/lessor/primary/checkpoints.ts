@@ -37,6 +37,7 @@ export class CheckpointScheduler {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
   readonly #expiry: Expiry;
+  /** When each lease's next checkpoint is due. */
   readonly #wheel: TimingWheel;
   #isBehind = false;
   /** A token bucket: the number of leases that may be checkpointed now. */
@@ -66,7 +67,7 @@ export class CheckpointScheduler {
     this.#schedule(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));
   }
 
-  /** Postpones the checkpoint while a renewal is pending, because the renewal would have to clear it first. */
+  /** Postpones the checkpoint while a renewal is pending, because the renewal would need another log entry to remove it. */
   postpone(slot: number, receiptMs: number): void {
     if (this.#wheel.has(slot))
       this.#wheel.postpone(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));
@@ -105,8 +106,7 @@ export class CheckpointScheduler {
     this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
     this.#refill(nowMs, limits);
     const commands: Checkpoint[] = [];
-    // Batch checkpoints over a minimum interval. Otherwise every turn would propose a small entry with the few tokens refilled since the
-    // last.
+    // Without a minimum interval, every turn would propose a small entry with the few new tokens.
     if (nowMs - this.#decidedMs < checkpointEveryMs) return commands;
     let leases: Checkpoint['leases'][number][] = [];
     // Skipped leases use no tokens, so their number per turn is limited separately.

@@ -19,6 +19,7 @@ export class ClearBatcher {
   readonly #decisions: PendingDecisions;
   /** The slots that need a clear and are not yet part of a command. */
   readonly #requested = new Set<number>();
+  /** Commands returned by `decide` and not yet applied. */
   #inFlight = 0;
   /** Commands in the log that are not yet applied, oldest first; the first `#committed` are known to be committed. */
   readonly #proposed: { readonly command: Clear; readonly index: Index }[] = [];
@@ -31,7 +32,6 @@ export class ClearBatcher {
     this.#decisions = decisions;
   }
 
-  /** Commands returned by `decide` and not yet applied. */
   get commandsInFlight(): number {
     return this.#inFlight;
   }

@@ -14,7 +14,7 @@ import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
-/** A renewed lease keeps its old position in the wheel. If `nextDueMs` finds too many to scan, its result may be this late. */
+/** A renewal does not move its lease in the wheel, so `nextDueMs` must skip such leases. If there are too many, it may be this late. */
 const lateMsMax = 20;
 
 /** The deadlines of one term. */

@@ -54,9 +54,8 @@ export class RemainingTtls {
   /** Stores a chunk of TTLs from a leader whose log ends at `end`. */
   receiveTransfer(end: LogEnd, leases: Iterable<RemainingTtl>, nowMs: number): void {
     if (this.#transferEnd?.index !== end.index || this.#transferEnd.term !== end.term) {
+      this.discardTransfer();
       this.#transferEnd = end;
-      this.#transferStamps = new Float64Column();
-      this.#transferDeadlinesMs = new Float64Column();
     }
     for (const { slot, stamp, remainingMs } of leases) {
       this.#transferStamps.set(slot, stamp);
@@ -74,7 +73,6 @@ export class RemainingTtls {
     return this.#transferEnd !== undefined;
   }
 
-  /** Frees the transferred TTLs once all leases have a deadline. */
   discardTransfer(): void {
     this.#transferEnd = undefined;
     this.#transferStamps = new Float64Column();

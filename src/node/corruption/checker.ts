@@ -9,21 +9,13 @@ import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { Index, MemberId, Term } from '../../storage/format/entry.ts';
+import type { MemberId, Term } from '../../storage/format/entry.ts';
 import type { BackendWriter } from '../backend-writer.ts';
-import type { DigestMessage, DigestMismatch } from '../peer-message.ts';
+import type { DigestMessage, DigestMismatch, DigestRequest } from '../peer-message.ts';
 import type { Diagnostic, Ports } from '../ports.ts';
 import type { ClientRequests } from '../requests/client-requests.ts';
 import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
-
-/** A request for this member's digest right after it applies `index`. */
-interface PendingDigestRequest {
-  readonly index: Index;
-  /** The term of the requesting leader. */
-  readonly term: Term;
-  readonly from: MemberId;
-}
 
 /**
  * The error that clients get while service is suspended: `corrupt` if the state is wrong, `noLeader` if it was lost or freed for a
@@ -32,14 +24,15 @@ interface PendingDigestRequest {
 export type SuspendReason = 'corrupt' | 'noLeader';
 
 export class CorruptionChecker {
-  /** Called during the turn in which service is suspended. It may only set a flag. */
+  /** Called during the turn in which service is suspended. It must not call back into the node. */
   onSuspended: () => void = () => undefined;
   readonly #raft: Raft;
   readonly #ports: Pick<Ports, 'peers' | 'report'>;
   readonly #clients: ClientRequests;
   readonly #backendWriter: BackendWriter;
   readonly #comparison: DigestComparison;
-  #request: PendingDigestRequest | undefined;
+  /** The leader's request for this member's digest, until its index is applied. */
+  #request: Omit<DigestRequest, 'type' | 'to'> | undefined;
   #lastReport: (DigestReport & { readonly term: Term }) | undefined;
   /** Our own digest as leader, not yet compared. */
   #ownReport: DigestReport | undefined;
@@ -146,14 +139,8 @@ export class CorruptionChecker {
   #handleMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
     const report = this.#lastReport;
     if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
-    if (agreed)
-      this.#discardState({
-        type: 'localMismatch',
-        member: this.#raft.id,
-        index,
-        digest: report.digest,
-        majority: other,
-      });
+    const mismatch = { member: this.#raft.id, index, digest: report.digest, majority: other };
+    if (agreed) this.#discardState({ type: 'localMismatch', ...mismatch });
     else this.#memoryCheck.scheduleNow();
   }
 
@@ -226,6 +213,7 @@ export class CorruptionChecker {
     }
   }
 
+  /** Handles a comparison in which the digests differ and none has a majority. */
   #reportDispute(nowMs: number): void {
     const dispute = this.#comparison.takeDispute(nowMs);
     if (dispute === undefined) return;

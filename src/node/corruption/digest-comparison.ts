@@ -135,12 +135,12 @@ export class DigestComparison {
   /**
    * Whether snapshots may be sent without risking that a corrupt state spreads to a majority. They may if a majority has our digest, or if
    * none has contradicted it and we have led for `unverifiedSnapshotDelayMs`. That timeout is needed because a majority may never report:
-   * release 0.1 sends no digests, and neither does a member that waits for a snapshot. During a dispute they may only if ours is the last
-   * state left.
+   * release 0.1 sends no digests, and neither does a member that waits for a snapshot. During a dispute they may only if no competing
+   * state is left.
    */
   maySendSnapshot(nowMs: number): boolean {
     const termState = this.#termState;
-    if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasOnlyState(termState)))
+    if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasNoCompetingState(termState)))
       return false;
     return termState.ownStatus === 'agreed' || nowMs - termState.sinceMs >= unverifiedSnapshotDelayMs;
   }
@@ -156,8 +156,8 @@ export class DigestComparison {
     }
   }
 
-  /** Whether ours is the last state: all dissenters have discarded theirs, and the others agree, await a snapshot or are down. */
-  #hasOnlyState({ dissenters }: TermState): boolean {
+  /** Whether all dissenters have discarded theirs, and the others agree, await a snapshot or are down. */
+  #hasNoCompetingState({ dissenters }: TermState): boolean {
     const digests = this.#round?.digests;
     const own = digests?.get(this.#raft.id);
     if (own === undefined) return false;

@@ -1,6 +1,6 @@
 /**
  * Schedules the verification of the in-memory state against its running checksums (`MemoryCheck`). It runs in small steps, periodically and
- * whenever members' digests differ.
+ * whenever members report different checksums.
  */
 import { memoryCheckEveryMs, memoryCheckVersionsMax } from '../../base/limits.ts';
 import type { MemoryCheck } from '../../state/mvcc/memory-check.ts';
@@ -8,7 +8,7 @@ import type { StateMachine } from '../../state/state-machine.ts';
 
 export interface MemoryCheckOptions {
   readonly intervalMs: number;
-  /** The number of small key versions checked in one step. */
+  /** The number of key versions checked in one step. A large one counts as several. */
   readonly versionsMax: number;
 }
 

@@ -14,7 +14,7 @@ export class DiskLatency {
   /** The durations of the last writes, as a ring. */
   readonly #recentMs = new Float64Array(recentWrites);
   #writes = 0;
-  /** The longest write that finished since the last sample. */
+  /** The longest write that finished since the last call of `sample`. */
   #longestMs = 0;
 
   /** Does nothing while a write is unfinished. */
@@ -35,7 +35,7 @@ export class DiskLatency {
     return nowMs - (this.#startedMs ?? nowMs);
   }
 
-  /** Whether nothing was written since the previous sample. */
+  /** Whether nothing was written since the last call of `sample`. */
   get isIdle(): boolean {
     return this.#startedMs === undefined && this.#longestMs === 0;
   }

@@ -2,9 +2,9 @@
  * Detects partial failures, which Raft alone tolerates without serving every client: one-way links, slow links, and slow or hung disks. All
  * members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (docs/decisions/0049).
  *
- * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off sends its
- * clients elsewhere. A slow leader gives up leadership. Followers replace a leader that does not respond to them. Safety depends on none of
- * them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off fails
+ * requests, so that its clients try another. A slow leader gives up leadership. Followers replace a leader that does not respond to them.
+ * Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
@@ -41,6 +41,7 @@ const backendWriteMsMax = 60_000;
 type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 
 export class Health {
+  /** The latency of WAL writes, and of backend writes. */
   readonly disk = new DiskLatency();
   readonly backend = new DiskLatency();
   readonly slowLeader: SlowLeaderDetector;

@@ -12,11 +12,12 @@ import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
 /** Without a new leader after this many calls of `check`, a follower accepts the old one again, before its clients' requests fail. */
 const ignoreIntervals = 3;
+/** The further calls of `check` before it tries again. */
 const retryIntervals = reportsPerTimeout;
 
 export class LeaderMonitor {
   readonly #raft: Raft;
-  /** The last attempt to replace a leader. */
+  /** The last attempt to replace a leader. `intervals` counts the calls of `check` since. */
   #attempt = { leader: NO_MEMBER, term: 0, intervals: 0 };
 
   constructor(raft: Raft) {

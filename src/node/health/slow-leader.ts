@@ -29,6 +29,7 @@ export class SlowLeaderDetector {
   readonly #ports: Pick<Ports, 'report'>;
   readonly #timeoutMs: number;
   readonly #slowness: SlownessDetector;
+  /** The remaining calls of `check` for which the higher threshold applies. */
   #cooldown = 0;
   /** How often this member began to give up leadership because it was slow. */
   transfers = 0;

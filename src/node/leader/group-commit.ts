@@ -17,8 +17,9 @@ const probeInterval = 32;
 export class GroupCommit {
   readonly #ports: Pick<Ports, 'wakeIn'>;
   #respondedAtMs = Number.NEGATIVE_INFINITY;
+  /** The number of commands to wait for. */
   #expected = 0;
-  /** Share of recent waits that succeeded. */
+  /** Share of recent waits in which the expected commands arrived. */
   #successRate = 1;
   #responseBatches = 0;
   #isEnabled = true;
