@@ -60,6 +60,7 @@ import { removeTree, type StepHook } from './fs/durable.ts';
 import { type DiskSpace, measureSpace } from './fs/space.ts';
 import { scrubBackend } from './scrub/backend.ts';
 import { ScrubReader } from './scrub/reader.ts';
+import { SerialQueue } from './serial-queue.ts';
 import { checkReadable, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
 import { SnapshotStage, type StagedBackend } from './snapshot/stage.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
@@ -123,8 +124,7 @@ export class MemberStorage {
   #removals: Promise<unknown> = Promise.resolve();
   #isClosing = false;
   #hasSpareSpace = true;
-  /** Serializes writes of MEMBERS. Never rejects. */
-  #membersWrites: Promise<void> = Promise.resolve();
+  readonly #membersWrites = new SerialQueue();
 
   constructor(options: MemberStorageOptions, current: Generation) {
     this.#options = options;
@@ -254,21 +254,16 @@ export class MemberStorage {
   #refreshMembers(membership: Membership): Promise<void> {
     const { paths, notice } = this.#options;
     if (membershipVersion(membership) >= membershipVersion(this.#membership)) this.#membership = membership;
-    this.#membersWrites = this.#membersWrites.then(async () => {
+    return this.#membersWrites.run(async () => {
       const warning = await refreshMembers(memberPaths(paths.member).members, membership, this.#ownership.assertOwned);
       if (warning !== undefined) notice(warning);
     });
-    return this.#membersWrites;
   }
 
   /** Replaces a damaged MEMBERS file. */
   rewriteMembers(): Promise<void> {
     const { members } = memberPaths(this.#options.paths.member);
-    const written = this.#membersWrites.then(() =>
-      writeMembers(members, this.#membership, this.#ownership.assertOwned),
-    );
-    this.#membersWrites = written.catch(() => undefined);
-    return written;
+    return this.#membersWrites.run(() => writeMembers(members, this.#membership, this.#ownership.assertOwned));
   }
 
   /** Replaces a damaged IDENTITY file, unless an install is doing so. */
@@ -464,7 +459,7 @@ export class MemberStorage {
     this.#isClosing = true;
     await this.#lastInstall;
     await this.#removals;
-    await this.#membersWrites;
+    await this.#membersWrites.settled();
     await this.#identityWrites.catch(() => undefined);
     await this.#ownership.settled();
     await this.stage.discard();

@@ -3,7 +3,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Prng } from '../../../src/base/prng.ts';
-import { isNotFoundError } from '../../../src/storage/fs/durable.ts';
+import { isNotFoundError } from '../../../src/storage/fs/errors.ts';
 import { ProcessCluster } from '../../launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../launcher/member-process.ts';
 import { createEtcd3Client, withRetries } from '../workload.ts';

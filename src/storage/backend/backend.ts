@@ -13,6 +13,7 @@ import { unpackRecords } from '../../state/schema/version-pack.ts';
 import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../format/backend.ts';
 import type { WriteCallback } from '../format/wal.ts';
 import type { ReadFile } from '../fs/durable.ts';
+import { SerialQueue } from '../serial-queue.ts';
 import { type BackendSnapshot, LevelStore } from './leveldb/store.ts';
 import { withVersions } from './version-files/read.ts';
 import { RetiredFiles } from './version-files/retired.ts';
@@ -30,8 +31,8 @@ export class DiskBackend implements Backend {
   readonly #retired: RetiredFiles;
   /** Opened on the first change. */
   #files: VersionFiles | undefined;
-  /** Serializes writes and merges. Never rejects. */
-  #queue: Promise<unknown> = Promise.resolve();
+  /** Serializes writes and merges. */
+  readonly #queue = new SerialQueue();
   #failure: Error | undefined;
   #isWriting = false;
   #isMergeQueued = false;
@@ -72,9 +73,7 @@ export class DiskBackend implements Backend {
 
   /** Runs `work` while no write or merge is in progress. */
   betweenWrites<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(work);
-    this.#queue = result.catch(() => undefined);
-    return result;
+    return this.#queue.run(work);
   }
 
   write(batch: BackendBatch, done: WriteCallback): void {
@@ -135,7 +134,7 @@ export class DiskBackend implements Backend {
   /** Waits for pending changes, then closes the backend and releases LevelDB's lock. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#queue;
+    await this.#queue.settled();
     await this.#files?.endFile();
     await this.#retired.close();
     await this.level.close();

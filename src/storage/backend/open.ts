@@ -12,6 +12,7 @@ import { DataDirError } from '../datadir/error.ts';
 import type { BackendRecord } from '../format/backend.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';
 import { makeDirectory, pathExists } from '../fs/durable.ts';
+import { hasErrorCode } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
 import { DiskBackend } from './backend.ts';
 import { classifyBackendError } from './errors.ts';
@@ -69,7 +70,7 @@ export async function readBackend(
     const reason = (await findOwnerMismatch(directory, identity)) ?? (await checkTables(directory, threads));
     return reason === undefined ? await openBackend(directory, checkMemory, threads) : lost(reason);
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'EIO') return lost(error.message, true);
+    if (hasErrorCode(error, 'EIO')) return lost(error.message, true);
     throw error;
   } finally {
     await threads.close();

@@ -11,6 +11,7 @@
 import type { MemberId } from '../format/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
+import { SerialQueue } from '../serial-queue.ts';
 import {
   formatChecksummed,
   formatId,
@@ -39,8 +40,7 @@ export class KnownBoots {
   /** The number of boots recorded in memory, and how many of them are in the file. */
   #recorded = 0;
   #written = 0;
-  /** Serializes writes. */
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
   guard: Guard | undefined;
   /** Called when the file's contents are uncertain and the process must exit. By default it throws an uncaught error. */
   onFatalError: (error: Error) => void = (error) => {
@@ -91,18 +91,12 @@ export class KnownBoots {
       this.#recorded++;
     }
     const upTo = this.#recorded;
-    const written = this.#writing.then(() => (this.#written < upTo ? this.#write() : undefined));
-    this.#writing = written.catch(() => undefined);
-    return written;
+    return this.#writes.run(async () => (this.#written < upTo ? this.#write() : undefined));
   }
 
   /** Replaces a damaged file. A failure leaves it no worse, and so does not end the process. */
   rewrite(): Promise<void> {
-    const written = this.#writing.then(() =>
-      replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard }),
-    );
-    this.#writing = written.catch(() => undefined);
-    return written;
+    return this.#writes.run(() => replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard }));
   }
 
   async #write(): Promise<void> {

@@ -9,7 +9,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { isNotFoundError } from '../fs/durable.ts';
+import { isNotFoundError } from '../fs/errors.ts';
 import { DataDirError } from './error.ts';
 import { type Identity, parseIdentity } from './identity.ts';
 

@@ -8,6 +8,7 @@ import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../format/entry.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
+import { SerialQueue } from '../serial-queue.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseId, type TextLine } from './checksummed-text.ts';
 import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
 
@@ -21,8 +22,7 @@ export class PeerSecretsFile {
   readonly #path: string;
   #known: SecretsByMember;
   readonly #isNew: boolean;
-  /** Serializes writes. */
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   private constructor(path: string, known: SecretsByMember, isNew: boolean) {
     this.#path = path;
@@ -58,19 +58,15 @@ export class PeerSecretsFile {
    * overlap.
    */
   learn(secrets: SecretsByMember): Promise<void> {
-    const learned = this.#writing.then(async () => {
+    return this.#writes.run(async () => {
       const fresh = [...secrets].filter(([member]) => !this.#known.has(member));
       if (fresh.length > 0) await this.#write(new Map([...this.#known, ...fresh]));
     });
-    this.#writing = learned.catch(() => undefined);
-    return learned;
   }
 
   /** Replaces a damaged file. */
   rewrite(): Promise<void> {
-    const written = this.#writing.then(() => this.#write(this.#known));
-    this.#writing = written.catch(() => undefined);
-    return written;
+    return this.#writes.run(() => this.#write(this.#known));
   }
 
   async #write(known: SecretsByMember): Promise<void> {

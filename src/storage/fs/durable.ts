@@ -5,6 +5,7 @@
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { removePath, syncDirectory } from '../../platform/files.ts';
+import { isNotFoundError } from './errors.ts';
 
 /** Called with a step's name just before the step. Tests throw here to simulate a crash. */
 export type StepHook = (step: string) => void;
@@ -26,7 +27,7 @@ export async function makeDirectory(directory: string): Promise<void> {
   const missing = [path];
   for (; ancestor !== dirname(ancestor) && !(await pathExists(ancestor)); ancestor = dirname(ancestor))
     missing.push(ancestor);
-  for (const level of missing.reverse()) await makeLevel(level);
+  for (const level of missing.reverse()) await mkdirIfMissing(level);
   // Syncs up to the nearest existing parent, and at least one level, as an earlier process may have died before this sync.
   for (let parent = dirname(path); parent.length >= ancestor.length; parent = dirname(parent)) {
     await syncDirectory(parent);
@@ -34,11 +35,12 @@ export async function makeDirectory(directory: string): Promise<void> {
   }
 }
 
-async function makeLevel(path: string): Promise<void> {
+async function mkdirIfMissing(path: string): Promise<void> {
   try {
     await mkdir(path, { mode: 0o700 });
   } catch (error) {
-    if (!(await isDirectory(path))) throw error;
+    const existing = await stat(path).catch(() => undefined);
+    if (existing?.isDirectory() !== true) throw error;
   }
 }
 
@@ -49,33 +51,14 @@ export async function removeTree(path: string): Promise<void> {
 }
 
 /** The bytes of a file, or undefined if it is missing. Other errors are thrown unchanged. */
-export async function readIfExists(path: string, read: ReadFile = readFile): Promise<Buffer | undefined> {
-  try {
-    return await read(path);
-  } catch (error) {
-    if (isNotFoundError(error)) return undefined;
-    throw error;
-  }
+export function readIfExists(path: string, read: ReadFile = readFile): Promise<Buffer | undefined> {
+  return read(path).catch(ignoreNotFound);
 }
 
 export async function pathExists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if (isNotFoundError(error)) return false;
-    throw error;
-  }
+  return (await stat(path).catch(ignoreNotFound)) !== undefined;
 }
 
-async function isDirectory(path: string): Promise<boolean> {
-  try {
-    return (await stat(path)).isDirectory();
-  } catch {
-    return false;
-  }
-}
-
-export function isNotFoundError(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ENOENT';
+function ignoreNotFound(error: unknown): undefined {
+  if (!isNotFoundError(error)) throw error;
 }

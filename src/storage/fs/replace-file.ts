@@ -11,7 +11,8 @@ import { randomBytes } from 'node:crypto';
 import { open, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removePath, renamePath, syncDirectory } from '../../platform/files.ts';
-import { type Guard, isNotFoundError, noHook, type StepHook } from './durable.ts';
+import { type Guard, noHook, type StepHook } from './durable.ts';
+import { isNotFoundError } from './errors.ts';
 
 export interface ReplaceOptions {
   readonly guard?: Guard | undefined;
@@ -19,7 +20,8 @@ export interface ReplaceOptions {
 }
 
 /**
- * A process that has lost the directory may remove the owner's temporary file. Only a writer with a guard can tell whether it may retry.
+ * A process that has lost the directory may remove the owner's temporary file, so that the owner's rename fails. A writer retries only if
+ * it has a guard, which confirms that it is the owner.
  */
 const attemptsMax = 3;
 

@@ -8,9 +8,9 @@ import { findOwnerMismatch } from '../backend/owner-file.ts';
 import { recordsByteLength } from '../format/contiguous-record.ts';
 import { RecordPack } from '../format/record-pack.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';
+import { describeReadError } from '../fs/errors.ts';
 import { BackendEmptyError, BackendUnreadableError, openSnapshot, reportIfDamage } from '../snapshot/source.ts';
 import { findMetadataDamage } from './level-metadata.ts';
-import { describeReadError } from './read-error.ts';
 import type { ScrubReader } from './reader.ts';
 
 /** Damage to LevelDB's metadata is rechecked after these delays, because a background compaction can cause a false positive. */

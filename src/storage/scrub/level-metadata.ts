@@ -3,8 +3,8 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readLogRecords } from '../backend/leveldb/log-records.ts';
 import { parseManifest } from '../backend/leveldb/manifest.ts';
+import { describeReadError } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
-import { describeReadError } from './read-error.ts';
 import { ScrubReader } from './reader.ts';
 
 /** What the open database expects on disk. Checksums cannot reveal a file that was truncated between two records. */

@@ -1,6 +1,7 @@
 /** Reads files for verification: at a limited rate, and from the device instead of the page cache where the platform allows it. */
 import { open } from 'node:fs/promises';
 import { directReadFlag } from '../../platform/files.ts';
+import { hasErrorCode } from '../fs/errors.ts';
 
 /** A multiple of every sector size, as direct reads require. */
 const chunkBytes = 256 * 1024;
@@ -21,7 +22,7 @@ export class ScrubReader {
     try {
       return await this.#read(path, bytesMax);
     } catch (error) {
-      if (this.#flag === 0 || (error as NodeJS.ErrnoException).code !== 'EINVAL') throw error;
+      if (this.#flag === 0 || !hasErrorCode(error, 'EINVAL')) throw error;
       // This file system has no direct I/O.
       this.#flag = 0;
       return this.#read(path, bytesMax);

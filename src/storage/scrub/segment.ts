@@ -2,8 +2,8 @@
 import { stat } from 'node:fs/promises';
 import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
 import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
+import { describeReadError } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
-import { describeReadError } from './read-error.ts';
 import type { ScrubReader } from './reader.ts';
 
 export interface ExpectedSegment {

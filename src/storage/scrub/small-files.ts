@@ -3,7 +3,7 @@
  * atomically, so they can be read at any time.
  */
 import { parseChecksummed } from '../datadir/checksummed-text.ts';
-import { describeReadError } from './read-error.ts';
+import { describeReadError } from '../fs/errors.ts';
 import { ScrubReader } from './reader.ts';
 
 export interface SmallFile {

@@ -25,6 +25,7 @@ import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
 import { countRecords, recordsByteLength } from '../format/contiguous-record.ts';
 import { decodeMembership, type Membership } from '../format/membership.ts';
 import { type Guard, makeDirectory, removeTree, type StepHook } from '../fs/durable.ts';
+import { SerialQueue } from '../serial-queue.ts';
 import { decodeSnapshotMeta } from './meta.ts';
 
 export interface NextGeneration {
@@ -79,7 +80,7 @@ export class SnapshotStage {
   /** An install has taken the staged backend and is not finished: its directory must not be touched. */
   #isInstalling = false;
   #isReserved = false;
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   /** Callers of `settled`. */
   #waiters: (() => void)[] = [];
 
@@ -92,7 +93,7 @@ export class SnapshotStage {
 
   /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
   begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#queue.run(async () => {
       if (this.#staged !== undefined || this.#isInstalling) {
         throw new SnapshotRejectedError('another snapshot waits to be installed');
       }
@@ -123,7 +124,7 @@ export class SnapshotStage {
 
   /** Adds the next records. Resolves when more can be accepted: one batch is collected while the previous one is written. */
   chunk(items: readonly RecordOrPack[]): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#queue.run(async () => {
       const incoming = this.#incoming;
       if (incoming === undefined) throw new SnapshotRejectedError('no snapshot is being received');
       const first = incoming.recordCount > 0 ? undefined : unpackRecords(items)[0];
@@ -146,7 +147,7 @@ export class SnapshotStage {
    * matches its header.
    */
   end(): Promise<StagedSnapshot> {
-    return this.#enqueue(async () => {
+    return this.#queue.run(async () => {
       const incoming = this.#incoming;
       if (incoming === undefined) throw new SnapshotRejectedError('no snapshot is being received');
       return this.#dropOnError(async () => {
@@ -164,12 +165,12 @@ export class SnapshotStage {
 
   /** Ends an interrupted stream and removes its data. A staged snapshot stays. */
   abort(): Promise<void> {
-    return this.#enqueue(() => this.#dropIncoming());
+    return this.#queue.run(() => this.#dropIncoming());
   }
 
   /** Removes a staged snapshot that the node did not want or that did not load, and one that is arriving. */
   discard(): Promise<void> {
-    return this.#enqueue(async () => {
+    return this.#queue.run(async () => {
       await this.#dropIncoming();
       const staged = this.#staged;
       this.#staged = undefined;
@@ -180,7 +181,7 @@ export class SnapshotStage {
 
   /** Rejects streams until the returned function is called, so that a repair can use the directory. Returns undefined if it is in use. */
   reserve(): Promise<(() => void) | undefined> {
-    return this.#enqueue(async () => {
+    return this.#queue.run(async () => {
       if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;
       this.#isReserved = true;
       return () => {
@@ -265,12 +266,6 @@ export class SnapshotStage {
       await this.#dropIncoming();
       throw error;
     }
-  }
-
-  #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#queue.then(work);
-    this.#queue = result.catch(() => undefined);
-    return result;
   }
 }
 

@@ -10,7 +10,7 @@ import { type Table, tablesInUse } from '../backend/leveldb/manifest.ts';
 import { checkTableInSteps, hasTableMagic } from '../backend/leveldb/table-check.ts';
 import { isSyscallError } from '../datadir/error.ts';
 import type { ReadFile } from '../fs/durable.ts';
-import { describeReadError } from '../scrub/read-error.ts';
+import { describeReadError } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
 
 /** How long a successful check is cached. Snapshots for an unreachable member are retried often. */

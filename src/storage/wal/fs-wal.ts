@@ -19,12 +19,13 @@ import type { LoadedLog, Wal, WriteCallback } from '../format/wal.ts';
 import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
 import { freshTail, WalTail } from '../format/wal-tail.ts';
 import { isOutOfDescriptors } from '../fs/descriptors.ts';
+import { isNoSpace } from '../fs/errors.ts';
 import type { ScrubReader } from '../scrub/reader.ts';
 import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
 import { makeLogDirectory } from './directory.ts';
 import { openSegments } from './open.ts';
 import type { WalOwner, WalProvider } from './provider.ts';
-import { isNoSpace, realWalSyscalls, SegmentFiles, type WalSyscalls } from './segment-files.ts';
+import { realWalSyscalls, SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;

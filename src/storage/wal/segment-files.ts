@@ -16,6 +16,7 @@ import {
 } from '../../platform/files.ts';
 import type { RepairStep } from '../format/wal-repair.ts';
 import { parseSegmentName, segmentName, type WalStep } from '../format/wal-segment.ts';
+import { isNoSpace } from '../fs/errors.ts';
 
 /** Completes a call; `error` is undefined or null on success. */
 type SyscallCallback = (error?: Error | null) => void;
@@ -50,10 +51,6 @@ export const realWalSyscalls: WalSyscalls = {
 const TEMPORARY_SUFFIX = '.new';
 
 const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
-
-export function isNoSpace(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
-}
 
 export class SegmentFiles {
   readonly directory: string;
@@ -104,10 +101,10 @@ export class SegmentFiles {
     const fd = await promisify(this.#calls.open)(tempPath, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);
     try {
       const written = Buffer.concat([step.header, firstWrite]);
-      await this.#writeSynced(fd, written, 0);
+      await this.#writeSyncedAsync(fd, written, 0);
       const zeros = Buffer.alloc(walFillBytes);
       for (let offset = written.length; offset < step.sizeBytes; offset += zeros.length) {
-        await this.#writeSynced(fd, zeros.subarray(0, step.sizeBytes - offset), offset);
+        await this.#writeSyncedAsync(fd, zeros.subarray(0, step.sizeBytes - offset), offset);
       }
       await promisify(this.#calls.fsync)(fd);
       await this.guard();
@@ -140,7 +137,7 @@ export class SegmentFiles {
     if (step.type === 'remove') return this.remove(step.segment);
     const fd = step.type === 'create' ? await this.create(step) : await this.open(step.segment);
     try {
-      if (step.type === 'write') await this.#writeSynced(fd, step.bytes, step.offset);
+      if (step.type === 'write') await this.#writeSyncedAsync(fd, step.bytes, step.offset);
     } finally {
       await this.close(fd);
     }
@@ -173,7 +170,7 @@ export class SegmentFiles {
   writeSynced(fd: number, bytes: Buffer, position: number, done: SyscallCallback): void {
     const writeFrom = (offset: number): void => {
       this.#calls.write(fd, bytes, offset, bytes.length - offset, position + offset, (error, written) => {
-        if (error !== null && error !== undefined) done(error);
+        if (error) done(error);
         else if (written <= 0) done(new Error('the write made no progress'));
         else if (offset + written < bytes.length) writeFrom(offset + written);
         else if (needsSyncAfterWrite) this.#calls.fsync(fd, done);
@@ -192,9 +189,7 @@ export class SegmentFiles {
     return retryWhileInUse(() => promisify(this.#calls.unlink)(path));
   }
 
-  #writeSynced(fd: number, bytes: Buffer, position: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.writeSynced(fd, bytes, position, (error) => (error ? reject(error) : resolve()));
-    });
+  #writeSyncedAsync(fd: number, bytes: Buffer, position: number): Promise<void> {
+    return promisify(this.writeSynced).call(this, fd, bytes, position);
   }
 }

@@ -8,6 +8,7 @@ import { BufferView } from '../../../base/binary/buffer-view.ts';
 import { LastKey } from '../../../base/binary/key-order.ts';
 import { asBuffer, compareBytes, emptyBytes } from '../../../base/bytes.ts';
 import type { ContiguousRecord } from '../../format/contiguous-record.ts';
+import { isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
 import { TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
@@ -44,11 +45,7 @@ export async function mergeTables(range: TableRange, visit: RecordVisitor): Prom
 
 /** Whether the error only means that the files differ from their listing, so that the caller should read through LevelDB instead. */
 export function shouldFallBackToLevel(error: unknown): boolean {
-  return (
-    error instanceof MalformedTableError ||
-    error instanceof VersionFileError ||
-    (error as NodeJS.ErrnoException).code === 'ENOENT'
-  );
+  return error instanceof MalformedTableError || error instanceof VersionFileError || isNotFoundError(error);
 }
 
 /**

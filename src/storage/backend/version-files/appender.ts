@@ -7,6 +7,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { durableWriteFlag, needsSyncAfterWrite } from '../../../platform/files.ts';
+import { hasErrorCode } from '../../fs/errors.ts';
 import type { LevelStore } from '../leveldb/store.ts';
 import { fileName, type VersionFile } from './catalog.ts';
 import type { RunWriter } from './runs.ts';
@@ -62,7 +63,7 @@ export class Appender {
         this.file.number = number;
         return handle;
       } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+        if (!hasErrorCode(error, 'EEXIST')) throw error;
       }
     }
   }

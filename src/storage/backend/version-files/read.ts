@@ -14,8 +14,8 @@ import { readUint64, readWord } from '../../../state/schema/fields.ts';
 import type { BackendRecord, RecordOrPack } from '../../format/backend.ts';
 import type { RecordPack } from '../../format/record-pack.ts';
 import type { ReadFile } from '../../fs/durable.ts';
+import { describeReadError, isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
-import { describeReadError } from '../../scrub/read-error.ts';
 import { runInSlices, TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
 import { type CatalogEntry, CatalogReader, fileName, isCatalogRecord, POSITION_BYTES } from './catalog.ts';
@@ -104,11 +104,9 @@ async function openVersions({ file, swept }: CatalogEntry, contents: Promise<Buf
 }
 
 /** Converts a read error to a `VersionFileError`, or rethrows it if it does not indicate damage. */
-function asDamage(name: string, error: unknown): unknown {
-  const { code, message } = error as NodeJS.ErrnoException;
-  if (error instanceof ShortFileError) return new VersionFileError(`${name}: ${message}`);
-  if (code === 'ENOENT') return new VersionFileError(`${name}: it is missing`);
-  return new VersionFileError(`${name}: ${describeReadError(error)}`);
+function asDamage(name: string, error: unknown): VersionFileError {
+  if (error instanceof ShortFileError) return new VersionFileError(`${name}: ${error.message}`);
+  return new VersionFileError(`${name}: ${isNotFoundError(error) ? 'it is missing' : describeReadError(error)}`);
 }
 
 async function decodePositions(lists: CatalogEntry['swept']): Promise<Positions> {

@@ -1,12 +1,13 @@
 /**
- * Deletes version files that the catalog in LevelDB no longer lists, once their readers have finished. The first write after a restart
- * deletes any leftovers.
+ * Deletes retired files of key versions, which the catalog (`catalog.ts`) no longer lists, once their readers have finished. The first
+ * backend write after a restart deletes any leftovers.
  */
 import { unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { SerialQueue } from '../../serial-queue.ts';
 import { fileName } from './catalog.ts';
 
-/** A reader's claim on the files up to a number. */
+/** Represents a reader that may use the files whose numbers are at most `upTo`. */
 export interface Hold {
   readonly upTo: number;
 }
@@ -16,8 +17,7 @@ export class RetiredFiles {
   readonly #guard: () => Promise<void>;
   readonly #holds = new Set<Hold>();
   #waiting: { readonly number: number; readonly holds: readonly Hold[] }[] = [];
-  /** Never rejects. */
-  #removals: Promise<void> = Promise.resolve();
+  readonly #removals = new SerialQueue();
 
   /** `guard` rejects if another process has taken over the directory. */
   constructor(directory: string, guard: () => Promise<void>) {
@@ -48,20 +48,20 @@ export class RetiredFiles {
   }
 
   /** Resolves when all retired files without readers have been deleted. */
-  settled(): Promise<void> {
-    return this.#removals;
+  settled(): Promise<unknown> {
+    return this.#removals.settled();
   }
 
   /** Schedules no more deletions, because another backend may soon use the directory. */
-  close(): Promise<void> {
+  close(): Promise<unknown> {
     this.#waiting = [];
-    return this.#removals;
+    return this.#removals.settled();
   }
 
   #removeUnused(): void {
     for (const file of this.#waiting.splice(0)) {
       if (file.holds.some((hold) => this.#holds.has(hold) && file.number <= hold.upTo)) this.#waiting.push(file);
-      else this.#removals = this.#removals.then(() => this.#unlink(file.number)).catch(() => undefined);
+      else void this.#removals.run(() => this.#unlink(file.number));
     }
   }
 

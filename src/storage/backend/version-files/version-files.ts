@@ -16,9 +16,9 @@ import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../state/schema/version
 import type { BackendOp, BackendOps, BackendRecord } from '../../format/backend.ts';
 import { RecordPack } from '../../format/record-pack.ts';
 import { isOutOfDescriptors, withDescriptorRetry } from '../../fs/descriptors.ts';
+import { isNoSpace } from '../../fs/errors.ts';
 import { measureSpace } from '../../fs/space.ts';
 import { TimeSlice } from '../../time-slice.ts';
-import { isNoSpace } from '../../wal/segment-files.ts';
 import { VersionFileError } from '../errors.ts';
 import type { LevelStore } from '../leveldb/store.ts';
 import { Appender } from './appender.ts';
