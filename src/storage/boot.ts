@@ -2,7 +2,7 @@
  * Opens a member's locked data directory: reads the identity, the backend and the WAL, and then increments the boot counter. A lost backend
  * is rebuilt from the WAL if that begins at index 1, and otherwise from a peer. A damaged WAL or identity, or data from a newer release,
  * fails the start with an error that names the file. A failure before step 5 leaves the directory unchanged.
- * Invariants (docs/internals/invariants.md): S2, S3, S6, S7, R13, R11.
+ * Invariants (docs/internals/invariants.md): S2, S3, S6, S7, R13, R11, D5.
  *
  * A boot is one start of the member, and a generation is the directory that holds a WAL and its backend. See `datadir/identity.ts`.
  */
@@ -10,11 +10,12 @@
 import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
+import { peekMeta } from './backend/leveldb/peek-meta.ts';
 import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
 import { type MemoryCheck, readBackend } from './backend/open.ts';
+import { checkOwnerFormat } from './backend/owner-file.ts';
 import { BackendQuarantine } from './backend/quarantine.ts';
 import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './datadir/error.ts';
-import { checkFormats } from './datadir/format-check.ts';
 import { formatIdentity, type Identity, nextBoot, readIdentity, writeIdentity } from './datadir/identity.ts';
 import { inspectDataDir } from './datadir/inspect.ts';
 import { KnownBoots } from './datadir/known-boots.ts';
@@ -22,7 +23,13 @@ import { lastRanHere, recordKernelBoot } from './datadir/lock-holder.ts';
 import { removeOtherGenerations } from './datadir/member.ts';
 import { refreshMembers } from './datadir/members-file.ts';
 import { Ownership } from './datadir/ownership.ts';
-import { type DataPaths, generationPaths, type MemberPaths, memberPaths } from './datadir/paths.ts';
+import {
+  type DataPaths,
+  type GenerationPaths,
+  generationPaths,
+  type MemberPaths,
+  memberPaths,
+} from './datadir/paths.ts';
 import { PeerSecretsFile } from './datadir/peer-secrets.ts';
 import type { Entry, HardState, LogBase } from './format/entry.ts';
 import { decodeMembership, type Membership, membershipVersion } from './format/membership.ts';
@@ -31,9 +38,9 @@ import { replaceFile } from './fs/replace-file.ts';
 import { DiskRepair } from './repair.ts';
 import type { SmallFile } from './scrub/small-files.ts';
 import { MemberStorage } from './storage.ts';
-import { fsWalProvider } from './wal/fs-wal.ts';
+import { FsWal, type WalProvider } from './wal/fs-wal.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
-import type { WalProvider } from './wal/provider.ts';
+import { checkWalFormat } from './wal/open.ts';
 
 export interface BootOptions {
   /** The membership from the flags. Used only if the backend, the WAL and MEMBERS have none. */
@@ -92,9 +99,7 @@ export async function bootMember(paths: DataPaths, options: BootOptions): Promis
 type OpenResources = { close(): Promise<void> }[];
 
 async function openMember(paths: DataPaths, options: BootOptions, opened: OpenResources): Promise<BootResult> {
-  const notice = options.notice ?? (() => undefined);
-  const walProvider = options.walProvider ?? fsWalProvider();
-  const hook = options.hook ?? noHook;
+  const { notice = () => undefined, walProvider = FsWal, hook = noHook } = options;
   const files = memberPaths(paths.member);
 
   // 1. Check the identity and the file formats. Nothing changes before step 5, so a failure has nothing to undo.
@@ -115,10 +120,11 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (found.type === 'good') opened.push(found.backend);
 
   // 3. Open the WAL, which must reach at least that far.
-  const lastIndexMin = found.type === 'good' ? found.machine.appliedIndex : 0;
-  let log = await walProvider.open(generation.log, previous, lastIndexMin);
+  const lastAtLeast = found.type === 'good' ? found.machine.appliedIndex : 0;
+  let log = await walProvider.open(generation.log, { identity: previous, lastAtLeast });
   opened.push({ close: () => log.wal.close() });
-  for (const message of log.notices) notice(message);
+  if (log.droppedTornGroup)
+    notice(`${generation.log}: the last write was torn and is dropped; nothing in it was acknowledged`);
   const { base, entries } = log.loaded;
 
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
@@ -157,7 +163,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();
-    log = await walProvider.open(generation.log, previous, lastIndexMin, true);
+    log = await walProvider.open(generation.log, { identity: previous, lastAtLeast, shouldFence: true });
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
   await recordKernelBoot(paths);
@@ -202,6 +208,18 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     repair,
     foundDamage,
   };
+}
+
+/**
+ * Throws if the WAL or the backend is in an unknown format. This must precede opening them, which writes to both: another release can read
+ * such data, so not a byte of it may change (D5, S7). Ignores damage.
+ */
+async function checkFormats({ backend, log }: GenerationPaths): Promise<void> {
+  await checkOwnerFormat(backend);
+  // Opening the backend reports a missing directory or a failing disk.
+  const meta = await peekMeta(backend).catch(() => undefined);
+  if (meta?.type === 'unknown') throw new DataDirError('format', backend, meta.message);
+  await checkWalFormat(log);
 }
 
 async function listSmallFiles(

@@ -47,7 +47,7 @@ import { refreshMembers, writeMembers } from './datadir/members-file.ts';
 import type { Ownership } from './datadir/ownership.ts';
 import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
 import type { BackendBatch } from './format/backend.ts';
-import type { Entry, Index, WriteGroup } from './format/entry.ts';
+import type { Entry, Index, LogBase, WriteGroup } from './format/entry.ts';
 import {
   dataFormatOfEntries,
   dataFormatOfMembership,
@@ -63,13 +63,13 @@ import { ScrubReader } from './scrub/reader.ts';
 import { SerialQueue } from './serial-queue.ts';
 import { checkReadable, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
 import { SnapshotStage, type StagedBackend } from './snapshot/stage.ts';
+import type { FsWal, WalProvider } from './wal/fs-wal.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
-import type { ClosableWal, WalProvider } from './wal/provider.ts';
 import { WriteGate } from './write-gate.ts';
 
 /** The open WAL and backend of one generation. */
 interface Generation {
-  readonly wal: ClosableWal;
+  readonly wal: FsWal;
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
   backendFormat: number;
@@ -322,14 +322,12 @@ export class MemberStorage {
     );
     assert(log.hardState !== undefined, 'R11: the new log begins with the hard state');
     this.#isInstalling = true;
-    const { paths, walProvider, hook } = this.#options;
     const staged = this.stage.takeStaged(header);
     await this.#identityWrites.catch(() => undefined);
     // 1. Make the new generation durable, including its directory entries.
     const identity = this.#identityWith(staged, log.entries);
     const base = { index: header.meta.index, term: header.meta.term };
-    hook('make log');
-    const wal = await walProvider.create(generationPaths(paths.member, identity.generation).log, identity, base, log);
+    const wal = await this.#createNextWal(base, log);
     await this.#syncNextGeneration();
     // 2. Commit.
     await this.#writeIdentity(identity);
@@ -349,22 +347,14 @@ export class MemberStorage {
    * generation is still in use, and the caller discards the stage.
    */
   async replaceDamaged(header: SnapshotHeader, stage: SnapshotStage, check: () => void): Promise<void> {
-    const { paths, walProvider, hook } = this.#options;
     const old = this.#current;
     const { suffix } = old;
     const base = { index: header.meta.index, term: header.meta.term };
     assert(base.index === suffix.base, 'S10: the new log begins where the new backend ends');
-    const next = this.#nextIdentity();
-    await scrubBackend(stage.staged.backend, next, new ScrubReader(async () => check()));
+    await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => check()));
     await this.backendWrites.close();
-    hook('make log');
     suffix.beginCopy();
-    const wal = await walProvider.create(
-      generationPaths(paths.member, next.generation).log,
-      next,
-      base,
-      suffix.nextGroup(),
-    );
+    const wal = await this.#createNextWal(base, suffix.nextGroup());
     try {
       await this.#syncNextGeneration();
       await copyLog(suffix, wal);
@@ -424,6 +414,13 @@ export class MemberStorage {
       dataFormatOfEntries(entries),
     );
     return { ...this.#nextIdentity(), dataFormat };
+  }
+
+  #createNextWal(base: LogBase, initial: WriteGroup): Promise<FsWal> {
+    const { paths, walProvider, hook } = this.#options;
+    const identity = this.#nextIdentity();
+    hook('make log');
+    return walProvider.create(generationPaths(paths.member, identity.generation).log, { identity, base, initial });
   }
 
   async #syncNextGeneration(): Promise<void> {
@@ -519,7 +516,7 @@ export class MemberStorage {
 }
 
 /** Brings `wal` up to date with the entries and the hard state that `suffix` had when the last write began. */
-async function copyLog(suffix: LogSuffix, wal: ClosableWal): Promise<void> {
+async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
   for (let isCopied = false; !isCopied; ) {
     const group = suffix.nextGroup();
     isCopied = suffix.isCopied;

@@ -8,7 +8,7 @@ import { readMembers, writeMembers } from '../../src/storage/datadir/members-fil
 import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
 import type { Membership } from '../../src/storage/format/membership.ts';
 import { pathExists } from '../../src/storage/fs/durable.ts';
-import type { WalProvider } from '../../src/storage/wal/provider.ts';
+import type { WalProvider } from '../../src/storage/wal/fs-wal.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,

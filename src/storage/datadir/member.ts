@@ -14,8 +14,7 @@ import { createBackend } from '../backend/open.ts';
 import type { LogBase, WriteGroup } from '../format/entry.ts';
 import type { Membership } from '../format/membership.ts';
 import { type Guard, makeDirectory, noHook, pathExists, removeTree, type StepHook } from '../fs/durable.ts';
-import { fsWalProvider } from '../wal/fs-wal.ts';
-import type { WalProvider } from '../wal/provider.ts';
+import { FsWal, type WalProvider } from '../wal/fs-wal.ts';
 import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
 import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
 import { removedMarker } from './inspect.ts';
@@ -54,7 +53,7 @@ export async function memberExists(paths: DataPaths): Promise<boolean> {
  * no member or a complete one, and a missing IDENTITY always means damage.
  */
 export async function createMember(paths: DataPaths, options: CreateMemberOptions): Promise<void> {
-  const hook = options.hook ?? noHook;
+  const { initial, base = emptyBase, dataFormat = oldestDataFormat, walProvider = FsWal, hook = noHook } = options;
   if (await memberExists(paths)) {
     throw new DataDirError('foreign', paths.member, 'already holds a member; start it, or use another --data-dir');
   }
@@ -65,12 +64,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
     const generation = generationPaths(paths.memberNew, firstGeneration);
     await makeDirectory(generation.directory);
     hook('make log');
-    const wal = await (options.walProvider ?? fsWalProvider()).create(
-      generation.log,
-      owner,
-      options.base ?? emptyBase,
-      options.initial,
-    );
+    const wal = await walProvider.create(generation.log, { identity: owner, base, initial });
     await wal.close();
     hook('make backend');
     const backend = await createBackend(generation.backend, owner);
@@ -85,12 +79,7 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
     hook('make MEMBERS');
     await writeMembers(files.members, options.membership);
     hook('make IDENTITY');
-    await writeIdentity(files.identity, {
-      ...owner,
-      dataFormat: options.dataFormat ?? oldestDataFormat,
-      boot: 0,
-      bootToken: 0n,
-    });
+    await writeIdentity(files.identity, { ...owner, dataFormat, boot: 0, bootToken: 0n });
     hook('name the member');
     await renamePath(paths.memberNew, paths.member);
     hook('sync the name');

@@ -13,7 +13,7 @@ import type { WriteCallback } from './wal.ts';
 export type MemoryBackendCopy = ReadonlyMap<ByteString, Uint8Array>;
 
 interface PendingWrite {
-  readonly batch: BackendBatch;
+  readonly ops: BackendOps;
   readonly done: WriteCallback;
 }
 
@@ -27,11 +27,6 @@ export class MemoryBackend implements Backend {
     this.#records = new Map(copy);
   }
 
-  /** True while a write waits for `completeWrite`. */
-  get writing(): boolean {
-    return this.#pending !== undefined;
-  }
-
   get recordCount(): number {
     return this.#records.size;
   }
@@ -43,20 +38,20 @@ export class MemoryBackend implements Backend {
       key: new Uint8Array(key),
       value: value === undefined ? undefined : new Uint8Array(value),
     }));
-    this.#pending = { batch: { ops, appliedIndex: batch.appliedIndex }, done };
+    this.#pending = { ops, done };
   }
 
   /** Ends the current write: its records are on disk, or, after an earlier failure, it fails too. */
   completeWrite(): void {
     const pending = this.#takePending();
-    if (this.#failure === undefined) this.#apply(pending.batch.ops);
+    if (this.#failure === undefined) this.#apply(pending.ops);
     pending.done(this.#failure);
   }
 
   /** Fails the current write and all later ones (S4). `isPersisted` determines whether its records are on disk after a restart. */
   failWrite(error: Error, isPersisted: boolean): void {
     const pending = this.#takePending();
-    if (this.#failure === undefined && isPersisted) this.#apply(pending.batch.ops);
+    if (this.#failure === undefined && isPersisted) this.#apply(pending.ops);
     this.#failure ??= error;
     pending.done(this.#failure);
   }
@@ -65,23 +60,14 @@ export class MemoryBackend implements Backend {
   crash(prng: Prng): void {
     const pending = this.#pending;
     this.#pending = undefined;
-    if (pending !== undefined && this.#failure === undefined && prng.chance(0.5)) this.#apply(pending.batch.ops);
+    if (pending !== undefined && this.#failure === undefined && prng.chance(0.5)) this.#apply(pending.ops);
     this.#failure = undefined;
   }
 
   /** All records, in key order, as they are on disk now. */
   scan(): BackendRecord[] {
-    const keys = [...this.#records.keys()].sort(compareByteStrings);
-    return keys.map((key) => ({ key: toBytes(key), value: this.#valueAt(key) }));
-  }
-
-  /** A copy that later writes do not change, to read a snapshot from. */
-  snapshot(): MemoryBackend {
-    return new MemoryBackend(this.#records);
-  }
-
-  get(key: Uint8Array): Uint8Array | undefined {
-    return this.#records.get(byteString(key));
+    const sorted = [...this.#records].sort(([a], [b]) => compareByteStrings(a, b));
+    return sorted.map(([key, value]) => ({ key: toBytes(key), value }));
   }
 
   /** Copies the records on disk. Pass the copy to `restore` to simulate a stale directory. */
@@ -92,36 +78,6 @@ export class MemoryBackend implements Backend {
   /** Fault: the directory is replaced by a copy. */
   restore(copy: MemoryBackendCopy): void {
     this.#records = new Map(copy);
-  }
-
-  /** Fault: all records are lost. */
-  wipe(): void {
-    this.#records = new Map();
-  }
-
-  /** Fault: one record vanishes, as after a flipped bit in LevelDB's own log. Returns its key, or undefined if there was none. */
-  dropRecord(prng: Prng): Uint8Array | undefined {
-    const key = this.#pickKey(prng);
-    if (key === undefined) return undefined;
-    this.#records.delete(key);
-    return toBytes(key);
-  }
-
-  /** Fault: one bit of a stored record flips, in its key or its value. Returns the original key, or undefined if there was no record. */
-  flipBit(prng: Prng): Uint8Array | undefined {
-    const key = this.#pickKey(prng);
-    if (key === undefined) return undefined;
-    const keyBytes = toBytes(key);
-    const value = new Uint8Array(this.#valueAt(key));
-    const position = prng.below(keyBytes.length + value.length);
-    const mask = 1 << prng.below(8);
-    const inKey = position < keyBytes.length;
-    const target = inKey ? keyBytes : value;
-    const offset = inKey ? position : position - keyBytes.length;
-    target[offset] = (target[offset] ?? 0) ^ mask;
-    this.#records.delete(key);
-    this.#records.set(byteString(keyBytes), value);
-    return toBytes(key);
   }
 
   #takePending(): PendingWrite {
@@ -137,16 +93,5 @@ export class MemoryBackend implements Backend {
       if (op.value === undefined) this.#records.delete(key);
       else this.#records.set(key, op.value);
     }
-  }
-
-  #valueAt(key: ByteString): Uint8Array {
-    const value = this.#records.get(key);
-    assert(value !== undefined, 'backend: a key taken from the map is in the map');
-    return value;
-  }
-
-  #pickKey(prng: Prng): ByteString | undefined {
-    if (this.#records.size === 0) return undefined;
-    return prng.pick([...this.#records.keys()].sort(compareByteStrings));
   }
 }

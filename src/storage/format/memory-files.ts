@@ -68,10 +68,9 @@ export class MemoryFiles {
   crash(prng: Prng): void {
     for (const change of this.#unsyncedNames) if (prng.chance(0.5)) this.#apply(change);
     this.#unsyncedNames = [];
-    for (const name of [...this.#names.keys()].sort()) {
-      const file = this.#names.get(name);
-      for (const write of file?.unsynced ?? []) tear(file as MemoryFile, write, prng);
-      if (file !== undefined) file.unsynced = [];
+    for (const name of this.names()) {
+      const file = this.#names.get(name) as MemoryFile;
+      for (const write of file.unsynced.splice(0)) tear(file, write, prng);
     }
   }
 

@@ -17,7 +17,7 @@ import { segmentName, type WalDamage, type WalIdentity, type WalStep } from './w
 import { freshTail, WalTail } from './wal-tail.ts';
 
 /** Segments are small, because simulations open thousands of logs and should roll over often. */
-export const memorySegmentBytes = 64 * 1024;
+const memorySegmentBytes = 64 * 1024;
 
 export interface MemoryWalCreateOptions {
   readonly identity: WalIdentity;
@@ -33,7 +33,6 @@ export interface MemoryWalCreateOptions {
 export interface MemoryWalOpenOptions {
   readonly identity: WalIdentity;
   readonly lastAtLeast?: Index;
-  readonly baseAtMost?: Index;
   readonly segmentBytes?: number;
 }
 
@@ -75,10 +74,7 @@ export class MemoryWal implements Wal {
     assert(files.names().length === 0, 'a log is made in an empty directory');
     const { identity, base, initial, salt = 1n, segmentBytes = memorySegmentBytes } = options;
     const tail = new WalTail(freshTail(identity, salt, base, segmentBytes));
-    for (const step of tail.plan(initial)) {
-      startStep(files, step);
-      syncStep(files, step);
-    }
+    runSteps(files, tail.plan(initial));
     return new MemoryWal(files, tail, { identity, segmentBytes }, undefined);
   }
 
@@ -88,17 +84,13 @@ export class MemoryWal implements Wal {
       const pendingRepairs = decodeRepairJournal(files.bytes(repairJournalName));
       const damage = findMissingSegment(pendingRepairs, files.names());
       if (damage !== undefined) return damage;
-      applyRepairs(files, pendingRepairs);
+      runSteps(files, pendingRepairs);
     }
     const recovered = recoverWal(files.all(), { segmentBytes: memorySegmentBytes, ...options });
     if (recovered.type === 'damage') return recovered;
-    applyRepairs(files, recovered.repairs);
+    runSteps(files, recovered.repairs);
     const wal = new MemoryWal(files, recovered.tail, options, recovered.spare?.segment);
     return { type: 'opened', wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
-  }
-
-  get outstanding(): boolean {
-    return this.#pending !== undefined;
   }
 
   get segment(): number {
@@ -106,9 +98,7 @@ export class MemoryWal implements Wal {
   }
 
   get sizeBytes(): number {
-    let bytes = this.#spare === undefined ? 0 : this.#tail.spare.sizeBytes;
-    for (const segment of this.#tail.segments) bytes += segment.sizeBytes;
-    return bytes;
+    return this.#tail.sizeBytes + (this.#spare === undefined ? 0 : this.#tail.spare.sizeBytes);
   }
 
   /**
@@ -120,21 +110,16 @@ export class MemoryWal implements Wal {
     this.#pending = { steps: this.#failure === undefined ? this.#tail.plan(group) : [], done };
   }
 
-  /** Completes the outstanding write: all of it is on disk. Calls its `done`. */
+  /** Completes the pending write: all of it is on disk. Calls its `done`. */
   completeSync(): void {
     const { steps, done } = this.#takePending();
-    if (this.#failure !== undefined) {
-      done(this.#failure);
-      return;
+    if (this.#failure === undefined) {
+      runSteps(this.files, steps);
+      if (steps.some(({ type }) => type === 'create')) this.#spare = undefined;
+      this.#createSpare();
+      this.#deleteDropped();
     }
-    for (const step of steps) {
-      startStep(this.files, step);
-      syncStep(this.files, step);
-      if (step.type === 'create') this.#spare = undefined;
-    }
-    this.#createSpare();
-    this.#deleteDropped();
-    done();
+    done(this.#failure);
   }
 
   /** Fails the pending write and all later ones (S4), and calls its `done`. Any part of the write may be on disk, as after a crash. */
@@ -165,10 +150,10 @@ export class MemoryWal implements Wal {
   }
 
   #takePending(): PendingWrite {
-    const outstanding = this.#pending;
-    assert(!this.#isClosed && outstanding !== undefined, 'only an outstanding write ends');
+    const pending = this.#pending;
+    assert(!this.#isClosed && pending !== undefined, 'only an outstanding write ends');
     this.#pending = undefined;
-    return outstanding;
+    return pending;
   }
 
   /** Steps run in sequence: all before the current one are synced, the current one is not, later ones never started. */
@@ -184,21 +169,18 @@ export class MemoryWal implements Wal {
   #createSpare(): void {
     if (this.#spare === this.#tail.segment + 1) return;
     const step = this.#tail.spare;
-    startStep(this.files, step);
-    syncStep(this.files, step);
+    runSteps(this.files, [step]);
     this.#spare = step.segment;
   }
 
   #deleteDropped(): void {
     this.#obsoleteSegments.push(...this.#tail.takeDroppable());
     const segment = this.#obsoleteSegments.shift();
-    if (segment === undefined) return;
-    this.files.remove(segmentName(segment));
-    this.files.syncDirectory();
+    if (segment !== undefined) runSteps(this.files, [{ type: 'remove', segment }]);
   }
 }
 
-function applyRepairs(files: MemoryFiles, steps: readonly RepairStep[]): void {
+function runSteps(files: MemoryFiles, steps: readonly RepairStep[]): void {
   for (const step of steps) {
     if (step.type === 'remove') {
       files.remove(segmentName(step.segment));

@@ -11,12 +11,12 @@
  * invalid group shows whether that group was torn or was followed by later writes.
  */
 
-import { assert, unreachable } from '../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { crc32Range } from '../../base/binary/crc.ts';
 import { write64LE } from '../../base/binary/int64.ts';
 import type { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
 import { asBuffer } from '../../base/bytes.ts';
-import type { Entry, EntryKind, HardState, LogBase, MemberId, Term } from './entry.ts';
+import type { Entry, HardState, LogBase, MemberId, Term } from './entry.ts';
 import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 } from './wal-segment.ts';
 
 const GROUP_MAGIC = 0x70_75_72_47;
@@ -30,6 +30,8 @@ const FLAG_VOTE_COPY = 2;
 const FLAG_FILLED = 4;
 /** The bits above the flags hold a filler's distance in sectors from the start of its write. They are 0 in other groups. */
 const FILLER_DISTANCE_SHIFT = 8;
+/** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
+const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
 
 /** The fields of a group's header, apart from sizes and checksums. */
 export interface GroupFields {
@@ -105,7 +107,7 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
     bytes.writeUInt32LE(entry.payload.length, end + 4);
     writeUint53(bytes, entry.index, end + 8);
     writeUint53(bytes, entry.term, end + 16);
-    bytes.writeUInt32LE(encodeKind(entry.kind), end + 24);
+    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + 24);
     bytes.set(entry.payload, end + RECORD_HEADER_BYTES);
     end += RECORD_HEADER_BYTES + entry.payload.length;
   }
@@ -122,12 +124,8 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   }
   writeHeaderChecksums(bytes, 0, chain, fields.key);
   if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
-  const fillerFields = {
-    ...fields,
-    number: fields.number + 1,
-    chainBefore: chain,
-    base: entries.at(-1) ?? fields.base,
-  };
+  const base = entries.at(-1) ?? fields.base;
+  const fillerFields = { ...fields, number: fields.number + 1, chainBefore: chain, base };
   return encodeFillers(bytes, sizeBytes, fillerFields, fields.offset);
 }
 
@@ -228,7 +226,7 @@ export function decodeEntries(file: Uint8Array, start: number, header: GroupHead
     if (end > records.length) return undefined;
     chain = crc32Range(records, recordStart + 4, end, chain);
     if (records.readUInt32LE(recordStart) !== chain) return undefined;
-    const kind = decodeKind(records.readUInt32LE(recordStart + 24));
+    const kind = ENTRY_KINDS[records.readUInt32LE(recordStart + 24) - 1];
     if (kind === undefined) return undefined;
     entries.push({
       index: readUint53(records, recordStart + 8),
@@ -262,21 +260,4 @@ export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields
   writeUint53(bytes, fields.hardState.term, start + 24);
   bytes.writeBigUInt64LE(fields.hardState.vote, start + 32);
   bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, fields.key), start + 4);
-}
-
-function encodeKind(kind: EntryKind): number {
-  switch (kind) {
-    case 'empty':
-      return 1;
-    case 'commands':
-      return 2;
-    case 'configuration':
-      return 3;
-    default:
-      return unreachable(kind);
-  }
-}
-
-function decodeKind(code: number): EntryKind | undefined {
-  return code === 1 ? 'empty' : code === 2 ? 'commands' : code === 3 ? 'configuration' : undefined;
 }

@@ -5,7 +5,8 @@
  * A group is written to its own pages, and only after the previous group is synced, so only the last group can be torn. An invalid group
  * that is followed by a valid one or by a used segment is damage, as is any inconsistency. An invalid last group is dropped as torn. A
  * flipped bit there is indistinguishable from a torn write, which is the format's one ambiguity. So that this cannot lose a vote, the
- * dropped group's term and vote are kept if either copy is valid. Its commit index is not kept, because it may cover dropped entries.
+ * dropped group's term and vote, which are stored twice, are kept if either copy is valid. Its commit index may cover dropped entries, and
+ * is not kept.
  *
  * A group is the data of one synced write (`wal-group.ts`). A seal is the empty group that ends a full segment, and the spare is the
  * preallocated next segment.
@@ -20,10 +21,10 @@ import { type LastWrite, lacksFillersOnly, planRepairs, type RepairStep } from '
 import { isInUse, restoreHeader, scanTrailingData, type TrailingData } from './wal-scan.ts';
 import {
   damageAt,
+  decodeSegmentFormat,
   decodeSegmentHeader,
   findDataEnd,
   findSegmentMismatch,
-  isHeaderIntact,
   parseSegmentName,
   SECTOR_BYTES,
   segmentKey,
@@ -31,7 +32,7 @@ import {
   type WalDamage,
   type WalIdentity,
 } from './wal-segment.ts';
-import { type SegmentInfo, type TailState, WalTail } from './wal-tail.ts';
+import { type SegmentInfo, WalTail } from './wal-tail.ts';
 
 const smallCopiesPerStep = 64;
 
@@ -40,8 +41,6 @@ export interface WalExpectation {
   readonly identity: WalIdentity;
   /** The log must reach at least this index: the backend's applied index, or a commit known to be synced. */
   readonly lastAtLeast?: Index;
-  /** The log must begin at or before this index: the backend's applied index. */
-  readonly baseAtMost?: Index;
   readonly segmentBytes: number;
 }
 
@@ -51,7 +50,7 @@ export interface RecoveredLog {
   readonly loaded: LoadedLog;
   /** The append position, usable once `repairs` are synced. */
   readonly tail: WalTail;
-  /** The last group was bad and is not in `loaded` (term and vote may be, see above). */
+  /** The last group was invalid, so its entries are not in `loaded`. Its term and vote may be. */
   readonly droppedTornGroup: boolean;
   /** Repairs to complete and sync before any other write; see `wal-repair.ts`. */
   readonly repairs: readonly RepairStep[];
@@ -91,6 +90,7 @@ export class WalRecovery {
   #nextGroup = 0;
   /** The running CRC after the last accepted group. The next group must store it as `chainBefore`. */
   #chain = 0;
+  /** The oldest segment needed, as recorded in the last accepted group. */
   #firstSegment = 0;
   /** The last segment with entries at or below the log's base. That is valid only in a segment that an interrupted trim left behind. */
   #lastLeftoverSegment = 0;
@@ -125,18 +125,17 @@ export class WalRecovery {
     this.#sealed = false;
     this.#key = key;
     this.#header = file.subarray(0, SECTOR_BYTES);
-    const lowestIndex = Number.POSITIVE_INFINITY;
-    const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#last, lowestIndex };
+    const info: SegmentInfo = { number, sizeBytes: file.length, base: this.#last, lowestIndex: Infinity };
     this.#segments.push(info);
     const damage = yield* this.#replay(name, info, file);
-    const firstInSegment = (this.#segments.at(-1) ?? info).lowestIndex - (this.#base?.index ?? 0) - 1;
+    const firstInSegment = info.lowestIndex - (this.#base?.index ?? 0) - 1;
     yield* copyIfSparse(this.#entries, firstInSegment, file);
     return damage;
   }
 
   /** Call after the last file. */
   finish(): RecoveredLog | WalDamage {
-    const { identity, lastAtLeast, baseAtMost, segmentBytes } = this.#expected;
+    const { identity, lastAtLeast, segmentBytes } = this.#expected;
     const [current, lastWrite] = [this.#segments.at(-1), this.#lastWrite];
     if (current === undefined || this.#base === undefined || this.#salt === undefined || lastWrite === undefined) {
       return damageAt(segmentName(1), 0, 'the log has no segment');
@@ -162,25 +161,19 @@ export class WalRecovery {
     if (lastAtLeast !== undefined && this.#last.index < lastAtLeast) {
       return damageAt(file, position, `the log ends at index ${this.#last.index}, yet it once reached ${lastAtLeast}`);
     }
-    if (baseAtMost !== undefined && this.#base.index > baseAtMost) {
-      const description = `the log begins after index ${this.#base.index}, but the backend ends at ${baseAtMost}`;
-      return damageAt(segmentName(oldest.number), 0, description);
-    }
-    const state: TailState = {
+    const tail = new WalTail({
       identity,
       salt: this.#salt,
       segmentBytes,
       segments: this.#segments,
       key: this.#key,
       position,
-      sealed: false,
       nextGroup: this.#nextGroup,
       chain: this.#chain,
       last: this.#last,
       hardState: this.#hardState,
       firstSegment: this.#firstSegment,
-    };
-    const tail = new WalTail(state);
+    });
     const recoveredHardState = vote === undefined ? this.#hardState : { ...vote, commit: this.#hardState.commit };
     const end = { lastWrite, header: this.#header, hardState: this.#hardState, vote, dirtyEnd };
     return {
@@ -195,9 +188,8 @@ export class WalRecovery {
 
   /** Returns the file, with its header recomputed if a torn first write damaged it. */
   #repairHeader(file: Buffer, number: number): Buffer {
-    if (!this.#sealed || this.#salt === undefined || isHeaderIntact(file)) return file;
-    const { clusterId, memberId, generation } = this.#expected.identity;
-    const header = { clusterId, memberId, generation, salt: this.#salt, number, sizeBytes: file.length };
+    if (!this.#sealed || this.#salt === undefined || decodeSegmentFormat(file) !== undefined) return file;
+    const header = { ...this.#expected.identity, salt: this.#salt, number, sizeBytes: file.length };
     return restoreHeader(file, header, this.#nextGroup, this.#chain);
   }
 
@@ -222,6 +214,7 @@ export class WalRecovery {
       const problem = this.#accept(header, entries, info);
       if (problem !== undefined) return damageAt(name, position, problem);
       position += header.sizeBytes;
+      // A filler, an empty group that pads a write, extends the last write. Any other group begins a new one.
       this.#lastWrite =
         header.writeOffset < header.offset && this.#lastWrite !== undefined
           ? { ...this.#lastWrite, end: position }
@@ -239,7 +232,7 @@ export class WalRecovery {
     this.#last = header.base;
     this.#nextGroup = header.number;
     this.#chain = header.chainBefore;
-    this.#segments[0] = { ...info, base: header.base };
+    info.base = header.base;
   }
 
   #accept(header: GroupHeader, entries: readonly Entry[], info: SegmentInfo): string | undefined {
@@ -260,8 +253,7 @@ export class WalRecovery {
         this.#entries.push(this.#retain(entry));
         this.#last = { index: entry.index, term: entry.term };
       }
-      const current = this.#segments.at(-1) ?? info;
-      current.lowestIndex = Math.min(current.lowestIndex, first.index);
+      info.lowestIndex = Math.min(info.lowestIndex, first.index);
     }
     if (header.hardState.commit > this.#last.index) {
       return `commit ${header.hardState.commit} was synced, yet the log ends at index ${this.#last.index}`;
@@ -295,13 +287,11 @@ export class WalRecovery {
 
   /** A segment after the log's end must be unused: a segment is opened only after the seal of the previous one is synced. */
   #checkSpare(name: string, number: number, file: Buffer, key: number): WalDamage | undefined {
-    const blank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
-    if (!blank && isInUse(file, key)) {
-      const current = this.#segments.at(-1)?.number ?? 0;
+    const current = this.#segments.at(-1)?.number ?? 0;
+    const isBlank = findDataEnd(file, SECTOR_BYTES) === SECTOR_BYTES;
+    if (!isBlank && isInUse(file, key))
       return damageAt(segmentName(current), this.#end?.position ?? 0, `the log ends here, yet ${name} is in use`);
-    }
-    if (blank && number === (this.#segments.at(-1)?.number ?? 0) + 1)
-      this.#spare = { segment: number, sizeBytes: file.length };
+    if (isBlank && number === current + 1) this.#spare = { segment: number, sizeBytes: file.length };
     return undefined;
   }
 }

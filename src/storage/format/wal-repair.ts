@@ -23,6 +23,7 @@ import {
   segmentName,
   type WalDamage,
   type WalStep,
+  type WriteStep,
   writeUint53,
 } from './wal-segment.ts';
 import type { WalTail } from './wal-tail.ts';
@@ -38,8 +39,6 @@ export interface LastWrite {
   /** Offset after its last valid group. */
   readonly end: number;
 }
-
-type WriteStep = WalStep & { readonly type: 'write' };
 
 /** The end of a log, as found. */
 export interface RecoveredEnd {
@@ -59,6 +58,7 @@ const JOURNAL_HEADER_BYTES = 16;
 const WRITE_HEADER_BYTES = 24;
 
 export const repairJournalName = segmentName(JOURNAL_SEGMENT);
+const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
 
 /** Moves `tail` to where writing continues, and returns the steps that bring the files to that state. */
 export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
@@ -74,12 +74,12 @@ export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
   }
   const writes = steps.filter((step) => step.type === 'write');
   const repairs: RepairStep[] = [...steps.filter((step) => step.type === 'create'), planJournal(writes), ...writes];
-  // These pages hold no valid data, so they need no journal. Bytes after a seal are ignored anyway.
+  // Zero the remains of a torn write, unless the segment was just sealed. Their pages hold no valid data, so they need no journal.
   if (tail.segment === segment && dirtyEnd > tail.position) {
     const bytes = Buffer.alloc(dirtyEnd - tail.position);
     repairs.push({ type: 'write', segment, offset: tail.position, bytes });
   }
-  return [...repairs, { type: 'remove', segment: JOURNAL_SEGMENT }];
+  return [...repairs, removeJournal];
 }
 
 /** Whether a log that ends at `position` lacks only fillers of this write. */
@@ -89,20 +89,15 @@ export function lacksFillersOnly({ group }: LastWrite, segment: number, position
 
 /** Decodes the repairs in a journal, which must be applied before recovery. An incomplete journal means that no repair had begun. */
 export function decodeRepairJournal(file: Buffer): RepairStep[] {
-  const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
   if (file.length < JOURNAL_HEADER_BYTES || !file.subarray(0, 8).equals(JOURNAL_MAGIC)) return [removeJournal];
   if (file.readUInt32LE(8) !== crc32(file.subarray(12))) return [removeJournal];
   const repairs: RepairStep[] = [];
   for (let position = JOURNAL_HEADER_BYTES; position < file.length; ) {
+    const segment = readUint53(file, position);
+    const offset = readUint53(file, position + 8);
     const dataStart = position + WRITE_HEADER_BYTES;
-    position = dataStart + readUint53(file, dataStart - 8);
-    const bytes = file.subarray(dataStart, position);
-    repairs.push({
-      type: 'write',
-      segment: readUint53(file, dataStart - 24),
-      offset: readUint53(file, dataStart - 16),
-      bytes,
-    });
+    position = dataStart + readUint53(file, position + 16);
+    repairs.push({ type: 'write', segment, offset, bytes: file.subarray(dataStart, position) });
   }
   return [...repairs, removeJournal];
 }

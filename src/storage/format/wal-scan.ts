@@ -6,9 +6,10 @@
  * Any sectors of a torn write may survive, so the only valid sectors after a torn group are its own fillers and vote copy. A filler
  * identifies its write by the page in which it begins, and no two writes begin in the same page.
  *
- * `wal-group.ts` defines groups (one per synced write), fillers (empty groups that pad a write) and vote copies.
+ * `wal-group.ts` defines groups (one per synced write), fillers (empty groups that pad a write) and vote copies (a second
+ * record of the term and vote).
  */
-import type { MemberId, Term } from './entry.ts';
+import type { HardState } from './entry.ts';
 import { decodeGroupHeader, decodeVoteCopy, type GroupHeader } from './wal-group.ts';
 import {
   encodeSegmentHeader,
@@ -20,10 +21,7 @@ import {
   segmentKey,
 } from './wal-segment.ts';
 
-export interface Vote {
-  readonly term: Term;
-  readonly vote: MemberId;
-}
+export type Vote = Pick<HardState, 'term' | 'vote'>;
 
 /** The bytes found after a log's end. */
 export interface TrailingData {
@@ -44,27 +42,25 @@ export interface EndOfLog {
   /** The running CRC after the last valid group. The next group stores it as `chainBefore`. */
   readonly chain: number;
   /** The header at `position`, if it is valid and only its records are bad. */
-  readonly badGroup: GroupHeader | undefined;
+  readonly badGroup?: GroupHeader | undefined;
   /** Start of the last write with a valid group, if it is in this segment. */
-  readonly lastWriteOffset: number | undefined;
+  readonly lastWriteOffset?: number | undefined;
 }
 
 export function scanTrailingData(file: Buffer, end: EndOfLog): TrailingData {
   const dirtyEnd = findDataEnd(file, end.position);
-  let vote: Vote | undefined;
-  if (end.badGroup?.voteCopy === true) {
-    vote = { term: end.badGroup.hardState.term, vote: end.badGroup.hardState.vote };
-  }
+  let vote: Vote | undefined = end.badGroup?.voteCopy === true ? end.badGroup.hardState : undefined;
   const tornPage = pageStart(end.position);
   const lastPage = end.lastWriteOffset === undefined ? undefined : pageStart(end.lastWriteOffset);
   for (let offset = end.position + SECTOR_BYTES; offset < dirtyEnd; offset += SECTOR_BYTES) {
     const later = decodeGroupHeader(file, offset, end.key);
     if (later !== undefined) {
+      // The page in which a filler's write begins. Undefined for any other group.
       const page = later.offset === offset && later.writeOffset < offset ? pageStart(later.writeOffset) : undefined;
       if (page === undefined || (page !== tornPage && page !== lastPage)) {
         return { dirtyEnd, vote, laterGroup: later.number };
       }
-      if (page === tornPage) vote = { term: later.hardState.term, vote: later.hardState.vote };
+      if (page === tornPage) vote = later.hardState;
       offset += later.sizeBytes - SECTOR_BYTES;
       continue;
     }
@@ -98,7 +94,6 @@ export function isInUse(file: Buffer, key: number): boolean {
 export function restoreHeader(file: Buffer, header: SegmentHeader, nextGroup: number, chain: number): Buffer {
   if (file.length < 2 * PAGE_BYTES || file.length % SECTOR_BYTES !== 0) return file;
   const sector = encodeSegmentHeader(header);
-  const end = { position: SECTOR_BYTES, key: segmentKey(sector), nextGroup, chain };
-  const trailing = scanTrailingData(file, { ...end, badGroup: undefined, lastWriteOffset: undefined });
+  const trailing = scanTrailingData(file, { position: SECTOR_BYTES, key: segmentKey(sector), nextGroup, chain });
   return trailing.laterGroup === undefined ? Buffer.concat([sector, file.subarray(SECTOR_BYTES)]) : file;
 }

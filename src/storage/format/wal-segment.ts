@@ -27,7 +27,7 @@ export const WAL_FORMAT = 1;
 export interface WalIdentity {
   readonly clusterId: bigint;
   readonly memberId: MemberId;
-  /** The data directory's generation: each snapshot install raises it. */
+  /** Increases whenever a snapshot install or a repair replaces the member's WAL and backend. */
   readonly generation: number;
 }
 
@@ -54,11 +54,11 @@ export function damageAt(file: string, offset: number, description: string): Wal
 }
 
 /** One file operation. Steps run in order, each synced before the next begins. */
-export type WalStep =
-  /** Durably creates a file of `header` followed by zeros up to `sizeBytes`. It replaces an unused, preallocated file of that name. */
-  | { readonly type: 'create'; readonly segment: number; readonly sizeBytes: number; readonly header: Buffer }
-  /** Overwrite bytes within an existing file. */
-  | { readonly type: 'write'; readonly segment: number; readonly offset: number; readonly bytes: Buffer };
+export type WalStep = CreateStep | WriteStep;
+/** Durably creates a file of `header` followed by zeros up to `sizeBytes`. It replaces an unused, preallocated file of that name. */
+export type CreateStep = Readonly<{ type: 'create'; segment: number; sizeBytes: number; header: Buffer }>;
+/** Overwrites bytes within an existing file. */
+export type WriteStep = Readonly<{ type: 'write'; segment: number; offset: number; bytes: Buffer }>;
 
 const HEADER_MAGIC = Buffer.from('leaseWAL', 'latin1');
 const SUFFIX = '.wal';
@@ -107,14 +107,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return sector;
 }
 
-/** Whether sector 0 is undamaged, in any format. */
-export function isHeaderIntact(file: Uint8Array): boolean {
-  const bytes = asBuffer(file);
-  return (
-    bytes.length >= SECTOR_BYTES &&
-    bytes.subarray(0, 8).equals(HEADER_MAGIC) &&
-    bytes.readUInt32LE(8) === segmentKey(bytes)
-  );
+/** Returns the format number in sector 0, even an unknown one, or undefined if that sector is damaged. */
+export function decodeSegmentFormat(file: Buffer): number | undefined {
+  const hasMagic = file.length >= SECTOR_BYTES && file.subarray(0, 8).equals(HEADER_MAGIC);
+  return hasMagic && file.readUInt32LE(8) === segmentKey(file) ? file.readUInt32LE(12) : undefined;
 }
 
 /** The decoded header, or a sentence saying why it is invalid. */
@@ -123,8 +119,8 @@ export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
   if (bytes.length < SECTOR_BYTES) return `the file is cut short: ${bytes.length} bytes`;
   const sector = bytes.subarray(0, SECTOR_BYTES);
   if (!sector.subarray(0, 8).equals(HEADER_MAGIC)) return 'this is not a WAL segment';
-  if (sector.readUInt32LE(8) !== segmentKey(sector)) return 'the segment header is damaged';
-  const format = sector.readUInt32LE(12);
+  const format = decodeSegmentFormat(sector);
+  if (format === undefined) return 'the segment header is damaged';
   if (format !== WAL_FORMAT) return `format ${format} is not known to this version (it knows ${WAL_FORMAT})`;
   return {
     clusterId: sector.readBigUInt64LE(16),

@@ -16,9 +16,10 @@
  */
 import { assert } from '../../base/assert.ts';
 import { ScratchBuffer } from '../../base/binary/scratch-buffer.ts';
-import type { HardState, Index, LogBase, WriteGroup } from './entry.ts';
+import type { Entry, HardState, Index, LogBase, WriteGroup } from './entry.ts';
 import { encodeFillers, encodeGroup, type GroupFields, groupSizeBytes } from './wal-group.ts';
 import {
+  type CreateStep,
   encodeSegmentHeader,
   PAGE_BYTES,
   pageStart,
@@ -36,7 +37,7 @@ export interface SegmentInfo {
   readonly number: number;
   readonly sizeBytes: number;
   /** The log's last entry when the segment was opened. */
-  readonly base: LogBase;
+  base: LogBase;
   /** Lowest index of its entries; `Infinity` if it holds none. */
   lowestIndex: Index;
 }
@@ -54,8 +55,6 @@ export interface TailState {
   key: number;
   /** Offset of the next group: after the header or at the start of a page, unless the last write was cut short. */
   position: number;
-  /** The last segment has its seal and accepts no more groups. */
-  sealed: boolean;
   nextGroup: number;
   /** The running CRC after the last group, from which the next group's CRCs continue. */
   chain: number;
@@ -74,7 +73,6 @@ export function freshTail(identity: WalIdentity, salt: bigint, base: LogBase, se
     segments: [],
     key: 0,
     position: 0,
-    sealed: true,
     nextGroup: 1,
     chain: 0,
     last: base,
@@ -100,7 +98,7 @@ export class WalTail {
   get freeBytes(): number {
     const state = this.#state;
     const current = state.segments.at(-1);
-    if (current === undefined || state.sealed) return 0;
+    if (current === undefined) return 0;
     return Math.max(0, pageStart(current.sizeBytes) - PAGE_BYTES - state.position);
   }
 
@@ -115,13 +113,13 @@ export class WalTail {
   }
 
   /** The step that creates the spare for the next rollover. An oversized group needs a larger segment instead. */
-  get spare(): WalStep & { readonly type: 'create' } {
+  get spare(): CreateStep {
     return this.#planCreate(this.segment + 1, this.#state.segmentBytes);
   }
 
-  /** Last entry written or being written. */
-  get last(): LogBase {
-    return this.#state.last;
+  /** The total size of the segments in use. */
+  get sizeBytes(): number {
+    return this.#state.segments.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   }
 
   /** Segments in use, ascending. */
@@ -141,10 +139,9 @@ export class WalTail {
     assert(hardState.commit <= last.index, 'S1: the commit saved is within the log saved');
 
     const sizeBytes = groupSizeBytes(group.entries, voteCopy);
-    const steps: WalStep[] = [];
-    if (sizeBytes > this.freeBytes) this.#rollOver(sizeBytes, steps);
+    const steps = sizeBytes > this.freeBytes ? this.#rollOver(sizeBytes) : [];
     assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: no write touches an older page');
-    steps.push(this.#append(group, hardState, voteCopy, false));
+    steps.push(this.#append(group.entries, hardState, voteCopy, false));
 
     const segment = state.segments.at(-1);
     assert(segment !== undefined, 'a group is in a segment');
@@ -163,12 +160,8 @@ export class WalTail {
     const state = this.#state;
     const current = state.segments.at(-1);
     assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page ends at the end of the log');
-    const steps: WalStep[] = [];
     const offset = pageStart(state.position);
-    if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) {
-      this.#rollOver(0, steps);
-      return steps;
-    }
+    if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) return this.#rollOver(0);
     const bytes = Buffer.concat([page], PAGE_BYTES);
     const fields = this.#groupFields(state.hardState, false, false);
     const { chainAfter, nextNumber } = encodeFillers(bytes, page.length, fields, offset);
@@ -180,11 +173,9 @@ export class WalTail {
   dropUpTo(index: Index): void {
     const state = this.#state;
     let lowestIndex: Index = Number.POSITIVE_INFINITY;
-    for (let i = state.segments.length - 1; i >= 0; i--) {
-      const info = state.segments[i];
-      assert(info !== undefined, 'the segment index is in range');
+    for (const info of state.segments.toReversed()) {
       lowestIndex = Math.min(lowestIndex, info.lowestIndex);
-      // A later segment overwrote entries below this one's base, so the recorded term of the base is wrong.
+      // The log cannot begin at a segment whose base entry was overwritten later, because the term recorded for that base is wrong.
       if (info.base.index > index || lowestIndex <= info.base.index) continue;
       state.firstSegment = Math.max(state.firstSegment, info.number);
       return;
@@ -196,14 +187,12 @@ export class WalTail {
    * deletion, so that no gap can remain.
    */
   takeDroppable(): number[] {
-    const state = this.#state;
-    const dropped: number[] = [];
-    while ((state.segments[0]?.number ?? this.#recordedFirstSegment) < this.#recordedFirstSegment) {
-      dropped.push(state.segments.shift()?.number ?? 0);
-    }
-    return dropped;
+    const { segments } = this.#state;
+    const count = segments.findIndex(({ number }) => number >= this.#recordedFirstSegment);
+    return segments.splice(0, count).map(({ number }) => number);
   }
 
+  /** Asserts that the entries continue the log, and returns its new last entry. */
   #checkEntries(group: WriteGroup): LogBase {
     const state = this.#state;
     let last = state.last;
@@ -223,32 +212,28 @@ export class WalTail {
     return { index: last.index, term: last.term };
   }
 
-  #rollOver(sizeBytes: number, steps: WalStep[]): void {
+  /** Moves on to a new segment with space for a group of `groupBytes`. */
+  #rollOver(groupBytes: number): WalStep[] {
     const state = this.#state;
     const number = this.segment + 1;
-    const needed = roundUpToPage(SECTOR_BYTES + sizeBytes) + PAGE_BYTES;
+    const needed = roundUpToPage(SECTOR_BYTES + groupBytes) + PAGE_BYTES;
     const createStep = this.#planCreate(number, Math.max(needed, state.segmentBytes));
-    steps.push(createStep);
-    if (!state.sealed) steps.push(this.#append({ hardState: undefined, entries: [] }, state.hardState, false, true));
-    state.segments.push({
-      number,
-      sizeBytes: createStep.sizeBytes,
-      base: state.last,
-      lowestIndex: Number.POSITIVE_INFINITY,
-    });
-    state.key = segmentKey(createStep.header);
+    const steps: WalStep[] = [createStep];
+    if (number > 1) steps.push(this.#append([], state.hardState, false, true));
+    const { sizeBytes, header } = createStep;
+    state.segments.push({ number, sizeBytes, base: state.last, lowestIndex: Number.POSITIVE_INFINITY });
+    state.key = segmentKey(header);
     state.position = SECTOR_BYTES;
-    state.sealed = false;
+    return steps;
   }
 
   /** Bytes after a seal are ignored, so a seal needs no padding. */
-  #append(group: WriteGroup, hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
+  #append(entries: readonly Entry[], hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
     const offset = this.#state.position;
     const fields = this.#groupFields(hardState, voteCopy, seal);
     // A seal is planned together with the next group, so it cannot use the shared buffer.
-    const { bytes, nextNumber, chainAfter } = encodeGroup(fields, group.entries, seal ? undefined : this.#buffer);
+    const { bytes, nextNumber, chainAfter } = encodeGroup(fields, entries, seal ? undefined : this.#buffer);
     this.#moveTo(offset + bytes.length, nextNumber, chainAfter);
-    this.#state.sealed = seal;
     return { type: 'write', segment: this.segment, offset, bytes };
   }
 
@@ -277,15 +262,10 @@ export class WalTail {
     this.#recordedFirstSegment = state.firstSegment;
   }
 
-  #planCreate(number: number, sizeBytes: number): WalStep & { readonly type: 'create' } {
+  #planCreate(segment: number, bytesMin: number): CreateStep {
     // The first page holds the header and a group, the last one the seal.
-    const alignedBytes = Math.max(roundUpToPage(sizeBytes), 2 * PAGE_BYTES);
-    return {
-      type: 'create',
-      segment: number,
-      sizeBytes: alignedBytes,
-      header: this.encodeHeader(number, alignedBytes),
-    };
+    const sizeBytes = Math.max(roundUpToPage(bytesMin), 2 * PAGE_BYTES);
+    return { type: 'create', segment, sizeBytes, header: this.encodeHeader(segment, sizeBytes) };
   }
 
   /** The first sector of a segment of this log. */

@@ -2,7 +2,6 @@
 import { stat } from 'node:fs/promises';
 import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
 import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
-import { describeReadError } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { ScrubReader } from './reader.ts';
 
@@ -14,12 +13,8 @@ export interface ExpectedSegment {
   readonly end: number | 'sealed' | 'spare';
 }
 
-/** Describes the first damage, if there is any. */
-export function findSegmentDamage(segment: ExpectedSegment, reader: ScrubReader): Promise<string | undefined> {
-  return verify(segment, reader).catch(describeReadError);
-}
-
-async function verify(
+/** Describes the first damage, if there is any. Rejects if the file cannot be read. */
+export async function findSegmentDamage(
   { path, header, sizeBytes, end }: ExpectedSegment,
   reader: ScrubReader,
 ): Promise<string | undefined> {

@@ -10,23 +10,9 @@ import { makeDirectory } from '../fs/durable.ts';
 const btrfs = 0x9123683e;
 const chattrTimeoutMs = 5_000;
 
-/** System calls, replaceable in tests. */
-export interface DirectorySyscalls {
-  fileSystemType(directory: string): Promise<number>;
-  /** Turns copy-on-write off for files created in `directory` later. Always resolves. */
-  disableCopyOnWrite(directory: string): Promise<void>;
-}
-
-const realSyscalls: DirectorySyscalls = {
-  fileSystemType: async (directory) => (await statfs(directory)).type,
-  disableCopyOnWrite: (directory) =>
-    new Promise((resolve) => {
-      execFile('chattr', ['+C', directory], { timeout: chattrTimeoutMs }, () => resolve());
-    }),
-};
-
-/** Creates the directory if it is missing. Existing files are not changed. */
-export async function makeLogDirectory(directory: string, syscalls: DirectorySyscalls = realSyscalls): Promise<void> {
+/** Creates the directory if it is missing. Only files that are created later are affected. */
+export async function makeLogDirectory(directory: string): Promise<void> {
   await makeDirectory(directory);
-  if ((await syscalls.fileSystemType(directory)) === btrfs) await syscalls.disableCopyOnWrite(directory);
+  if ((await statfs(directory)).type !== btrfs) return;
+  await new Promise((resolve) => execFile('chattr', ['+C', directory], { timeout: chattrTimeoutMs }, resolve));
 }

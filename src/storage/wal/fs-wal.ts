@@ -12,26 +12,34 @@
 
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { assert, unreachable } from '../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
 import { walSegmentBytes } from '../../base/limits.ts';
 import type { Index, LogBase, WriteGroup } from '../format/entry.ts';
 import type { LoadedLog, Wal, WriteCallback } from '../format/wal.ts';
-import { PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
+import { type CreateStep, PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
 import { freshTail, WalTail } from '../format/wal-tail.ts';
 import { isOutOfDescriptors } from '../fs/descriptors.ts';
-import { isNoSpace } from '../fs/errors.ts';
+import { describeReadError, isNoSpace } from '../fs/errors.ts';
 import type { ScrubReader } from '../scrub/reader.ts';
 import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
 import { makeLogDirectory } from './directory.ts';
-import { openSegments } from './open.ts';
-import type { WalOwner, WalProvider } from './provider.ts';
-import { realWalSyscalls, SegmentFiles, type WalSyscalls } from './segment-files.ts';
+import { recoverSegments } from './open.ts';
+import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
 /** Delay before a spare is retried, for lack of space or of a descriptor. */
 const SPARE_RETRY_MS = 1_000;
 /** The delay between attempts to create a segment that a write is waiting for, and the most attempts while no file descriptor is free. */
 const DESCRIPTOR_RETRY_MS = 100;
 const DESCRIPTOR_ATTEMPTS_MAX = 100;
+
+/** Callbacks to the member that uses the WAL. */
+interface WalOwner {
+  /** Called before a file is created or removed. Rejects if another process has taken over the directory, which fails the log. */
+  guard(): Promise<void>;
+  onDamage(description: string): void;
+  /** Whether a failure to create or remove a segment is tolerated instead of failing the log. A creation is then retried. */
+  shouldRetry(error: Error): boolean;
+}
 
 export interface FsWalOptions {
   /** Size of new segments; default 16 MiB. Existing ones keep theirs. */
@@ -42,7 +50,7 @@ export interface FsWalOptions {
   readonly calls?: WalSyscalls;
 }
 
-/** Contents of a new log: for a first boot, or a snapshot's new generation. */
+/** Contents of a new log: for a new member, or to replace the log at a snapshot install or a repair. */
 export interface FsWalCreateOptions extends FsWalOptions {
   readonly identity: WalIdentity;
   readonly base: LogBase;
@@ -53,8 +61,6 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly identity: WalIdentity;
   /** The log must reach this index: the backend's applied index. */
   readonly lastAtLeast?: Index;
-  /** The log must not begin after this index: the backend's applied index. Leave out if the backend is lost. */
-  readonly baseAtMost?: Index;
   /** Whether to fence off a previous process that may still be writing to the log. */
   readonly shouldFence?: boolean;
 }
@@ -75,7 +81,7 @@ interface Spare {
 export class FsWal implements Wal {
   readonly #files: SegmentFiles;
   readonly #tail: WalTail;
-  readonly #onSpaceLow: () => void;
+  readonly #onSpaceLow: (() => void) | undefined;
   #fd: number;
   #spare: Spare | undefined;
   #owner: WalOwner | undefined;
@@ -97,7 +103,7 @@ export class FsWal implements Wal {
     this.#synced = { segment: tail.segment, position: tail.position };
     this.#fd = fd;
     this.#spare = spare;
-    this.#onSpaceLow = options.onSpaceLow ?? (() => undefined);
+    this.#onSpaceLow = options.onSpaceLow;
     this.#scheduleSpare();
     this.#deleteDropped();
   }
@@ -105,7 +111,7 @@ export class FsWal implements Wal {
   /** Creates a log that contains `initial`, and its `directory`, whose parent exists. Resolves when all is on disk. */
   static async create(directory: string, options: FsWalCreateOptions): Promise<FsWal> {
     await makeLogDirectory(directory);
-    const files = new SegmentFiles(directory, options.calls ?? realWalSyscalls);
+    const files = new SegmentFiles(directory, options.calls);
     if ((await files.list()).length > 0) throw new Error(`${directory} already holds a log`);
     const salt = randomBytes(8).readBigUInt64LE();
     const segmentBytes = options.segmentBytes ?? walSegmentBytes;
@@ -122,21 +128,20 @@ export class FsWal implements Wal {
 
   /** Opens the log in `directory` and repairs its end. Rejects with `WalDamageError` (`open.ts`) if it is damaged. */
   static async open(directory: string, options: FsWalOpenOptions): Promise<OpenedFsWal> {
-    const files = new SegmentFiles(directory, options.calls ?? realWalSyscalls);
+    const files = new SegmentFiles(directory, options.calls);
     const expected = { segmentBytes: walSegmentBytes, ...options };
-    const recovered = await openSegments(files, expected, options.shouldFence);
-    const fd = await files.open(recovered.tail.segment);
-    const spareFd = recovered.spare === undefined ? undefined : await files.open(recovered.spare.segment);
-    const spare =
-      recovered.spare === undefined || spareFd === undefined ? undefined : { ...recovered.spare, fd: spareFd };
-    const wal = new FsWal(files, recovered.tail, fd, spare, options);
-    return { wal, loaded: recovered.loaded, droppedTornGroup: recovered.droppedTornGroup };
+    const recovered = await recoverSegments(files, expected, options.shouldFence).catch(async (error: unknown) => {
+      await files.closeDirectory();
+      throw error;
+    });
+    const { tail, loaded, droppedTornGroup } = recovered;
+    const fd = await files.open(tail.segment);
+    const spare = recovered.spare && { ...recovered.spare, fd: await files.open(recovered.spare.segment) };
+    return { wal: new FsWal(files, tail, fd, spare, options), loaded, droppedTornGroup };
   }
 
   get sizeBytes(): number {
-    let bytes = this.#spare?.sizeBytes ?? 0;
-    for (const segment of this.#tail.segments) bytes += segment.sizeBytes;
-    return bytes;
+    return this.#tail.sizeBytes + (this.#spare?.sizeBytes ?? 0);
   }
 
   /** The preallocated bytes that remain: the rest of the current segment, and the spare. */
@@ -177,10 +182,8 @@ export class FsWal implements Wal {
   async scrub(reader: ScrubReader): Promise<void> {
     const verify = async (number: number, sizeBytes: number, end: ExpectedSegment['end'], isInUse: () => boolean) => {
       const path = this.#files.path(number);
-      const description = await findSegmentDamage(
-        { path, header: this.#tail.encodeHeader(number, sizeBytes), sizeBytes, end },
-        reader,
-      );
+      const header = this.#tail.encodeHeader(number, sizeBytes);
+      const description = await findSegmentDamage({ path, header, sizeBytes, end }, reader).catch(describeReadError);
       if (description !== undefined && isInUse()) this.#owner?.onDamage(`${path}: ${description}`);
     };
     const spare = this.#spare;
@@ -198,11 +201,7 @@ export class FsWal implements Wal {
     if (this.#closed) return;
     this.#closed = true;
     clearTimeout(this.#retryTimer);
-    if (this.#isWriting) {
-      await new Promise<void>((resolve) => {
-        this.#onWriteDone = resolve;
-      });
-    }
+    if (this.#isWriting) await new Promise<void>((resolve) => (this.#onWriteDone = resolve));
     await this.#background;
     await this.#files.close(this.#fd);
     if (this.#spare !== undefined) await this.#files.close(this.#spare.fd);
@@ -223,16 +222,8 @@ export class FsWal implements Wal {
       if (error) this.#fail(done, error);
       else this.#runSteps(steps, index + 1, done);
     };
-    switch (step.type) {
-      case 'create':
-        this.#ensureSpare(step).then(() => next(), next);
-        return;
-      case 'write':
-        this.#files.writeSynced(this.#descriptorFor(step.segment), step.bytes, step.offset, next);
-        return;
-      default:
-        unreachable(step);
-    }
+    if (step.type === 'create') this.#ensureSpare(step).then(() => next(), next);
+    else this.#files.writeSynced(this.#descriptorFor(step.segment), step.bytes, step.offset, next);
   }
 
   /** Returns the descriptor for a write to `segment`. The first write to the spare makes it the current segment. */
@@ -247,7 +238,7 @@ export class FsWal implements Wal {
   }
 
   /** Ensures that `#spare` is the planned segment. Usually it already exists or is being created. */
-  #ensureSpare(createStep: WalStep & { readonly type: 'create' }): Promise<void> {
+  #ensureSpare(createStep: CreateStep): Promise<void> {
     const ready = this.#background.then(async () => {
       if (this.#spare?.segment === createStep.segment && this.#spare.sizeBytes === createStep.sizeBytes) return;
       const old = this.#spare;
@@ -264,7 +255,7 @@ export class FsWal implements Wal {
     return ready;
   }
 
-  /** Creates the next segment in the background. Its number is fixed here, as the plan may have moved on by the time it runs. */
+  /** Creates the next segment in the background. Its number is fixed here, because `#tail` may roll over before the work runs. */
   #scheduleSpare(): void {
     if (this.#spare !== undefined || this.#isSpareScheduled || this.#closed) return;
     this.#isSpareScheduled = true;
@@ -275,7 +266,7 @@ export class FsWal implements Wal {
     });
   }
 
-  async #createSpare(createStep: WalStep & { readonly type: 'create' }): Promise<void> {
+  async #createSpare(createStep: CreateStep): Promise<void> {
     const fd = await this.#files.create(createStep);
     this.#spare = { segment: createStep.segment, sizeBytes: createStep.sizeBytes, fd };
     this.#spaceLow = false;
@@ -290,7 +281,7 @@ export class FsWal implements Wal {
     this.#background = this.#background.then(work).catch((error: Error) => {
       if (isNoSpace(error)) {
         this.#spaceLow = true;
-        this.#onSpaceLow();
+        this.#onSpaceLow?.();
       } else if (!isOutOfDescriptors(error) && !this.#shouldRetry(error)) {
         this.#failure ??= error;
         return;
@@ -313,24 +304,16 @@ export class FsWal implements Wal {
   #finish(done: WriteCallback, error: Error | undefined): void {
     this.#isWriting = false;
     this.#onWriteDone?.();
-    if (error === undefined) done();
-    else done(error);
+    done(error);
   }
 }
 
-/** Returns a provider that creates and opens each `FsWal` with the same options. */
-export function fsWalProvider(options: FsWalOptions = {}): WalProvider {
+export type WalProvider = Pick<typeof FsWal, 'create' | 'open'>;
+
+/** Returns `FsWal.create` and `FsWal.open` with options that apply to every WAL of a member. */
+export function fsWalProvider(shared: FsWalOptions): WalProvider {
   return {
-    create: (directory, identity, base, initial) => FsWal.create(directory, { ...options, identity, base, initial }),
-    async open(directory, identity, lastIndexMin, shouldFence = false) {
-      const { wal, loaded, droppedTornGroup } = await FsWal.open(directory, {
-        ...options,
-        identity,
-        lastAtLeast: lastIndexMin,
-        shouldFence,
-      });
-      const torn = `${directory}: the last write was torn and is dropped; nothing in it was acknowledged`;
-      return { wal, loaded, notices: droppedTornGroup ? [torn] : [] };
-    },
+    create: (directory, options) => FsWal.create(directory, { ...shared, ...options }),
+    open: (directory, options) => FsWal.open(directory, { ...shared, ...options }),
   };
 }

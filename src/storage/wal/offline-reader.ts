@@ -13,13 +13,30 @@ import { findLockHolder } from '../datadir/lock-holder.ts';
 import { type DataPaths, dataPaths, generationPaths } from '../datadir/paths.ts';
 import type { Entry, Index } from '../format/entry.ts';
 import { type RecoveredLog, WalRecovery } from '../format/wal-recovery.ts';
-import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from '../format/wal-repair.ts';
+import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
 import { parseSegmentName, segmentName, type WalDamage } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
-import { checkWalFormat } from './format-check.ts';
-import { WalDamageError } from './open.ts';
+import { checkWalFormat, WalDamageError } from './open.ts';
 
-/** The log was truncated at `index` after the first `entriesRead` entries on disk. */
+export interface OfflineWal {
+  /** Index of the first entry; above `last` in an empty log. */
+  readonly first: Index;
+  readonly last: Index;
+  /** The damage that ends the log; entries before it are readable. */
+  readonly damage: WalDamageError | undefined;
+  /** Passes the entries with indexes in [from, to] to `onEntry`, in order. */
+  read(from: Index, to: Index, onEntry: EntryVisitor): Promise<unknown>;
+}
+
+type EntryVisitor = (entry: Entry) => void;
+
+interface WalFiles {
+  readonly directory: string;
+  readonly identity: Identity;
+  readonly names: readonly string[];
+}
+
+/** Of the first `entriesRead` entries on disk, those from `index` onward were overwritten by later ones. */
 interface Truncation {
   readonly entriesRead: number;
   readonly index: Index;
@@ -35,9 +52,8 @@ export async function openOfflineWal(root: string): Promise<OfflineWal> {
     const identity = await readStoppedIdentity(paths);
     const { log } = generationPaths(paths.member, identity.generation);
     await checkWalFormat(log);
-    const opened = new OfflineWal(log, identity, (await readdir(log)).filter(isSegment).sort());
-    await opened.findBounds();
-    return opened;
+    const names = (await readdir(log)).filter((name) => parseSegmentName(name) !== undefined).sort();
+    return await indexLog({ directory: log, identity, names });
   } catch (error) {
     throw error instanceof Error && 'code' in error ? fileSystemError(root, 'read the log in it', error) : error;
   }
@@ -50,109 +66,68 @@ async function readStoppedIdentity(paths: DataPaths): Promise<Identity> {
   const identity = await readMemberIdentity(paths.member);
   const holder = await findLockHolder(paths);
   if (holder === undefined) return identity;
-  throw new DataDirError(
-    'locked',
-    paths.root,
-    `in use by ${holder}; stop it first, as a member changes its log while it runs`,
-  );
+  const text = `in use by ${holder}; stop it first, as a member changes its log while it runs`;
+  throw new DataDirError('locked', paths.root, text);
 }
 
-function isSegment(name: string): boolean {
-  return parseSegmentName(name) !== undefined;
-}
-
-/** Created by `openOfflineWal`. */
-export class OfflineWal {
-  readonly #directory: string;
-  readonly #identity: Identity;
-  readonly #names: readonly string[];
-  /** Repairs that an interrupted start left to do; they are applied to the bytes in memory. */
-  #pendingRepairs: readonly RepairStep[] = [];
+/** Reads the whole log once to find its beginning, its end and its truncations. */
+async function indexLog(files: WalFiles): Promise<OfflineWal> {
   /** Ascending in both fields, because a later truncation at a lower index supersedes earlier ones. */
-  readonly #truncations: Truncation[] = [];
-  #first: Index = 1;
-  #last: Index = 0;
-  #damage: WalDamageError | undefined;
-
-  constructor(directory: string, identity: Identity, names: readonly string[]) {
-    this.#directory = directory;
-    this.#identity = identity;
-    this.#names = names;
-  }
-
-  /** Index of the first entry; above `last` in an empty log. */
-  get first(): Index {
-    return this.#first;
-  }
-
-  get last(): Index {
-    return this.#last;
-  }
-
-  /** The damage that ends the log; entries before it are readable. */
-  get damage(): WalDamageError | undefined {
-    return this.#damage;
-  }
-
-  /** Reads the whole log once to find its beginning and end. */
-  async findBounds(): Promise<void> {
-    let entriesRead = 0;
-    let lowest = Number.POSITIVE_INFINITY;
-    const end = await this.#scan(({ index }) => {
-      if (entriesRead > 0 && index <= this.#last) {
-        while ((this.#truncations.at(-1)?.index ?? -1) >= index) this.#truncations.pop();
-        this.#truncations.push({ entriesRead, index });
-      }
-      lowest = Math.min(lowest, index);
-      this.#last = index;
-      entriesRead += 1;
-    });
-    if (end.type === 'damage') {
-      this.#damage = new WalDamageError(this.#directory, end);
-      this.#first = entriesRead === 0 ? 1 : lowest;
-      return;
+  const truncations: Truncation[] = [];
+  let entriesRead = 0;
+  let lowest: Index | undefined;
+  let last: Index = 0;
+  const end = await scan(files, ({ index }) => {
+    if (entriesRead > 0 && index <= last) {
+      while ((truncations.at(-1)?.index ?? -1) >= index) truncations.pop();
+      truncations.push({ entriesRead, index });
     }
-    const { base } = end.loaded;
-    this.#first = base.index + 1;
-    this.#last = Math.max(this.#last, base.index);
-  }
+    lowest = Math.min(lowest ?? index, index);
+    last = index;
+    entriesRead += 1;
+  });
+  const first = end.type === 'damage' ? (lowest ?? 1) : end.loaded.base.index + 1;
+  return {
+    first,
+    last: Math.max(last, first - 1),
+    damage: end.type === 'damage' ? new WalDamageError(files.directory, end) : undefined,
+    read: (from, to, onEntry) => scan(files, filterEntries(truncations, Math.max(from, first), to, onEntry)),
+  };
+}
 
-  /** Passes the entries with indexes in [from, to] to `onEntry`, in order. */
-  async read(from: Index, to: Index, onEntry: (entry: Entry) => void): Promise<void> {
-    const lowest = Math.max(from, this.#first);
-    let read = 0;
-    let nextTruncation = 0;
-    const visit = (entry: Entry): void => {
-      while ((this.#truncations[nextTruncation]?.entriesRead ?? Number.POSITIVE_INFINITY) <= read) nextTruncation += 1;
-      read += 1;
-      const isReplaced = entry.index >= (this.#truncations[nextTruncation]?.index ?? Number.POSITIVE_INFINITY);
-      if (!isReplaced && entry.index >= lowest && entry.index <= to) onEntry(entry);
-    };
-    await this.#scan(visit);
-  }
+/** Returns a visitor for one scan. It passes on the entries in [from, to] that were not overwritten. */
+function filterEntries(truncations: readonly Truncation[], from: Index, to: Index, visit: EntryVisitor): EntryVisitor {
+  let entriesRead = 0;
+  let nextTruncation = 0;
+  return (entry) => {
+    while ((truncations[nextTruncation]?.entriesRead ?? Number.POSITIVE_INFINITY) <= entriesRead) nextTruncation += 1;
+    entriesRead += 1;
+    const isOverwritten = entry.index >= (truncations[nextTruncation]?.index ?? Number.POSITIVE_INFINITY);
+    if (!isOverwritten && entry.index >= from && entry.index <= to) visit(entry);
+  };
+}
 
-  /** Runs recovery on the whole log, and passes each accepted entry to `onEntry`. */
-  async #scan(onEntry: (entry: Entry) => void): Promise<RecoveredLog | WalDamage> {
-    const recovery = new WalRecovery({ identity: this.#identity, segmentBytes: walSegmentBytes }, (entry) => {
-      onEntry(entry);
-      return placeholder;
-    });
-    const names = this.#names.filter((name) => name !== repairJournalName);
-    if (names.length < this.#names.length)
-      this.#pendingRepairs = decodeRepairJournal(await this.#readFile(repairJournalName));
-    const damage = findMissingSegment(this.#pendingRepairs, names);
+/** Runs recovery on the whole log, and passes each accepted entry to `onEntry`. */
+async function scan(
+  { directory, identity, names }: WalFiles,
+  onEntry: EntryVisitor,
+): Promise<RecoveredLog | WalDamage> {
+  const recovery = new WalRecovery({ identity, segmentBytes: walSegmentBytes }, (entry) => {
+    onEntry(entry);
+    return placeholder;
+  });
+  const segments = names.filter((name) => name !== repairJournalName);
+  // The journal holds the writes that an interrupted start left undone. They are applied to the bytes in memory.
+  const hasJournal = names.includes(repairJournalName);
+  const repairs = hasJournal ? decodeRepairJournal(await readFile(join(directory, repairJournalName))) : [];
+  const missing = findMissingSegment(repairs, segments);
+  if (missing !== undefined) return missing;
+  for (const name of segments) {
+    const bytes = await readFile(join(directory, name));
+    for (const step of repairs)
+      if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
+    const damage = runToCompletion(recovery.feed(name, bytes));
     if (damage !== undefined) return damage;
-    for (const name of names) {
-      const bytes = await this.#readFile(name);
-      for (const step of this.#pendingRepairs)
-        if (step.type === 'write' && segmentName(step.segment) === name) step.bytes.copy(bytes, step.offset);
-      const damage = runToCompletion(recovery.feed(name, bytes));
-      if (damage !== undefined) return damage;
-    }
-    return recovery.finish();
   }
-
-  #readFile(name: string): Promise<Buffer> {
-    return readFile(join(this.#directory, name));
-  }
+  return recovery.finish();
 }

@@ -1,14 +1,23 @@
 /**
- * Opens a WAL's files: passes each segment to `WalRecovery`, and then applies the repairs that it plans.
+ * Opens a WAL's files: checks their format, passes each segment to `WalRecovery`, and then applies the repairs that it plans.
  * Invariants (docs/internals/invariants.md): S4 (a page cache that a failed sync marked clean is never trusted), S6 (wrong data directories
- * are rejected), R13 (no participation after data loss).
+ * are rejected), R13 (no participation after data loss), D5 (formats are declared before use).
  */
+
+import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { allocStateMemory } from '../../base/bytes.ts';
+import { unknownFormatMessage } from '../../base/data-format.ts';
 import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
 import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
-import type { WalDamage } from '../format/wal-segment.ts';
+import {
+  decodeSegmentFormat,
+  parseSegmentName,
+  SECTOR_BYTES,
+  WAL_FORMAT,
+  type WalDamage,
+} from '../format/wal-segment.ts';
 import { FileReader } from '../fs/file-reader.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';
@@ -33,27 +42,30 @@ export class WalDamageError extends DataDirError {
   }
 }
 
+/** Throws a `DataDirError` of kind `format` if a segment is in an unknown format. Changes nothing, and ignores damage. */
+export async function checkWalFormat(directory: string): Promise<void> {
+  for (const name of await readdir(directory)) {
+    if (parseSegmentName(name) === undefined) continue;
+    const format = await readFirstSector(join(directory, name)).then(decodeSegmentFormat, () => undefined);
+    if (format === undefined || format === WAL_FORMAT) continue;
+    throw new DataDirError('format', join(directory, name), unknownFormatMessage('log format', format, WAL_FORMAT));
+  }
+}
+
+async function readFirstSector(path: string): Promise<Buffer> {
+  const file = await open(path, 'r');
+  const { buffer } = await file.read(Buffer.alloc(SECTOR_BYTES), 0, SECTOR_BYTES, 0).finally(() => file.close());
+  return buffer;
+}
+
 /**
  * Reads, verifies and repairs the segments, or rejects with `WalDamageError`. Well-filled segments stay in memory, because the entries are
  * views of them.
  */
-export async function openSegments(
+export async function recoverSegments(
   files: SegmentFiles,
   expected: WalExpectation,
   shouldFence = false,
-): Promise<RecoveredLog> {
-  try {
-    return await recoverSegments(files, expected, shouldFence);
-  } catch (error) {
-    await files.closeDirectory();
-    throw error;
-  }
-}
-
-async function recoverSegments(
-  files: SegmentFiles,
-  expected: WalExpectation,
-  shouldFence: boolean,
 ): Promise<RecoveredLog> {
   const recovery = new WalRecovery(expected);
   // Syncs the directory first, so that names created by a crashed process survive power loss.
@@ -61,14 +73,14 @@ async function recoverSegments(
   const names = await files.list();
   if (names.at(-1) === repairJournalName) {
     names.pop();
-    const pendingRepairs = decodeRepairJournal(await files.read(repairJournalName));
+    const pendingRepairs = decodeRepairJournal(await readFile(join(files.directory, repairJournalName)));
     const damage = findMissingSegment(pendingRepairs, names);
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
     for (const step of pendingRepairs) await files.applyRepair(step);
   }
   const fenced: [name: string, bytes: Buffer][] = [];
   const paths = names.map((name) => join(files.directory, name));
-  // Use memory that V8 does not count. Otherwise three or four segments would make it mark its whole heap in one pause.
+  // Use memory that V8 does not count as external. Otherwise three or four segments would trigger a long garbage collection.
   const reader = new FileReader(paths, allocStateMemory);
   for (const [i, name] of names.entries()) {
     const bytes = await reader.next();

@@ -15,7 +15,7 @@ import {
   retryWhileInUse,
 } from '../../platform/files.ts';
 import type { RepairStep } from '../format/wal-repair.ts';
-import { parseSegmentName, segmentName, type WalStep } from '../format/wal-segment.ts';
+import { type CreateStep, parseSegmentName, segmentName } from '../format/wal-segment.ts';
 import { isNoSpace } from '../fs/errors.ts';
 
 /** Completes a call; `error` is undefined or null on success. */
@@ -63,7 +63,7 @@ export class SegmentFiles {
   /** Kept open after the first sync, so that the directory can be synced even if descriptors run out. */
   #directoryFd: number | undefined;
 
-  constructor(directory: string, calls: WalSyscalls) {
+  constructor(directory: string, calls = realWalSyscalls) {
     this.directory = directory;
     this.#calls = calls;
   }
@@ -82,10 +82,6 @@ export class SegmentFiles {
     return all.filter((name) => parseSegmentName(name) !== undefined).sort();
   }
 
-  read(name: string): Promise<Buffer> {
-    return promisify(fs.readFile)(join(this.directory, name));
-  }
-
   open(segment: number): Promise<number> {
     return promisify(this.#calls.open)(this.path(segment), O_RDWR | durableWriteFlag, 0);
   }
@@ -95,7 +91,7 @@ export class SegmentFiles {
    * concurrent WAL write waits for at most one. The file is renamed into place when it is complete. A failure may leave a temporary file,
    * which `list` removes.
    */
-  async create(step: WalStep & { readonly type: 'create' }, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
+  async create(step: CreateStep, firstWrite: Buffer = Buffer.alloc(0)): Promise<number> {
     const tempPath = this.path(step.segment) + TEMPORARY_SUFFIX;
     await this.guard();
     const fd = await promisify(this.#calls.open)(tempPath, O_WRONLY | O_CREAT | O_TRUNC | durableWriteFlag, 0o600);

@@ -3,6 +3,7 @@
  * profile lifts this limit, except for two kinds of damage that a member cannot detect.
  */
 import { internalCaller } from '../../../src/state/auth/caller.ts';
+import { flipRecordBit } from '../../storage/format/backend-faults.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { Simulation } from '../simulation.ts';
 import { flipLastBit, flipOldBit, lastGroupEntries, loseMiddleRecords, loseSegment, misdirect } from './corruption.ts';
@@ -103,7 +104,7 @@ export const diskFaults: FaultHandlers<DiskFault> = {
     });
   },
   imageLostMiddle: (ctx) => corruptWhileDown(ctx, () => loseMiddleRecords(ctx.member.disks, ctx.prng)),
-  imageWrong: (ctx) => corruptWhileDown(ctx, () => ctx.member.disks.backend.flipBit(ctx.prng) !== undefined),
+  imageWrong: (ctx) => corruptWhileDown(ctx, () => flipRecordBit(ctx.member.disks.backend, ctx.prng)),
   imageUnreadable: (ctx) =>
     corruptWhileDown(ctx, () => {
       ctx.member.disks.backendUnreadable = true;
@@ -111,7 +112,7 @@ export const diskFaults: FaultHandlers<DiskFault> = {
     }),
   imageEmpty: (ctx) =>
     corruptWhileDown(ctx, () => {
-      ctx.member.disks.backend.wipe();
+      ctx.member.disks.backend.restore(new Map());
       return true;
     }),
   imageOld: (ctx) => {

@@ -3,6 +3,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import type { BackendRecord } from '../../../src/storage/format/backend.ts';
 import { MemoryBackend } from '../../../src/storage/format/memory-backend.ts';
 import { type BackendHarness, backendContract } from './backend-contract.ts';
+import { flipRecordBit } from './backend-faults.ts';
 
 backendContract('memory', async (): Promise<BackendHarness> => {
   let backend = new MemoryBackend();
@@ -27,7 +28,7 @@ backendContract('memory', async (): Promise<BackendHarness> => {
     },
     scan: async () => backend.scan(),
     snapshot: async () => {
-      const snapshot = backend.snapshot();
+      const snapshot = new MemoryBackend(backend.copy());
       return async () => snapshot.scan();
     },
     reopen: async () => {
@@ -63,10 +64,10 @@ describe('MemoryBackend crashes and faults', () => {
       ];
       backend.write({ ops, appliedIndex: 2 }, () => expect.unreachable('a crashed write was acknowledged'));
       backend.crash(new Prng(seed));
-      expect(backend.writing).toBe(false);
-      const isApplied = backend.get(Buffer.from('x')) !== undefined;
-      expect(backend.get(Buffer.from('y')) !== undefined, `seed ${seed}`).toBe(isApplied);
-      expect(backend.get(Buffer.from('k0')) === undefined, `seed ${seed}`).toBe(isApplied);
+      expect(() => backend.completeWrite()).toThrow('no write in flight');
+      const isApplied = backend.copy().get('x') !== undefined;
+      expect(backend.copy().get('y') !== undefined, `seed ${seed}`).toBe(isApplied);
+      expect(backend.copy().get('k0') === undefined, `seed ${seed}`).toBe(isApplied);
       sizes.add(backend.recordCount);
     }
     expect(sizes).toEqual(new Set([3, 4]));
@@ -85,8 +86,8 @@ describe('MemoryBackend crashes and faults', () => {
       );
       backend.completeWrite();
       expect(results.map((error) => error?.message)).toEqual(['EIO', 'EIO']);
-      expect(backend.get(Buffer.from('x')) !== undefined).toBe(isPersisted);
-      expect(backend.get(Buffer.from('y'))).toBeUndefined();
+      expect(backend.copy().get('x') !== undefined).toBe(isPersisted);
+      expect(backend.copy().get('y')).toBeUndefined();
       backend.crash(new Prng(1));
       backend.write({ ops: [], appliedIndex: 4 }, (error) => results.push(error));
       backend.completeWrite();
@@ -100,19 +101,13 @@ describe('MemoryBackend crashes and faults', () => {
       const backend = createFilledBackend(20);
       const before = backend.copy();
       const intact = toHex(backend.scan());
-      const droppedKey = backend.dropRecord(prng);
-      expect(backend.recordCount).toBe(19);
-      expect(droppedKey && backend.get(droppedKey)).toBeUndefined();
-      backend.restore(before);
-      expect(toHex(backend.scan())).toBe(intact);
-      backend.flipBit(prng);
+      flipRecordBit(backend, prng);
       expect(toHex(backend.scan()), `seed ${seed}`).not.toBe(intact);
       backend.restore(before);
       expect(toHex(backend.scan())).toBe(intact);
-      backend.wipe();
+      backend.restore(new Map());
       expect(backend.scan()).toEqual([]);
-      expect(backend.dropRecord(prng)).toBeUndefined();
-      expect(backend.flipBit(prng)).toBeUndefined();
+      expect(flipRecordBit(backend, prng)).toBe(false);
     }
   });
 });

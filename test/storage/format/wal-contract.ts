@@ -18,7 +18,7 @@ export interface WalHarness {
   /** Resolves when the group is on disk. */
   write(group: WriteGroup): Promise<void>;
   /** Closes and reopens the log. Throws on damage. */
-  reopen(expected?: { lastAtLeast?: Index; baseAtMost?: Index }): Promise<ReopenResult>;
+  reopen(expected?: { lastAtLeast?: Index }): Promise<ReopenResult>;
   /** Starts writing the group, simulates a power failure at a random point, and reopens the log. */
   crashDuring(group: WriteGroup, prng: Prng): Promise<ReopenResult & { readonly acknowledged: boolean }>;
   segmentNames(): Promise<string[]>;
@@ -146,12 +146,11 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
       await append(1);
       expect(harness.wal.sizeBytes).toBeLessThan(sizeBefore);
 
-      const { loaded } = await harness.reopen({ baseAtMost: 40, lastAtLeast: 61 });
+      const { loaded } = await harness.reopen({ lastAtLeast: 61 });
       expect(loaded.base.index).toBeGreaterThan(25);
       expect(loaded.base.index).toBeLessThanOrEqual(40);
       expect(LogModel.of(loaded).text()).toBe(model.from(loaded.base).text());
       expect(loaded.hardState).toEqual(hardState(4, 2n, 62));
-      await expect(harness.reopen({ baseAtMost: loaded.base.index - 1 })).rejects.toThrow(/begins after index/);
     });
 
     it('deletes no segment until a synced group has recorded the drop', async () => {
@@ -197,7 +196,7 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
     it('is rejected if it ends before the expected index', async () => {
       await harness.create(start, first, 8192);
       await harness.write({ hardState: undefined, entries: entries(2, 5, 1) });
-      await harness.reopen({ lastAtLeast: 5, baseAtMost: 0 });
+      await harness.reopen({ lastAtLeast: 5 });
       await expect(harness.reopen({ lastAtLeast: 6 })).rejects.toThrow(/ends at index 5, yet it once reached 6/);
     });
 

@@ -71,7 +71,7 @@ describe('recovery after an interrupted drop', () => {
     wal.write(last, () => undefined);
     wal.completeSync();
     expect(wal.files.names()[0]).toBe(segmentName(2));
-    const opened = wal.reopen({ baseAtMost: 4 });
+    const opened = wal.reopen();
     if (opened.type === 'damage') throw new Error(opened.description);
     expect(opened.loaded.base).toEqual({ index: 4, term: 2 });
     expect(LogModel.of(opened.loaded).text()).toBe(model.after(last).from(opened.loaded.base).text());

@@ -1,24 +1,26 @@
-import { stat } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { statSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { makeLogDirectory } from '../../../src/storage/wal/directory.ts';
 import { scratchDirectory } from '../scratch.ts';
 
-test('disables copy-on-write for a new WAL directory on btrfs only', async () => {
+vi.mock('node:child_process', async (original) => ({ ...(await original()), execFile: vi.fn() }));
+vi.mock('node:fs/promises', async (original) => ({ ...(await original()), statfs: vi.fn() }));
+
+test('disables copy-on-write for a new WAL directory on btrfs only, and ignores a failure', async () => {
   const root = await scratchDirectory();
-  const marked: string[] = [];
-  const mark = async (directory: string): Promise<void> => {
-    expect((await stat(directory)).isDirectory()).toBe(true);
-    marked.push(directory);
-  };
-  await makeLogDirectory(join(root, 'ext4'), {
-    fileSystemType: () => Promise.resolve(0xef53),
-    disableCopyOnWrite: mark,
+  const commands: string[][] = [];
+  vi.mocked(execFile).mockImplementation((program, args, _options, done) => {
+    expect(statSync(args.at(-1)).isDirectory()).toBe(true);
+    commands.push([program, ...args]);
+    done(new Error('not supported'));
   });
-  expect(marked).toEqual([]);
-  await makeLogDirectory(join(root, 'btrfs'), {
-    fileSystemType: () => Promise.resolve(0x9123683e),
-    disableCopyOnWrite: mark,
-  });
-  expect(marked).toEqual([join(root, 'btrfs')]);
+  vi.mocked(statfs).mockResolvedValueOnce({ type: 0xef53 });
+  await makeLogDirectory(join(root, 'ext4'));
+  expect(commands).toEqual([]);
+  vi.mocked(statfs).mockResolvedValueOnce({ type: 0x9123683e });
+  await makeLogDirectory(join(root, 'btrfs'));
+  expect(commands).toEqual([['chattr', '+C', join(root, 'btrfs')]]);
 });
