@@ -7,8 +7,9 @@
  * A boot is one start of the member, and a generation is the directory that holds a WAL and its backend. See `datadir/identity.ts`.
  */
 
+import { randomInt } from 'node:crypto';
 import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
-import type { StateMachine } from '../state/state-machine.ts';
+import { StateMachine } from '../state/state-machine.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
 import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
@@ -117,10 +118,10 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   // 2. Load the backend, if it is intact. Its applied index proves how far the log reached.
   const threads = new LoadThreads(options.workerCount);
   const found = await readBackend(generation.backend, previous, options.checkMemory, threads);
-  if (found.type === 'good') opened.push(found.backend);
+  if (found.type === 'intact') opened.push(found.backend);
 
   // 3. Open the WAL, which must reach at least that far.
-  const lastAtLeast = found.type === 'good' ? found.machine.appliedIndex : 0;
+  const lastAtLeast = found.type === 'intact' ? found.machine.appliedIndex : 0;
   let log = await walProvider.open(generation.log, { identity: previous, lastAtLeast });
   opened.push({ close: () => log.wal.close() });
   if (log.droppedTornGroup)
@@ -130,7 +131,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   // 4. Choose a backend that matches the WAL, find the membership, and check that a peer could send a snapshot if one is needed.
   const quarantine = await BackendQuarantine.open(generation.backend, base.index + entries.length, notice);
   const choice = await chooseBackend(found, log.loaded, previous, quarantine, options.checkMemory);
-  const applied = choice.type === 'good' || choice.type === 'quarantined' ? choice.machine : undefined;
+  const applied = choice.type === 'intact' || choice.type === 'quarantined' ? choice.machine : undefined;
   const membership =
     newerMembership(findMembership(applied?.configuration, entries), existing.membership) ?? options.initial;
   if (membership === undefined) {
@@ -171,13 +172,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const warning = await refreshMembers(files.members, membership, guard);
   if (warning !== undefined) notice(warning);
   await guard();
-  const { backend, machine, message } = await activateBackend(
-    choice,
-    generation.backend,
-    identity,
-    log.loaded,
-    quarantine,
-  );
+  const { backend, message } = await activateBackend(choice, generation.backend, identity, log.loaded, quarantine);
   if (!opened.includes(backend)) opened.push(backend);
   if (message !== undefined) notice(message);
   if (choice.type === 'lost' && choice.isDiskFailure) notice(diskFailureMessage(generation.backend), true);
@@ -188,6 +183,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
       notice(`${path}: removed, left over from an install of a snapshot or from a repair`);
     }
   }
+  const machine = applied ?? new StateMachine(randomInt(2 ** 32));
   const backendFormat = 'format' in choice ? choice.format : BACKEND_FORMAT;
   const current = { wal: log.wal, suffix: new LogSuffix(log.loaded, machine.appliedIndex), backend, backendFormat };
   const storage = new MemberStorage(

@@ -228,7 +228,7 @@ export class MemberStorage {
       const { backend, backendFormat, suffix } = this.#current;
       const usesFiles = allowsVersionFiles(this.#identity.dataFormat);
       this.#withDataFormat(usesFiles ? versionFilesDataFormat : dataFormatOfBackend(backendFormat), onWritten, () => {
-        backend.mayUseFiles = usesFiles;
+        backend.mayUseVersionFiles = usesFiles;
         backend.write(batch, onWritten);
       });
       suffix.dropUpTo(batch.appliedIndex);

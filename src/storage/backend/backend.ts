@@ -25,9 +25,10 @@ export class DiskBackend implements Backend {
    * Whether new versions go to version files. Set it once the member's IDENTITY file declares a data format that has them, which keeps
    * older releases from starting. A backend that already has version files always uses them.
    */
-  mayUseFiles = false;
+  mayUseVersionFiles = false;
   owner: BackendOwner = { guard: () => Promise.resolve(), onDamage: () => undefined };
   readonly #fileBytes: number | undefined;
+  /** Obsolete version files, which are deleted once they have no readers. */
   readonly #retired: RetiredFiles;
   /** Opened on the first change. */
   #files: VersionFiles | undefined;
@@ -85,7 +86,7 @@ export class DiskBackend implements Backend {
       done(this.#failure ?? error);
     };
     this.#enqueueChange((files) =>
-      this.mayUseFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
+      this.mayUseVersionFiles || !files.isEmpty ? files.write(batch.ops) : this.level.commit(batch),
     ).then(() => finish(), finish);
   }
 
@@ -119,16 +120,16 @@ export class DiskBackend implements Backend {
    */
   async compact(): Promise<boolean> {
     if (this.#isClosing) return true;
-    await this.#enqueueChange((files) => files.requestCleanup());
-    let isClean = false;
-    // Stop once the existing files are clean. If compaction keeps deleting versions, there may always be more to merge.
-    for (let hasMerged = true; hasMerged && !isClean && !this.#isClosing; )
-      [hasMerged, isClean] = await this.#enqueueChange(
-        async (files) => [await files.merge(this.owner), files.isClean] as const,
+    await this.#enqueueChange((files) => files.requestReclaim());
+    let isReclaimed = false;
+    // Stop once the versions deleted so far are reclaimed. If compaction keeps deleting more, there may always be something to merge.
+    for (let hasMerged = true; hasMerged && !isReclaimed && !this.#isClosing; )
+      [hasMerged, isReclaimed] = await this.#enqueueChange(
+        async (files) => [await files.merge(this.owner), files.isReclaimed] as const,
       );
     await this.#retired.settled();
     await this.level.compact();
-    return isClean || this.#isClosing;
+    return isReclaimed || this.#isClosing;
   }
 
   /** Waits for pending changes, then closes the backend and releases LevelDB's lock. */

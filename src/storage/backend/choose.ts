@@ -1,42 +1,22 @@
-/**
- * Chooses the backend that a member starts with. The current one is used if it is intact and matches the WAL. Otherwise, if the WAL is
- * trimmed and cannot rebuild it, the quarantined ones (moved aside by earlier starts) are tried. An unusable backend is quarantined, never
- * deleted, and an empty one is reused instead of replaced.
- * Invariants (docs/internals/invariants.md): S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
- */
-import { randomInt } from 'node:crypto';
-import { StateMachine } from '../../state/state-machine.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
 import { DataDirError } from '../datadir/error.ts';
 import type { Identity } from '../datadir/identity.ts';
-import type { Index } from '../format/entry.ts';
 import type { LoadedLog } from '../format/wal.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
-import {
-  type BackendReadResult,
-  createBackend,
-  type IntactBackend,
-  type LostBackend,
-  type MemoryCheck,
-  readBackend,
-} from './open.ts';
+import type { LoadedState } from './load.ts';
+import { type BackendReadResult, createBackend, type MemoryCheck, readBackend } from './open.ts';
 import type { BackendQuarantine } from './quarantine.ts';
 
 /** A decision that `activateBackend` has yet to apply to the disk. */
 export type BackendChoice =
-  /** The current backend, open. It may be empty if the log has everything. */
-  | IntactBackend
+  /** The current backend: lost, or intact and open. An intact one may be empty if the WAL has every entry. */
+  | BackendReadResult
   /** An intact quarantined backend in `directory`. It is closed. */
-  | {
-      readonly type: 'quarantined';
-      readonly directory: string;
-      readonly machine: StateMachine;
-      readonly format: number;
-    }
+  | (LoadedState & { readonly type: 'quarantined'; readonly directory: string })
   /** The current backend is open but empty, and the WAL is trimmed, so the member must wait for a snapshot. */
-  | { readonly type: 'waiting'; readonly backend: DiskBackend; readonly reason: string }
-  | LostBackend;
+  | { readonly type: 'waiting'; readonly backend: DiskBackend; readonly reason: string };
 
 /** `found` is the result of reading the current backend. */
 export async function chooseBackend(
@@ -47,32 +27,31 @@ export async function chooseBackend(
   checkMemory?: MemoryCheck,
 ): Promise<BackendChoice> {
   const reason = found.type === 'lost' ? found.reason : findLogMismatch(found.machine, log);
-  if (found.type === 'good' && reason === undefined) return found;
+  if (reason === undefined) return found;
   if (log.base.index > 0) {
     for (const directory of quarantine.directories) {
       const other = await readBackend(directory, identity, checkMemory).catch((error: unknown) => {
         if (error instanceof DataDirError && (error.kind === 'format' || error.kind === 'fileSystem')) return;
         throw error;
       });
-      if (other?.type !== 'good') continue;
+      if (other?.type !== 'intact') continue;
       await other.backend.close();
       const { machine, format } = other;
       if (findLogMismatch(machine, log) !== undefined) continue;
-      if (found.type === 'good') await found.backend.close();
+      if (found.type === 'intact') await found.backend.close();
       return { type: 'quarantined', directory, machine, format };
     }
   }
   if (found.type === 'lost') return found;
-  if (found.machine.appliedIndex === 0) return { type: 'waiting', backend: found.backend, reason: reason ?? '' };
+  if (found.machine.appliedIndex === 0) return { type: 'waiting', backend: found.backend, reason };
   await found.backend.close();
-  return { type: 'lost', reason: reason ?? '', isDiskFailure: false };
+  return { type: 'lost', reason, isDiskFailure: false };
 }
 
 export interface ActiveBackend {
   readonly backend: DiskBackend;
-  readonly machine: StateMachine;
   /** A message for the operator, unless the current backend was usable. */
-  readonly message: string | undefined;
+  readonly message?: string;
 }
 
 /**
@@ -91,32 +70,23 @@ export async function activateBackend(
   const lostMessage = (reason: string): string =>
     `${directory}: the backend is lost (${reason}); it is rebuilt ${from}`;
   switch (choice.type) {
-    case 'good':
-      return { backend: choice.backend, machine: choice.machine, message: undefined };
+    case 'intact':
+      return { backend: choice.backend };
     case 'waiting':
-      return {
-        backend: choice.backend,
-        machine: new StateMachine(randomInt(2 ** 32)),
-        message: lostMessage(choice.reason),
-      };
+      return { backend: choice.backend, message: lostMessage(choice.reason) };
     case 'quarantined': {
       if (await pathExists(directory)) await quarantine.add(identity.boot);
       await quarantine.restore(choice.directory);
       const message = `${directory}: restored from ${choice.directory}, which is intact and matches the WAL`;
-      return { backend: await DiskBackend.open(directory), machine: choice.machine, message };
+      return { backend: await DiskBackend.open(directory), message };
     }
     case 'lost': {
-      const quarantinePath = (await pathExists(directory)) ? await quarantine.add(identity.boot) : undefined;
-      const where =
-        quarantinePath === undefined
-          ? ''
-          : `; the old files are kept in ${quarantinePath} until the new backend has caught up`;
-      const backend = await createBackend(directory, identity);
-      return {
-        backend,
-        machine: new StateMachine(randomInt(2 ** 32)),
-        message: `${lostMessage(choice.reason)}${where}`,
-      };
+      let message = lostMessage(choice.reason);
+      if (await pathExists(directory)) {
+        const quarantinePath = await quarantine.add(identity.boot);
+        message += `; the old files are kept in ${quarantinePath} until the new backend has caught up`;
+      }
+      return { backend: await createBackend(directory, identity), message };
     }
   }
 }
@@ -126,15 +96,9 @@ export async function activateBackend(
  * foreign copy.
  */
 function findLogMismatch({ appliedIndex, appliedTerm }: StateMachine, log: LoadedLog): string | undefined {
-  const term = termAt(log, appliedIndex);
+  const term = appliedIndex === log.base.index ? log.base.term : log.entries[appliedIndex - log.base.index - 1]?.term;
   if (term === appliedTerm) return undefined;
   return term === undefined
     ? `it ends at index ${appliedIndex} and the log begins after ${log.base.index}`
     : `its index ${appliedIndex} is of term ${appliedTerm}, the log has term ${term} there`;
-}
-
-/** Term of the log's entry at `index`; undefined below the base and beyond the end. */
-function termAt(log: LoadedLog, index: Index): number | undefined {
-  if (index < log.base.index) return undefined;
-  return index === log.base.index ? log.base.term : log.entries[index - log.base.index - 1]?.term;
 }

@@ -2,7 +2,7 @@
 
 import { isEnvironmentError } from '../../platform/files.ts';
 
-/** A file of key versions, or the catalog that lists those files, is missing or corrupt. The message names it. */
+/** A file of key versions, or the catalog that lists those files, is missing or damaged. The message names it. */
 export class VersionFileError extends Error {
   override readonly name = 'VersionFileError';
 }
@@ -30,9 +30,9 @@ export function classifyBackendError(error: unknown): { readonly kind: BackendEr
   return { kind: isEnvironmentError(text) ? 'fileSystem' : 'damaged', text };
 }
 
-/** Whether a write failed because existing files are missing or corrupt, and not because the disk rejected it. */
+/** Whether a write failed because existing files are missing or damaged, and not because the disk rejected it. */
 export function isCausedByDamage(error: unknown): boolean {
-  const { kind, text } = classifyBackendError(error);
   if (error instanceof VersionFileError) return true;
+  const { kind, text } = classifyBackendError(error);
   return kind !== 'other' && /^corruption|no such file|cannot find/i.test(text);
 }

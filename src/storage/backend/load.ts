@@ -20,7 +20,7 @@ import type { LoadThreads } from './load-threads.ts';
 import { type CatalogEntry, CatalogReader, catalogRange, parseFileNumber } from './version-files/catalog.ts';
 import { visitVersions } from './version-files/read.ts';
 
-/** More parts balance the threads better, but every part rereads the tables that span the whole key range. */
+/** A part is the data that one job reads. More parts balance the threads better, but each rereads the tables that span all keys. */
 const partsPerThread = 8;
 /** If the tables are a smaller fraction of the backend than this, checking them is not worth waiting for a worker to start. */
 const parallelCheckRatioMin = 1 / 32;
@@ -37,9 +37,8 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
   threads.start(bytes);
   if (tableBytes < parallelCheckRatioMin * bytes) return findTableDamage({ directory, names });
   const parts = partition(names, threads).map((part) => ({ directory, names: part }));
-  return (await threads.runAll('check', parts, (damage) => damage === undefined)).find(
-    (damage) => damage !== undefined,
-  );
+  const results = await threads.runAll('check', parts, (damage) => damage === undefined);
+  return results.find((damage) => damage !== undefined);
 }
 
 /**
@@ -58,13 +57,14 @@ export async function visitRecords(
   );
 }
 
-/**
- * Returns the state and the backend's format, or undefined if the files do not yield a valid state. Closes the threads unless it throws.
- */
-export async function loadFiles(
-  all: TableRange,
-  threads: LoadThreads,
-): Promise<{ readonly machine: StateMachine; readonly format: number } | undefined> {
+export interface LoadedState {
+  readonly machine: StateMachine;
+  /** The backend's format, from its meta record. */
+  readonly format: number;
+}
+
+/** Returns undefined if the files do not yield a valid state. Closes the threads unless it throws. */
+export async function loadFiles(all: TableRange, threads: LoadThreads): Promise<LoadedState | undefined> {
   const loader = new StateLoader(randomInt(2 ** 32));
   const isValid = await (threads.count === 1
     ? visitRecords(all, (record) => loader.add(record) === undefined, true)

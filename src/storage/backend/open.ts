@@ -3,29 +3,24 @@
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S6 (wrong data directories are rejected).
  */
 import { randomInt } from 'node:crypto';
-import { unreachable } from '../../base/assert.ts';
 import { requestGc } from '../../base/gc.ts';
 import { StateLoader } from '../../state/load/state-loader.ts';
 import { BackendCorruption, UnsupportedBackend } from '../../state/schema/verifier.ts';
 import { StateMachine } from '../../state/state-machine.ts';
 import { DataDirError } from '../datadir/error.ts';
-import type { BackendRecord } from '../format/backend.ts';
 import type { WalIdentity } from '../format/wal-segment.ts';
 import { makeDirectory, pathExists } from '../fs/durable.ts';
 import { hasErrorCode } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';
 import { DiskBackend } from './backend.ts';
 import { classifyBackendError } from './errors.ts';
-import { checkTables, loadFiles } from './load.ts';
+import { checkTables, type LoadedState, loadFiles } from './load.ts';
 import { LoadThreads } from './load-threads.ts';
 import { findOwnerMismatch, writeOwner } from './owner-file.ts';
 
-export interface IntactBackend {
-  readonly type: 'good';
+export interface IntactBackend extends LoadedState {
+  readonly type: 'intact';
   readonly backend: DiskBackend;
-  readonly machine: StateMachine;
-  /** The backend's format, from its meta record. */
-  readonly format: number;
 }
 
 /** A missing or damaged backend. It is rebuilt from the WAL or from a peer. */
@@ -90,8 +85,8 @@ async function openBackend(
     // Parsing the files directly can also fail on intact data, so retry through LevelDB before declaring damage. Free the first attempt,
     // since two states may not fit in memory.
     if (fromFiles === undefined) await threads.close().then(requestGc);
-    const loaded = fromFiles ?? (await load(backend.scan()));
-    if (!(loaded instanceof BackendCorruption)) return { type: 'good', backend, ...loaded };
+    const loaded = fromFiles ?? (await loadThroughLevel(backend));
+    if (!(loaded instanceof BackendCorruption)) return { type: 'intact', backend, ...loaded };
     await backend.close();
     if (loaded instanceof UnsupportedBackend) throw new DataDirError('format', directory, loaded.message);
     return lost(loaded.message);
@@ -99,36 +94,20 @@ async function openBackend(
     await backend?.close();
     if (error instanceof DataDirError) throw error;
     const { kind, text } = classifyBackendError(error);
-    const isDiskFailure = /\bEIO\b|input\/output error/i.test(text);
-    if (isDiskFailure && kind !== 'other') return lost(text, true);
-    switch (kind) {
-      case 'damaged':
-        return lost(text);
-      case 'locked':
-        throw new DataDirError('locked', directory, 'in use by another process; stop it', error);
-      case 'fileSystem':
-        throw new DataDirError(
-          'fileSystem',
-          directory,
-          `cannot be read (${text}); check its owner and permissions`,
-          error,
-        );
-      case 'other':
-        throw error;
-      default:
-        return unreachable(kind);
-    }
+    if (kind === 'other') throw error;
+    if (/\bEIO\b|input\/output error/i.test(text)) return lost(text, true);
+    if (kind === 'damaged') return lost(text);
+    if (kind === 'locked') throw new DataDirError(kind, directory, 'in use by another process; stop it', error);
+    throw new DataDirError(kind, directory, `cannot be read (${text}); check its owner and permissions`, error);
   }
 }
 
 /** Builds the state machine from the records. It is empty if the backend was never written. */
-async function load(
-  chunks: AsyncIterable<readonly BackendRecord[]>,
-): Promise<Pick<IntactBackend, 'machine' | 'format'> | BackendCorruption> {
+async function loadThroughLevel(backend: DiskBackend): Promise<LoadedState | BackendCorruption> {
   const seed = randomInt(2 ** 32);
   const loader = new StateLoader(seed);
   let isEmpty = true;
-  for await (const chunk of chunks) {
+  for await (const chunk of backend.scan()) {
     for (const record of chunk) {
       const damage = loader.add(record);
       if (damage !== undefined) return damage;

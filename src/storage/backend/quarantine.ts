@@ -11,22 +11,21 @@ import { renamePath, syncDirectory } from '../../platform/files.ts';
 import type { Index } from '../format/entry.ts';
 import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
 
+/** Logs a message for the operator. */
+type Notice = (line: string) => void;
+
 /** The quarantined backends next to the current one. */
 export class BackendQuarantine {
+  /** Called before each rename or removal. Rejects if another process has taken over the data directory. */
   guard: Guard | undefined;
   readonly #backendPath: string;
   /** An upper bound on the applied index of every quarantined backend. */
   readonly #indexMax: Index;
-  readonly #notice: (line: string) => void;
+  readonly #notice: Notice;
   #directories: readonly string[];
   #removing: Promise<void> = Promise.resolve();
 
-  private constructor(
-    backendPath: string,
-    indexMax: Index,
-    directories: readonly string[],
-    notice: (line: string) => void,
-  ) {
+  private constructor(backendPath: string, indexMax: Index, directories: readonly string[], notice: Notice) {
     this.#backendPath = backendPath;
     this.#indexMax = indexMax;
     this.#directories = directories;
@@ -34,18 +33,13 @@ export class BackendQuarantine {
   }
 
   /** Finds the quarantined siblings of `backendPath`. `lastIndex` is the end of the WAL at startup, which no backend can exceed. */
-  static async open(backendPath: string, lastIndex: Index, notice: (line: string) => void): Promise<BackendQuarantine> {
-    const names = (await readdir(dirname(backendPath))).filter((name) =>
-      name.startsWith(`${basename(backendPath)}.damaged`),
-    );
+  static async open(backendPath: string, lastIndex: Index, notice: Notice): Promise<BackendQuarantine> {
+    const parent = dirname(backendPath);
+    const names = (await readdir(parent)).filter((name) => name.startsWith(`${basename(backendPath)}.damaged`));
     // Sort the newest first.
     names.sort((a, b) => b.localeCompare(a, 'en', { numeric: true }));
-    return new BackendQuarantine(
-      backendPath,
-      lastIndex,
-      names.map((name) => join(dirname(backendPath), name)),
-      notice,
-    );
+    const directories = names.map((name) => join(parent, name));
+    return new BackendQuarantine(backendPath, lastIndex, directories, notice);
   }
 
   get directories(): readonly string[] {

@@ -106,7 +106,7 @@ export class SnapshotStage {
       await makeDirectory(generation.paths.directory);
       const backend = await createBackend(generation.paths.backend, generation.owner);
       backend.owner = { ...backend.owner, guard: this.#guard };
-      backend.mayUseFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
+      backend.mayUseVersionFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
       this.#incoming = {
         header,
         generation,
@@ -287,6 +287,9 @@ function verifyComplete({ header, backend, verifier, damage }: IncomingSnapshot)
       `the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`,
     );
   }
-  const dataFormat = Math.max(verifier.dataFormat, backend.mayUseFiles ? versionFilesDataFormat : oldestDataFormat);
+  const dataFormat = Math.max(
+    verifier.dataFormat,
+    backend.mayUseVersionFiles ? versionFilesDataFormat : oldestDataFormat,
+  );
   return { format: verifier.format, dataFormat, membership };
 }

@@ -2,14 +2,16 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
-import { LevelStore } from '../../../src/storage/backend/leveldb/store.ts';
+import { writeAtomically } from '../../../src/storage/backend/leveldb/batch.ts';
 import { mergeTables } from '../../../src/storage/backend/leveldb/table-merge.ts';
 import type { BackendOp, BackendOps, BackendRecord } from '../../../src/storage/format/backend.ts';
 import { type BackendHarness, backendContract } from '../format/backend-contract.ts';
 import { scratchDirectory } from '../scratch.ts';
+
+vi.mock('../../../src/storage/backend/leveldb/batch.ts', { spy: true });
 
 async function collect(chunks: AsyncIterable<BackendRecord[]>): Promise<BackendRecord[]> {
   const records: BackendRecord[] = [];
@@ -19,15 +21,7 @@ async function collect(chunks: AsyncIterable<BackendRecord[]>): Promise<BackendR
 
 backendContract('level', async (): Promise<BackendHarness> => {
   const directory = join(await scratchDirectory(), 'backend');
-  let failure: Error | undefined;
-  const hook = {
-    beforeWrite: () => {
-      const error = failure;
-      failure = undefined;
-      if (error !== undefined) throw error;
-    },
-  };
-  let backend = new DiskBackend(await LevelStore.create(directory, hook));
+  let backend = await DiskBackend.create(directory);
   return {
     write: (batch) =>
       new Promise((resolve, reject) => {
@@ -54,10 +48,10 @@ backendContract('level', async (): Promise<BackendHarness> => {
     },
     reopen: async () => {
       await backend.close();
-      backend = new DiskBackend(await LevelStore.open(directory, hook));
+      backend = await DiskBackend.open(directory);
     },
     failNextWrite: (error) => {
-      failure = error;
+      vi.mocked(writeAtomically).mockRejectedValueOnce(error);
     },
     close: () => backend.close(),
   };
@@ -66,15 +60,13 @@ backendContract('level', async (): Promise<BackendHarness> => {
 describe('DiskBackend', () => {
   test('retries a write while descriptors are exhausted', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    let rejections = 3;
     const text = 'IO error: 000004.log: Too many open files';
-    const beforeWrite = (): void => {
-      if (rejections-- > 0) throw Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' });
-    };
-    const backend = new DiskBackend(await LevelStore.create(directory, { beforeWrite }));
+    const write = vi.mocked(writeAtomically).mockClear();
+    for (let i = 0; i < 3; i++) write.mockRejectedValueOnce(Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' }));
+    const backend = await DiskBackend.create(directory);
     const batch = { ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 };
     expect(await new Promise((resolve) => backend.write(batch, resolve))).toBeUndefined();
-    expect(rejections).toBe(-1);
+    expect(write).toHaveBeenCalledTimes(4);
     expect(await collect(backend.scan())).toHaveLength(1);
     await backend.close();
   });

@@ -70,7 +70,7 @@ export async function writeAtomically(
     if (value === undefined) batch.del(key);
     else batch.put(key, value);
     last = value ?? key;
-    if (++count % backendOpsPerStepMax === 0) await yieldToEventLoop();
+    if (++count % backendOpsPerStepMax === 0) await new Promise(setImmediate);
   }
   await commit(batch, directory);
   return last && new Uint8Array(last);
@@ -103,7 +103,7 @@ export async function writeInParts(
           bytes = 0;
         }
       }
-      if (++count % backendOpsPerStepMax === 0) await yieldToEventLoop();
+      if (++count % backendOpsPerStepMax === 0) await new Promise(setImmediate);
     }
     await commit(part, directory);
     await commit(rest.del(partialWriteKey), directory);
@@ -136,8 +136,4 @@ async function commit(batch: Batch, directory: DirectoryHandle): Promise<void> {
   // LevelDB may have started a new log file for this batch. It syncs the file, but not its name. On macOS this also flushes the
   // drive's cache, which LevelDB's own sync does not.
   await directory.sync();
-}
-
-function yieldToEventLoop(): Promise<void> {
-  return new Promise(setImmediate);
 }

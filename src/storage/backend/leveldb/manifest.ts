@@ -5,7 +5,7 @@ import { PauseCounter } from '../../../base/steps.ts';
 import { readLogRecords } from './log-records.ts';
 import { VarintReader } from './varint-reader.ts';
 
-/** LevelDB ends each key with the kind of its entry and a sequence number. */
+/** LevelDB ends each key with a tag: the kind of its entry and a sequence number. */
 export const keyTagBytes = 8;
 
 /** The manifest grows with every table that LevelDB writes, so parsing yields to the event loop after this many bytes. */
@@ -51,33 +51,25 @@ export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet
  */
 function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> | undefined): void {
   const { tables } = manifest;
-  const reader = new VarintReader(edit, 0, edit.length);
+  const reader = new VarintReader(edit);
   while (!reader.finished) {
     const tag = reader.varint();
-    if (tag === 1) {
+    // Skip the level.
+    if (tag === 5 || tag === 6 || tag === 7) reader.varint();
+    if (tag === 1 || tag === 5) {
       reader.bytes(reader.varint());
     } else if (tag === 2) {
       manifest.logNumber = reader.varint() ?? 0;
-    } else if (tag === 5) {
-      reader.varint();
-      reader.bytes(reader.varint());
     } else if (tag === 6) {
-      reader.varint();
       const name = tableName(reader.varint());
       if (names === undefined) tables.delete(name);
     } else if (tag === 7) {
-      reader.varint();
       const name = tableName(reader.varint());
       const sizeBytes = reader.varint();
-      const lowest = reader.bytes(reader.varint());
-      const highest = reader.bytes(reader.varint());
+      const lowest = reader.bytes(reader.varint())?.subarray(0, -keyTagBytes);
+      const highest = reader.bytes(reader.varint())?.subarray(0, -keyTagBytes);
       if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
-      if (names?.has(name) === false) continue;
-      tables.set(name, {
-        sizeBytes,
-        lowest: lowest.subarray(0, -keyTagBytes),
-        highest: highest.subarray(0, -keyTagBytes),
-      });
+      if (names === undefined || names.has(name)) tables.set(name, { sizeBytes, lowest, highest });
     } else {
       reader.varint();
     }

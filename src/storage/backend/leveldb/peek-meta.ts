@@ -10,7 +10,7 @@ import { RecordChecker } from '../../../state/schema/record-checker.ts';
 import { decodeRecord } from '../../../state/schema/records.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { readLogRecords } from './log-records.ts';
-import { tablesInUse } from './manifest.ts';
+import { keyTagBytes, tablesInUse } from './manifest.ts';
 import { VarintReader } from './varint-reader.ts';
 
 /** A version of the meta record, or its deletion; the highest sequence number wins. */
@@ -54,10 +54,10 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
     for (const length of [prefixBytes, size]) {
       const bytes = Buffer.alloc(Math.min(length, size));
       await file.read(bytes, 0, bytes.length, 0);
-      const reader = new VarintReader(bytes, 0, bytes.length);
+      const reader = new VarintReader(bytes);
       const [shared, keyBytes, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
       // The key is followed by the entry's kind and sequence number.
-      if (shared !== 0 || keyBytes !== metaKey.length + 8 || valueBytes === undefined) return [];
+      if (shared !== 0 || keyBytes !== metaKey.length + keyTagBytes || valueBytes === undefined) return [];
       const key = reader.bytes(keyBytes);
       const value = reader.bytes(valueBytes);
       if (key === undefined || key[0] !== 0) return [];
@@ -77,7 +77,7 @@ function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
   for (const batch of readLogRecords(file)) {
     if (batch.length < batchHeaderBytes) return versions;
     let sequence = batch.readUIntLE(0, 6);
-    const reader = new VarintReader(batch, batchHeaderBytes, batch.length);
+    const reader = new VarintReader(batch, batchHeaderBytes);
     for (; !reader.finished; sequence++) {
       const kind = reader.bytes(1)?.[0];
       const key = reader.bytes(reader.varint());

@@ -23,12 +23,6 @@ import {
 import { tableName, tablesInUse } from './manifest.ts';
 import { mergeTables, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
 
-/** Lets tests make a write fail. */
-export interface LevelStoreHook {
-  /** Called just before the batch goes to LevelDB. Throwing fails the write. */
-  beforeWrite(): void;
-}
-
 /** A consistent view of the backend, without later writes. Close it: LevelDB keeps old files for it until then. */
 export interface BackendSnapshot<Item = BackendRecord> {
   /** All records in key order, in chunks of limited size. One reader at a time. */
@@ -38,48 +32,46 @@ export interface BackendSnapshot<Item = BackendRecord> {
 
 /** An upper bound on the record families. A family is like an etcd bucket, and its number is the first byte of each key. */
 const familiesMax = 16;
-/** If the list of tables is still outdated after this many attempts, LevelDB reads the tables instead. */
+/** Limits the attempts of `pinTables`. If its last list is outdated, the caller of `readTables` falls back to an iterator. */
 const listAttemptsMax = 10;
 
 type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
 
 export class LevelStore {
+  readonly directory: string;
   readonly #store: Database;
-  readonly #directory: string;
   /** Open from the start, so that it can be synced even without free descriptors. */
   readonly #directoryHandle: DirectoryHandle;
-  readonly #hook: LevelStoreHook | undefined;
   /** The write in flight. Never rejects. */
   #pendingWrite: Promise<void> | undefined;
   /** The state that readers see while a batch is written in parts. */
   #preBatchSnapshot: SharedSnapshot | undefined;
   /** Whether all records are in tables. This holds until the first write, because LevelDB flushes its log to a table when it opens. */
   #isInTables = true;
-  /** The end of LevelDB's newest log. Unknown around a manual compaction, which starts an empty one. */
+  /** The bytes with which LevelDB's newest log ends. Unknown after `compact`, which starts an empty log. */
   #lastWritten: Uint8Array | undefined;
   #activeCompactions = 0;
 
-  private constructor(store: Database, directory: string, handle: DirectoryHandle, hook: LevelStoreHook | undefined) {
+  private constructor(store: Database, directory: string, handle: DirectoryHandle) {
     this.#store = store;
-    this.#directory = directory;
+    this.directory = directory;
     this.#directoryHandle = handle;
-    this.#hook = hook;
   }
 
   /** Creates an empty backend in `directory`, whose parent exists. Refuses to replace an existing one. */
-  static async create(directory: string, hook?: LevelStoreHook): Promise<LevelStore> {
-    return LevelStore.#openStore(directory, true, hook);
+  static async create(directory: string): Promise<LevelStore> {
+    return LevelStore.#openStore(directory, true);
   }
 
   /**
    * Opens an existing backend. `createIfMissing` stays off: with it, LevelDB reacts to a lost CURRENT file by deleting every table. Throws
    * LevelDB's error, which is a reason to rebuild.
    */
-  static async open(directory: string, hook?: LevelStoreHook): Promise<LevelStore> {
-    return LevelStore.#openStore(directory, false, hook);
+  static async open(directory: string): Promise<LevelStore> {
+    return LevelStore.#openStore(directory, false);
   }
 
-  static async #openStore(directory: string, isNew: boolean, hook: LevelStoreHook | undefined): Promise<LevelStore> {
+  static async #openStore(directory: string, isNew: boolean): Promise<LevelStore> {
     const store: Database = new Level(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
@@ -95,15 +87,11 @@ export class LevelStore {
     try {
       // Reopen the database, so that the deletions are flushed to a table too.
       if (await dropPartialBatch(store)) await store.close().then(() => store.open());
-      return new LevelStore(store, directory, await openDirectory(directory), hook);
+      return new LevelStore(store, directory, await openDirectory(directory));
     } catch (error) {
       await store.close();
       throw error;
     }
-  }
-
-  get directory(): string {
-    return this.#directory;
   }
 
   get isOpen(): boolean {
@@ -114,7 +102,7 @@ export class LevelStore {
   async commit(batch: Batch): Promise<void> {
     assert(this.#pendingWrite === undefined, 'backend: at most one write outstanding');
     this.#isInTables = false;
-    const written = this.#writeIsolated(batch).finally(() => {
+    const written = this.#write(batch).finally(() => {
       this.#pendingWrite = undefined;
     });
     this.#pendingWrite = written.catch(() => undefined);
@@ -124,7 +112,7 @@ export class LevelStore {
   /** Describes what the files must contain, for the background check in `scrub/`. Call it between writes. */
   expectedFiles(): ExpectedFiles {
     const lastWritten = this.#activeCompactions > 0 ? undefined : this.#lastWritten;
-    return { directory: this.#directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
+    return { directory: this.directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
   }
 
   /** Makes the names of new files in its directory durable. */
@@ -134,7 +122,7 @@ export class LevelStore {
 
   /** Reads the records with keys in [from, to). Call it between writes. */
   range(from: Uint8Array, to: Uint8Array): AsyncIterable<BackendRecord[]> {
-    return readChunks(this.#store, undefined, { gte: from, lt: to });
+    return readChunks(this.#store, { gte: from, lt: to });
   }
 
   /**
@@ -145,9 +133,9 @@ export class LevelStore {
     if (!this.#isInTables) return undefined;
     const { iterator, names } = await pinTables(this.#store);
     try {
-      const tables = await tablesInUse(this.#directory, names).catch(() => undefined);
+      const tables = await tablesInUse(this.directory, names).catch(() => undefined);
       if (tables === undefined) return undefined;
-      const all = { directory: this.#directory, tables };
+      const all = { directory: this.directory, tables };
       // The first record holds a hash of all others, so comparing it proves that LevelDB sees the same data.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
@@ -166,13 +154,9 @@ export class LevelStore {
 
   /** A consistent view for a reader. It contains a concurrent write either completely or not at all. */
   snapshot(): BackendSnapshot {
-    const store = this.#store;
-    const shared = this.#preBatchSnapshot ?? new SharedSnapshot(store);
+    const shared = this.#preBatchSnapshot ?? new SharedSnapshot(this.#store);
     const snapshot = shared.acquire();
-    return {
-      chunks: () => readChunks(store, snapshot),
-      close: () => shared.release(),
-    };
+    return { chunks: () => readChunks(this.#store, { snapshot }), close: () => shared.release() };
   }
 
   /**
@@ -199,30 +183,23 @@ export class LevelStore {
     await this.#directoryHandle.close();
   }
 
-  async #writeIsolated(batch: Batch): Promise<void> {
-    if (batch.newFrom === undefined) return this.#writeWithRetry(batch);
+  /** Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect. */
+  async #write({ ops, newFrom }: Batch): Promise<void> {
+    const [store, directory] = [this.#store, this.#directoryHandle];
+    if (newFrom === undefined) {
+      this.#lastWritten = await withDescriptorRetry(() => writeAtomically(store, directory, ops));
+      return;
+    }
     // Readers see the previous state until the whole batch is written, even across retries.
-    const before = new SharedSnapshot(this.#store);
+    const before = new SharedSnapshot(store);
     before.acquire();
     this.#preBatchSnapshot = before;
     try {
-      await this.#writeWithRetry(batch);
+      this.#lastWritten = await withDescriptorRetry(() => writeInParts(store, directory, ops, newFrom));
     } finally {
       this.#preBatchSnapshot = undefined;
       await before.release();
     }
-  }
-
-  /** Retrying is safe: LevelDB opens a new file before it applies a write, so running out of descriptors has no effect. */
-  #writeWithRetry(batch: Batch): Promise<void> {
-    return withDescriptorRetry(() => this.#write(batch));
-  }
-
-  async #write(batch: Batch): Promise<void> {
-    this.#hook?.beforeWrite();
-    const [store, directory] = [this.#store, this.#directoryHandle];
-    if (batch.newFrom === undefined) this.#lastWritten = await writeAtomically(store, directory, batch.ops);
-    else this.#lastWritten = await writeInParts(store, directory, batch.ops, batch.newFrom);
   }
 }
 
@@ -255,21 +232,12 @@ function parseTableNames(list: string): Set<string> {
 /** Limit on native memory for one read of the iterator. */
 const readBytesMax = 1024 * 1024;
 
-/** A key range, as in LevelDB's iterator options. */
-type Bounds = Partial<Record<'gt' | 'gte' | 'lt', Uint8Array>>;
-
 /** Reads the records in key order, in chunks of limited size. Without `snapshot` it reads the current ones. */
 async function* readChunks(
   store: Database,
-  snapshot: LevelSnapshot | undefined,
-  bounds: Bounds = {},
+  selection: { snapshot: LevelSnapshot } | { gte: Uint8Array; lt: Uint8Array },
 ): AsyncIterable<BackendRecord[]> {
-  const iterator = store.iterator({
-    ...bounds,
-    snapshot,
-    fillCache: false,
-    highWaterMarkBytes: readBytesMax,
-  });
+  const iterator = store.iterator({ ...selection, fillCache: false, highWaterMarkBytes: readBytesMax });
   // Prefetch the next chunk while the caller processes this one. The caller gets any error when it requests that chunk.
   const read = () => {
     const entries = iterator.nextv(backendScanRecordsMax);
@@ -286,15 +254,9 @@ async function* readChunks(
     }
   } finally {
     await reading.catch(() => undefined);
-    await releaseReadBuffer(iterator);
+    // Reading one more record frees the iterator's read buffer. A reader that stops early would otherwise leave up to 1 MiB of native
+    // memory until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
+    await iterator.nextv(1).catch(() => undefined);
     await iterator.close();
   }
-}
-
-/**
- * Frees the iterator's read buffer by reading one more record. A reader that stops early would otherwise leave up to 1 MiB of native memory
- * until the next garbage collection: 300 MB a minute on a leader that keeps retrying a snapshot.
- */
-async function releaseReadBuffer(iterator: { nextv(size: number): Promise<unknown> }): Promise<void> {
-  await iterator.nextv(1).catch(() => undefined);
 }

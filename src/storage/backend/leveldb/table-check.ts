@@ -7,6 +7,7 @@
  * LevelDB verifies its logs and its manifest itself.
  */
 import { join } from 'node:path';
+import { PauseCounter } from '../../../base/steps.ts';
 import { FileReader } from '../../fs/file-reader.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { maskedCrc32c } from './crc32c.ts';
@@ -53,14 +54,11 @@ export function* checkTableInSteps(file: Buffer): Generator<undefined, string | 
     if (damage !== undefined) return damage;
     const blocks = parseIndexBlock(file, indexBlock);
     if (blocks === undefined) return `the index at byte ${indexBlock.offset} cannot be read`;
-    let bytes = 0;
+    const pauses = new PauseCounter(stepBytes);
     for (const block of blocks) {
       const blockDamage = checkBlock(file, block);
       if (blockDamage !== undefined) return blockDamage;
-      bytes += block.size;
-      if (bytes < stepBytes) continue;
-      bytes = 0;
-      yield;
+      if (pauses.due(block.size)) yield;
     }
   }
   return undefined;

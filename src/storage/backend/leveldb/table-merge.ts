@@ -30,33 +30,6 @@ export interface TableRange {
  * Visits the records in key order. Returns false if `visit` stopped the scan. Rejects with `MalformedTableError` or a file system error.
  */
 export async function mergeTables(range: TableRange, visit: RecordVisitor): Promise<boolean> {
-  const slice = new TimeSlice();
-  let shouldContinue = true;
-  const visitInSlice: RecordVisitor = (record) => {
-    shouldContinue = visit(record);
-    return shouldContinue && !slice.isOver();
-  };
-  for await (const _ of mergeInSteps(range, visitInSlice, () => slice.isOver())) {
-    if (!shouldContinue) return false;
-    await slice.next();
-  }
-  return true;
-}
-
-/** Whether the error only means that the files differ from their listing, so that the caller should read through LevelDB instead. */
-export function shouldFallBackToLevel(error: unknown): boolean {
-  return error instanceof MalformedTableError || error instanceof VersionFileError || isNotFoundError(error);
-}
-
-/**
- * Visits the records. Yields when `visit` returns false, or when `shouldPause` returns true after a skipped entry, and resumes at the next
- * entry.
- */
-async function* mergeInSteps(
-  range: TableRange,
-  visit: RecordVisitor,
-  shouldPause: () => boolean,
-): AsyncGenerator<void> {
   const { directory, from = emptyBytes, to } = range;
   const tables = [...range.tables]
     .filter(
@@ -65,43 +38,46 @@ async function* mergeInSteps(
     )
     .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
-  const merger = new TableMerger(visit, shouldPause, (file) => files.release(file));
-  // A table is read when its first key is due, so only those that overlap are in memory together.
+  const merger = new TableMerger(visit, files);
+  // A table is read when the scan reaches its first key, so only tables that overlap are in memory together.
   for (const [, { lowest }] of tables) {
-    while (!merger.visitBelow(lowest)) yield;
-    const cursor = new TableCursor(await files.next());
-    while (!merger.add(cursor, from)) yield;
+    if (!(await merger.visitBelow(lowest))) return false;
+    await merger.addNextTable(from);
   }
-  while (!merger.visitBelow(to)) yield;
+  return merger.visitBelow(to);
+}
+
+/** Whether the error only means that the files differ from their listing, so that the caller should read through LevelDB instead. */
+export function shouldFallBackToLevel(error: unknown): boolean {
+  return error instanceof MalformedTableError || error instanceof VersionFileError || isNotFoundError(error);
 }
 
 class TableMerger {
   readonly #visit: RecordVisitor;
-  readonly #shouldPause: () => boolean;
-  readonly #onTableEnd: (file: Buffer) => void;
+  readonly #files: FileReader;
+  readonly #slice = new TimeSlice();
   /** Sorted in descending order, so that the last cursor has the next entry. */
   readonly #cursors: TableCursor[] = [];
   readonly #lastKey = new LastKey();
 
-  constructor(visit: RecordVisitor, shouldPause: () => boolean, onTableEnd: (file: Buffer) => void) {
+  constructor(visit: RecordVisitor, files: FileReader) {
     this.#visit = visit;
-    this.#shouldPause = shouldPause;
-    this.#onTableEnd = onTableEnd;
+    this.#files = files;
   }
 
-  /** Adds a table, skipping its keys below `from`. Returns false if it paused and must be called again. */
-  add(cursor: TableCursor, from: Uint8Array): boolean {
+  /** Skips the table's keys below `from`. */
+  async addNextTable(from: Uint8Array): Promise<void> {
+    const cursor = new TableCursor(await this.#files.next());
     const first = new BufferView(asBuffer(from));
     let hasEntry = cursor.next();
     for (; hasEntry && cursor.compare(first, from.length) < 0; hasEntry = cursor.next())
-      if (this.#shouldPause()) return false;
+      if (this.#slice.isOver()) await this.#slice.next();
     this.#cursors.push(cursor);
     this.#reposition(cursor, hasEntry);
-    return true;
   }
 
-  /** Visits the records below `key`, or all if it is undefined. Returns false if it paused or the visitor returned false. */
-  visitBelow(key: Uint8Array | undefined): boolean {
+  /** Visits the records below `key`, or all if it is undefined. Returns false if the visitor stopped the scan. */
+  async visitBelow(key: Uint8Array | undefined): Promise<boolean> {
     const cursors = this.#cursors;
     const end = key === undefined ? undefined : new BufferView(asBuffer(key));
     while (cursors.length > 0) {
@@ -111,7 +87,7 @@ class TableMerger {
       const isLive = isNewKey && !cursor.isDeletion;
       if (isLive && !this.#visit(cursor.record())) return false;
       this.#reposition(cursor, cursor.next());
-      if (!isLive && this.#shouldPause()) return false;
+      if (this.#slice.isOver()) await this.#slice.next();
     }
     return true;
   }
@@ -121,7 +97,7 @@ class TableMerger {
     const cursors = this.#cursors;
     if (!hasEntry) {
       cursors.pop();
-      this.#onTableEnd(cursor.file);
+      this.#files.release(cursor.file);
       return;
     }
     let index = cursors.length - 1;

@@ -25,10 +25,10 @@ export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): Bl
     const shared = reader.varint();
     const unshared = reader.varint();
     const valueLength = reader.varint();
-    if (shared === undefined || unshared === undefined || valueLength === undefined) return undefined;
-    reader.skip(unshared);
-    const value = reader.take(valueLength);
-    const block = value?.blockHandle();
+    const keySuffix = reader.bytes(unshared);
+    const value = reader.bytes(valueLength);
+    if (shared === undefined || keySuffix === undefined || value === undefined) return undefined;
+    const block = new VarintReader(value).blockHandle();
     if (block === undefined) return undefined;
     blocks.push(block);
   }
@@ -52,7 +52,8 @@ export class TableCursor {
   constructor(file: Buffer) {
     this.file = file;
     this.#fileView = new BufferView(file);
-    const footer = new VarintReader(file, file.length - footerBytes, file.length);
+    const footer = new VarintReader(file, file.length - footerBytes);
+    // The footer's second handle points to the index block.
     const index = footer.blockHandle() && footer.blockHandle();
     const isInside = ({ offset, size }: BlockHandle): boolean => size >= 4 && offset + size <= file.length;
     const blocks = index !== undefined && isInside(index) ? parseIndexBlock(file, index) : undefined;

@@ -12,7 +12,7 @@ export class VarintReader {
   readonly #end: number;
   #offset: number;
 
-  constructor(file: Buffer, start: number, end: number) {
+  constructor(file: Buffer, start = 0, end = file.length) {
     this.#file = file;
     this.#offset = start;
     this.#end = end;
@@ -49,15 +49,5 @@ export class VarintReader {
     if (count === undefined || this.#offset + count > this.#end) return undefined;
     this.#offset += count;
     return this.#file.subarray(this.#offset - count, this.#offset);
-  }
-
-  skip(count: number): void {
-    this.#offset += count;
-  }
-
-  take(count: number): VarintReader | undefined {
-    const start = this.#offset;
-    this.#offset += count;
-    return this.#offset <= this.#end ? new VarintReader(this.#file, start, this.#offset) : undefined;
   }
 }

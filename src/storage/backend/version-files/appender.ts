@@ -12,7 +12,7 @@ import type { LevelStore } from '../leveldb/store.ts';
 import { fileName, type VersionFile } from './catalog.ts';
 import type { RunWriter } from './runs.ts';
 
-const { O_WRONLY, O_CREAT, O_EXCL } = constants;
+const createFlags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | durableWriteFlag;
 
 export class Appender {
   readonly file: VersionFile;
@@ -55,11 +55,7 @@ export class Appender {
     for (;;) {
       const number = this.#nextNumber();
       try {
-        const handle = await open(
-          join(this.#level.directory, fileName(number)),
-          O_WRONLY | O_CREAT | O_EXCL | durableWriteFlag,
-          0o600,
-        );
+        const handle = await open(join(this.#level.directory, fileName(number)), createFlags, 0o600);
         this.file.number = number;
         return handle;
       } catch (error) {

@@ -4,8 +4,9 @@
  * Each ends in a CRC-32, like those of `state/schema/records.ts`.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
  *
- *     swept   02 ff first · n u32        | (revision u64 · sub u32) for each; n counts the file's lists from 0
- *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · lists u32
+ *     record  key                        | value
+ *     swept   02 ff first · n u32        | (revision u64 · sub u32) per version; n numbers the file's `swept` records from 0
+ *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · number of `swept` records u32
  *
  * `first` is a revision and sub-revision. A file holds the versions from its own `first` up to that of the next file.
  */
@@ -117,11 +118,9 @@ export class CatalogReader {
   add(record: BackendRecord): CatalogEntry | undefined {
     const bytes = isCatalogRecord(record) ? this.#checker.verify(record)?.bytes : undefined;
     if (bytes === undefined) throw catalogError(record);
-    const [n, body, swept] = [
-      bytes.readUInt32BE(LIST_NUMBER_OFFSET),
-      bytes.subarray(KEY_BYTES, -CRC_BYTES),
-      this.#swept,
-    ];
+    const n = bytes.readUInt32BE(LIST_NUMBER_OFFSET);
+    const body = bytes.subarray(KEY_BYTES, -CRC_BYTES);
+    const swept = this.#swept;
     if (n === swept.length && body.length % POSITION_BYTES === 0) return void swept.push(new Uint8Array(body));
     if (n !== FILE_RECORD_NUMBER || body.length !== FILE_RECORD_BYTES || body.readUInt32BE(24) !== swept.length)
       throw catalogError(record);

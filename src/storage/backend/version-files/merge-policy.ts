@@ -13,7 +13,7 @@ export interface MergeRules {
   /** The size at which a file is full. */
   readonly fileBytes: number;
   /** Files with lower numbers are rewritten if they contain any swept version. */
-  readonly cleanBelow: number;
+  readonly reclaimBelow: number;
   readonly isEligible: (file: VersionFile) => boolean;
 }
 
@@ -22,7 +22,8 @@ export function chooseMerge(files: readonly VersionFile[], rules: MergeRules): V
   const smallBytes = rules.fileBytes / 4;
   // Every write is padded to a whole page, so padding alone does not make a small file wasteful.
   const isWasteful = ({ number, length, liveBytes, listCount }: VersionFile): boolean =>
-    (listCount > 0 && number < rules.cleanBelow) || (length > 2 * liveBytes && (listCount > 0 || length > smallBytes));
+    (listCount > 0 && number < rules.reclaimBelow) ||
+    (length > 2 * liveBytes && (listCount > 0 || length > smallBytes));
   let group: VersionFile[] = [];
   let bytes = 0;
   const isWorthMerging = (): boolean => group.length > 1 || group.some(isWasteful);

@@ -35,7 +35,8 @@ const allInWindow = 2 ** 20;
 
 /** Returns whether to continue. It must not retain the pack's memory. */
 type PackVisitor = (pack: RecordPack) => boolean;
-type Positions = ReadonlySet<ReturnType<typeof positionAt>>;
+/** The revisions and sub-revisions of versions, as `positionAt` returns them. */
+type Positions = ReadonlySet<number | string>;
 
 /**
  * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `verifiesDigest` if the
@@ -88,10 +89,8 @@ export async function* withVersions(
     if (from !== 0) yield from < 0 ? chunk : chunk.slice(0, from);
     if (from < 0) continue;
     const to = chunk.findLastIndex(isCatalogRecord) + 1;
-    yield* readVersionChunks(
-      { directory, files: chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []) },
-      read,
-    );
+    const files = chunk.slice(from, to).flatMap((record) => catalog.add(record) ?? []);
+    yield* readVersionChunks({ directory, files }, read);
     if (to < chunk.length) yield chunk.slice(to);
   }
 }
@@ -157,7 +156,8 @@ class LiveVersions {
     return chunk;
   }
 
-  #next(countMax?: number): ReturnType<RunReader['next']> {
+  /** Returns a pack of live versions, the size of a swept version, or undefined at the end of the file. */
+  #next(countMax?: number): RecordPack | number | undefined {
     return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept, countMax);
   }
 

@@ -41,10 +41,16 @@ export class RetiredFiles {
     this.#removeUnused();
   }
 
-  /** Retires files that are no longer in the catalog on disk. `holds` belong to the readers that may still use them. */
-  add(numbers: readonly number[], holds = [...this.#holds]): void {
+  /** Retires files that are no longer in the catalog on disk. The current readers may still use them. */
+  add(numbers: readonly number[]): void {
+    const holds = [...this.#holds];
     for (const number of numbers) this.#waiting.push({ number, holds });
     this.#removeUnused();
+  }
+
+  /** Deletes a file that has no readers, in the background. Ignores errors. */
+  remove(number: number): void {
+    void this.#removals.run(() => this.#guard().then(() => unlink(join(this.#directory, fileName(number)))));
   }
 
   /** Resolves when all retired files without readers have been deleted. */
@@ -61,12 +67,7 @@ export class RetiredFiles {
   #removeUnused(): void {
     for (const file of this.#waiting.splice(0)) {
       if (file.holds.some((hold) => this.#holds.has(hold) && file.number <= hold.upTo)) this.#waiting.push(file);
-      else void this.#removals.run(() => this.#unlink(file.number));
+      else this.remove(file.number);
     }
-  }
-
-  async #unlink(number: number): Promise<void> {
-    await this.#guard();
-    await unlink(join(this.#directory, fileName(number)));
   }
 }

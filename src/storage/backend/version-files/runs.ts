@@ -1,9 +1,9 @@
 /**
- * A version file is a sequence of checksummed runs, one per write. The layout is frozen by a golden test. Integers are big-endian.
+ * A file of key versions is a sequence of checksummed runs, one per write. A golden test freezes the layout. Integers are big-endian.
  *
  *     run   bytes before the checksum u32 · versions, ascending · CRC-32 of all that · zeros up to a multiple of 4 KiB
  *
- * The versions are encoded as in a `RecordPack`. No write touches a page of an earlier one, which a power cut could damage.
+ * The versions are encoded as in a `RecordPack`. The padding keeps a write off the pages of earlier ones, which a power cut could damage.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
@@ -15,18 +15,14 @@ import { VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
 import type { RecordOrPack } from '../../format/backend.ts';
 import { recordsByteLength } from '../../format/contiguous-record.ts';
 import { RecordPack, SIZE_BYTES } from '../../format/record-pack.ts';
+import { PAGE_BYTES, roundUpToPage } from '../../format/wal-segment.ts';
 import { VersionFileError } from '../errors.ts';
 import type { FileBytes } from './file-bytes.ts';
 
-const PAGE_BYTES = 4_096;
 /** A run ends once it reaches this size, because its checksum is computed without yielding. */
 const runBytes = 2 * 1024 * 1024;
 /** A larger buffer is not reused for the next run. */
 const reusedBytesMax = 2 * runBytes;
-
-function roundUpToPage(bytes: number): number {
-  return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
-}
 
 /** Encodes successive runs in a reused buffer. */
 export class RunWriter {
@@ -104,7 +100,7 @@ export class RunReader {
     const to = Math.min(this.#end, file.end) - file.start;
     const pack = readPack(file.buffer, from, to, shouldSkip, countMax);
     const end = pack?.end ?? versionEnd(file.buffer, from, to);
-    if (end < 0) throw this.#corruptionError('record', 'has the wrong size');
+    if (end < 0) throw this.#damageError('record', 'has the wrong size');
     this.#offset += end - from;
     return pack ?? end - from;
   }
@@ -115,11 +111,11 @@ export class RunReader {
     if (start + PAGE_BYTES > file.length) return false;
     const end = start + this.#wordAt(start);
     this.#offset = start;
-    if (end + CRC_BYTES > file.length) throw this.#corruptionError('run', 'reaches beyond the file');
+    if (end + CRC_BYTES > file.length) throw this.#damageError('run', 'reaches beyond the file');
     if (this.#verifiesChecksums) {
       file.load(start, end + CRC_BYTES);
       const checksum = crc32(file.buffer.subarray(start - file.start, end - file.start));
-      if (checksum !== this.#wordAt(end)) throw this.#corruptionError('run', 'does not match its checksum');
+      if (checksum !== this.#wordAt(end)) throw this.#damageError('run', 'does not match its checksum');
     }
     this.#offset += SIZE_BYTES;
     this.#end = end;
@@ -133,7 +129,7 @@ export class RunReader {
     return file.buffer.view.getUint32(offset - file.start);
   }
 
-  #corruptionError(subject: string, description: string): VersionFileError {
+  #damageError(subject: string, description: string): VersionFileError {
     return new VersionFileError(`${this.#name}: the ${subject} at byte ${this.#offset} ${description}`);
   }
 }

@@ -69,7 +69,7 @@ export class VersionFiles {
   #appender: Appender | undefined;
   #lastNumber = 0;
   /** Files with lower numbers are rewritten if they contain any swept version. */
-  #cleanBelow = 0;
+  #reclaimBelow = 0;
   /** The `performance.now()` time before which no merge starts. */
   #nextMergeMs = 0;
   /** Files that a merge could not read. The member continues to serve from memory. */
@@ -86,14 +86,10 @@ export class VersionFiles {
     const opened = new VersionFiles(level, retired, fileBytes);
     opened.#files = (await withDescriptorRetry(() => readCatalog(level, catalogRange))).map(({ file }) => file);
     const listed = new Set(opened.#files.map(({ number }) => number));
-    const found = (await withDescriptorRetry(() => readdir(level.directory))).flatMap(
-      (name) => parseFileNumber(name) ?? [],
-    );
+    const names = await withDescriptorRetry(() => readdir(level.directory));
+    const found = names.flatMap((name) => parseFileNumber(name) ?? []);
     opened.#lastNumber = [...listed, ...found].reduce((max, number) => Math.max(max, number), 0);
-    retired.add(
-      found.filter((number) => !listed.has(number)),
-      [],
-    );
+    for (const number of found) if (!listed.has(number)) retired.remove(number);
     return opened;
   }
 
@@ -139,16 +135,16 @@ export class VersionFiles {
   }
 
   /** Makes the following merges reclaim all versions swept so far. */
-  async requestCleanup(): Promise<void> {
+  async requestReclaim(): Promise<void> {
     await this.endFile();
-    this.#cleanBelow = this.#lastNumber + 1;
+    this.#reclaimBelow = this.#lastNumber + 1;
     this.#nextMergeMs = 0;
     this.#damaged = new WeakSet();
   }
 
-  /** Whether the merges have completed the last `requestCleanup`. */
-  get isClean(): boolean {
-    return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#cleanBelow);
+  /** Whether the merges have completed the last `requestReclaim`. */
+  get isReclaimed(): boolean {
+    return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#reclaimBelow);
   }
 
   /**
@@ -157,23 +153,25 @@ export class VersionFiles {
    */
   async merge(owner: BackendOwner): Promise<boolean> {
     const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
-    const group = chooseMerge(this.#files, { fileBytes: this.#fileBytes, cleanBelow: this.#cleanBelow, isEligible });
+    const group = chooseMerge(this.#files, {
+      fileBytes: this.#fileBytes,
+      reclaimBelow: this.#reclaimBelow,
+      isEligible,
+    });
     const [first] = group;
     if (first === undefined || !(await this.#hasSpaceFor(group))) return false;
     const merged = new Appender(this.#level, () => ++this.#lastNumber, first.firstKey);
     try {
-      await this.#copy(group, merged);
+      await this.#copy(group, merged).finally(() => merged.close());
     } catch (error) {
-      await merged.close();
       // Delete the partial output now. It has no readers, and the next write may need the space.
-      if (merged.file.number > 0) this.#retired.add([merged.file.number], []);
+      if (merged.file.number > 0) this.#retired.remove(merged.file.number);
       await this.#retired.settled();
       if (error instanceof VersionFileError) owner.onDamage(error.message);
       else if (isNoSpace(error) || isOutOfDescriptors(error)) this.#nextMergeMs = performance.now() + mergeRetryMs;
       else throw error;
       return error instanceof VersionFileError;
     }
-    await merged.close();
     await owner.guard();
     this.#files.splice(this.#files.indexOf(first), group.length, merged.file);
     await this.#commit(group, [encodeFileRecord(merged.file)]);
@@ -218,9 +216,8 @@ export class VersionFiles {
     // If space cannot be measured, attempt the merge anyway.
     const space = await measureSpace(this.#level.directory).catch(() => undefined);
     const reserveBytes = this.#retired.isHeld ? freeBytesMin.withReaders : freeBytesMin.withoutReaders;
-    return (
-      space === undefined || space.freeBytes >= group.reduce((sum, { liveBytes }) => sum + liveBytes, reserveBytes)
-    );
+    const neededBytes = group.reduce((sum, { liveBytes }) => sum + liveBytes, reserveBytes);
+    return space === undefined || space.freeBytes >= neededBytes;
   }
 
   async #copy(group: readonly VersionFile[], to: Appender): Promise<void> {

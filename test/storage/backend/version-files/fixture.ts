@@ -26,7 +26,7 @@ export class BackendFixture {
 
   private constructor(level: LevelStore, bytes: number) {
     this.backend = new DiskBackend(level, bytes);
-    this.backend.mayUseFiles = true;
+    this.backend.mayUseVersionFiles = true;
     this.machine.apply(entryAt(1));
     onTestFinished(() => this.backend.close());
   }
@@ -89,10 +89,10 @@ export class BackendFixture {
 
   /** Reopens the backend, and returns the result of `loadDigest`. */
   async reopen(): Promise<string> {
-    const { directory, mayUseFiles } = this.backend;
+    const { directory, mayUseVersionFiles } = this.backend;
     await this.backend.close();
     const found = await loadDigest(directory);
-    this.backend = Object.assign(new DiskBackend(await LevelStore.open(directory), fileBytes), { mayUseFiles });
+    this.backend = Object.assign(new DiskBackend(await LevelStore.open(directory), fileBytes), { mayUseVersionFiles });
     return found;
   }
 }

@@ -17,7 +17,7 @@ test.each([0, 1, 20])('random changes round-trip, with %i writes before the firs
   const fixture = await BackendFixture.create();
   const held: [BackendSnapshot<RecordOrPack>, string[]][] = [];
   for (let round = 0; round < 120; round++) {
-    fixture.backend.mayUseFiles = round >= before;
+    fixture.backend.mayUseVersionFiles = round >= before;
     fixture.change(prng);
     await fixture.write();
     if (round < before) expect(fixture.paths).toEqual([]);
