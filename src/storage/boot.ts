@@ -32,8 +32,9 @@ import {
   memberPaths,
 } from './datadir/paths.ts';
 import { PeerSecretsFile } from './datadir/peer-secrets.ts';
-import type { Entry, HardState, LogBase } from './format/entry.ts';
+import type { Entry } from './format/entry.ts';
 import { decodeMembership, type Membership, membershipVersion } from './format/membership.ts';
+import type { LoadedLog } from './format/wal.ts';
 import { noHook, pathExists, readIfExists, type StepHook } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
 import { DiskRepair } from './repair.ts';
@@ -58,12 +59,9 @@ export interface BootOptions {
 }
 
 /** A member's state as loaded from disk. */
-export interface BootResult {
+export interface BootResult extends LoadedLog {
   /** Includes this start's boot number and random boot token, which are already on disk. */
   readonly identity: Identity;
-  readonly hardState: HardState;
-  readonly base: LogBase;
-  readonly entries: readonly Entry[];
   /** At the backend's applied index; empty if the backend is new or lost. */
   readonly machine: StateMachine;
   /**
@@ -107,7 +105,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const existing = await inspectDataDir(paths);
   if (existing === undefined) throw new DataDirError('missing', paths.member, 'no member found');
   const previous = existing.identity;
-  // The peer files (PEERS here, the secrets below) are only validated for now, so that damage fails the start before anything changes.
+  // PEERS is read here, and the peer secrets in step 4, only so that damage to them fails the start before anything changes.
   await KnownBoots.open(files.peers);
   const generation = generationPaths(paths.member, previous.generation);
   if (!(await pathExists(generation.log))) {
@@ -140,13 +138,10 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   }
   const needsSnapshot = applied === undefined && base.index > 0;
   if (needsSnapshot && !membership.configuration.voters.some((id) => id !== previous.memberId)) {
-    const reason = choice.type === 'lost' || choice.type === 'waiting' ? choice.reason : '';
+    const reason = 'reason' in choice ? choice.reason : '';
     const lost = `the backend is lost (${reason}), the log no longer begins at 1, and no other member can send one`;
-    throw new DataDirError(
-      'damaged',
-      generation.backend,
-      `${lost}; nothing was changed: repair its files, or restore a backup`,
-    );
+    const remedy = 'nothing was changed: repair its files, or restore a backup';
+    throw new DataDirError('damaged', generation.backend, `${lost}; ${remedy}`);
   }
   await PeerSecretsFile.open(files.secrets, previous.memberId);
 
@@ -191,7 +186,6 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     current,
   );
   const repair = new DiskRepair(storage, paths, await listSmallFiles(files, { storage, knownBoots, secrets }));
-  const foundDamage = found.type === 'lost';
   return {
     identity,
     ...log.loaded,
@@ -202,7 +196,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     secrets,
     storage,
     repair,
-    foundDamage,
+    foundDamage: found.type === 'lost',
   };
 }
 
@@ -255,7 +249,7 @@ function newerMembership(state: Membership | undefined, file: Membership | undef
 }
 
 /** Decodes the last applied configuration entry, or else the first one in the log. */
-function findMembership(state: Uint8Array | undefined, entries: readonly Entry[]): Membership | undefined {
-  const payload = state?.length ? state : entries.find(({ kind }) => kind === 'configuration')?.payload;
+function findMembership(applied: Uint8Array | undefined, entries: readonly Entry[]): Membership | undefined {
+  const payload = applied?.length ? applied : entries.find(({ kind }) => kind === 'configuration')?.payload;
   return payload === undefined ? undefined : decodeMembership(payload);
 }

@@ -8,7 +8,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import { syncDirectory } from '../platform/files.ts';
 import { restoredClusterId } from '../raft/confchange/bootstrap.ts';
 import { type BootOptions, type BootResult, bootMember } from './boot.ts';
@@ -24,6 +24,7 @@ import {
 } from './format/membership.ts';
 import { pathExists } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
+import { openSnapshot } from './snapshot/source.ts';
 
 export interface NewCluster {
   readonly formerId: bigint;
@@ -46,7 +47,7 @@ export async function recordForced(paths: DataPaths, isForced: boolean): Promise
   if (isForced === (await pathExists(forced))) return;
   if (isForced) return replaceFile(forced, 'the last start had --force-new-cluster\n');
   await rm(forced);
-  await syncDirectory(dirname(forced));
+  await syncDirectory(paths.member);
 }
 
 /** The directory must be locked. Returns undefined if this is already the only member. Throws a `DataDirError` if its state is lost. */
@@ -61,27 +62,21 @@ export async function convertToNewCluster(paths: DataPaths, options: BootOptions
 
 async function leaveCluster(booted: BootResult, root: string): Promise<NewCluster | undefined> {
   const { identity, hardState, entries, storage } = booted;
+  const cannotForce = (kind: DataDirErrorKind, reason: string): DataDirError =>
+    new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
   const self = identity.memberId;
   const latest = latestMembership(booted);
   if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;
   const membership = soleMembership(latest, membershipVersion(booted.membership), self);
   if (membership === undefined)
-    throw cannotForceError(
-      'foreign',
-      root,
-      'it is not in the member list; `leasehold restore` makes a new cluster from it',
-    );
+    throw cannotForce('foreign', 'it is not in the member list; `leasehold restore` makes a new cluster from it');
   if (!booted.needsSnapshot) await writeCommitted(booted);
   if (booted.machine.appliedIndex === 0)
-    throw cannotForceError(
-      'damaged',
-      root,
-      'its state is incomplete; use another member, or `leasehold restore` with a snapshot',
-    );
+    throw cannotForce('damaged', 'its state is incomplete; use another member, or `leasehold restore` with a snapshot');
 
   const clusterId = restoredClusterId(randomBytes(8).readBigUInt64BE(), identity.clusterId);
   storage.setNextClusterId(clusterId);
-  const source = await storage.openSnapshot();
+  const source = await openSnapshot(storage.current.backend);
   const { meta } = source;
   const header = { from: self, to: self, term: hardState.term, meta };
   try {
@@ -101,10 +96,6 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   storage.updateMembers(payload);
   const former = latest.members.filter(({ id }) => id !== self);
   return { formerId: identity.clusterId, clusterId, former, index, term: hardState.term };
-}
-
-function cannotForceError(kind: DataDirErrorKind, root: string, reason: string): DataDirError {
-  return new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
 }
 
 /** Returns the membership in effect, which is the last one in the log, committed or not. */
@@ -129,8 +120,5 @@ async function writeCommitted({ machine, entries, hardState, storage }: BootResu
   for (const entry of entries)
     if (entry.index > machine.appliedIndex && entry.index <= hardState.commit) machine.apply(entry);
   const batch = machine.takeBackendBatch();
-  if (batch === undefined) return;
-  await new Promise<void>((resolve, reject) => {
-    storage.writeBackend(batch, (error) => (error === undefined ? resolve() : reject(error)));
-  });
+  if (batch !== undefined) await promisify(storage.writeBackend).call(storage, batch);
 }

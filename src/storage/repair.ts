@@ -87,7 +87,7 @@ export class DiskRepair {
     for (const { file } of await findDamagedFiles(this.#smallFiles)) await file.rewrite();
     this.#storage.smallFileDamage = undefined;
     if (this.#storage.current.damage === undefined) return;
-    const machine = this.#state();
+    const machine = this.#requireState();
     // `sizeBytes`, the size counted against the quota, is an upper bound on the size on disk.
     await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
     const release = await this.#storage.stage.reserve();
@@ -112,8 +112,8 @@ export class DiskRepair {
     } catch (error) {
       if (current.damage === undefined) throw error;
     }
-    while (!this.#state().isBetweenEntries) await sleep(pollMs);
-    return open(this.#toSource(this.#state().snapshot()));
+    while (!this.#requireState().isBetweenEntries) await sleep(pollMs);
+    return open(this.#toSource(this.#requireState().snapshot()));
   }
 
   async #restoreDirectories(): Promise<void> {
@@ -151,6 +151,7 @@ export class DiskRepair {
   async #pauseBackend(machine: StateMachine): Promise<StateSnapshot> {
     const storage = this.#storage;
     let snapshot: StateSnapshot | undefined;
+    // `suffix.base` is the applied index of the last batch that was passed to the backend.
     const takeIfAligned = (): void => {
       if (snapshot !== undefined || !machine.isBetweenEntries || machine.appliedIndex !== storage.current.suffix.base)
         return;
@@ -189,38 +190,31 @@ export class DiskRepair {
     }
   }
 
-  /** Gives up if something else fills the disk meanwhile. */
+  /** Rechecks the free space after every `walSegmentBytes`, because something else may fill the disk during the repair. */
   async #countWritten(bytes: number): Promise<void> {
     this.writtenBytes += bytes;
     if (this.writtenBytes % walSegmentBytes < bytes) await this.#requireSpace(0);
   }
 
+  /** Presents an in-memory snapshot as a backend, for a single reader that closes it. */
   #toSource(snapshot: StateSnapshot): BackendSource {
-    return memorySource(snapshot, () => this.host.onMemoryDamage());
+    return {
+      directory: 'memory',
+      isOpen: true,
+      owner: { onDamage: () => this.host.onMemoryDamage() },
+      snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
+    };
   }
 
-  #state(): StateMachine {
+  #requireState(): StateMachine {
     const machine = this.host.state();
     if (machine !== undefined && machine.appliedIndex > 0) return machine;
     throw new Error('this member has no valid state, and waits for that of the leader');
   }
 
   #assertStillValid(machine: StateMachine): void {
-    if (this.#state() !== machine) throw new Error('a snapshot has replaced the state');
+    if (this.#requireState() !== machine) throw new Error('a snapshot has replaced the state');
   }
-}
-
-/**
- * Presents an in-memory snapshot as a backend, for a single reader that closes it. `onDamage` is called if the records do not match the
- * digest.
- */
-function memorySource(snapshot: StateSnapshot, onDamage: () => void): BackendSource {
-  return {
-    directory: 'memory',
-    isOpen: true,
-    owner: { onDamage },
-    snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
-  };
 }
 
 async function* readStateChunks(snapshot: StateSnapshot): AsyncGenerator<RecordOrPack[]> {

@@ -28,6 +28,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { assert } from '../base/assert.ts';
 import {
   allowsVersionFiles,
@@ -56,12 +57,12 @@ import {
   membershipVersion,
 } from './format/membership.ts';
 import type { WriteCallback } from './format/wal.ts';
-import { removeTree, type StepHook } from './fs/durable.ts';
+import { type Guard, removeTree, type StepHook } from './fs/durable.ts';
 import { type DiskSpace, measureSpace } from './fs/space.ts';
 import { scrubBackend } from './scrub/backend.ts';
 import { ScrubReader } from './scrub/reader.ts';
 import { SerialQueue } from './serial-queue.ts';
-import { checkReadable, openSnapshot, type SnapshotSource } from './snapshot/source.ts';
+import { checkReadable } from './snapshot/source.ts';
 import { SnapshotStage, type StagedBackend } from './snapshot/stage.ts';
 import type { FsWal, WalProvider } from './wal/fs-wal.ts';
 import { LogSuffix } from './wal/log-suffix.ts';
@@ -70,6 +71,7 @@ import { WriteGate } from './write-gate.ts';
 /** The open WAL and backend of one generation. */
 interface Generation {
   readonly wal: FsWal;
+  /** The synced entries that the backend does not cover yet, kept in memory for a repair. */
   readonly suffix: LogSuffix;
   readonly backend: DiskBackend;
   backendFormat: number;
@@ -89,6 +91,7 @@ export interface MemberStorageOptions {
   readonly identity: Identity;
   readonly ownership: Ownership;
   readonly membership: Membership;
+  /** Unusable backends that were moved aside at startup. */
   readonly quarantine: BackendQuarantine;
   readonly walProvider: WalProvider;
   readonly notice: (line: string, urgent?: boolean) => void;
@@ -100,6 +103,8 @@ export class MemberStorage {
   readonly #options: MemberStorageOptions;
   /** Receives snapshots for the next generation. */
   readonly stage: SnapshotStage;
+  /** Rejects if another process has taken over the data directory. */
+  readonly assertOwned: Guard;
   readonly backendWrites = new WriteGate();
   /** Damage to IDENTITY or another small file that is not repaired yet. */
   smallFileDamage: string | undefined;
@@ -110,7 +115,7 @@ export class MemberStorage {
   readonly #logWrites = new WriteGate();
   readonly #ownership: Ownership;
   #identity: Identity;
-  #clusterId: bigint;
+  #nextClusterId: bigint;
   #current: Generation;
   /** The newest member list seen. */
   #membership: Membership;
@@ -129,9 +134,10 @@ export class MemberStorage {
   constructor(options: MemberStorageOptions, current: Generation) {
     this.#options = options;
     this.#identity = options.identity;
-    this.#clusterId = options.identity.clusterId;
+    this.#nextClusterId = options.identity.clusterId;
     this.#ownership = options.ownership;
-    this.#current = this.#adopt(current);
+    this.assertOwned = options.ownership.assertOwned;
+    this.#current = this.#attachCallbacks(current);
     this.#membership = options.membership;
     this.#quarantine = options.quarantine;
     this.stage = this.newStage();
@@ -141,17 +147,8 @@ export class MemberStorage {
    * Creates a stage, which builds the next generation's backend. All stages share one directory, so reserve `stage` before using another.
    */
   newStage(): SnapshotStage {
-    const { paths, hook, ownership } = this.#options;
-    return new SnapshotStage(
-      () => ({ paths: generationPaths(paths.member, this.#nextIdentity().generation), owner: this.#nextIdentity() }),
-      hook,
-      ownership.assertOwned,
-    );
-  }
-
-  /** Rejects if another process has taken over the data directory. */
-  assertOwned(): Promise<void> {
-    return this.#ownership.assertOwned();
+    const { paths, hook } = this.#options;
+    return new SnapshotStage(paths.member, () => this.#nextIdentity(), hook, this.assertOwned);
   }
 
   /** The contents of IDENTITY. Each installed snapshot and each repair increments the generation. */
@@ -160,12 +157,12 @@ export class MemberStorage {
   }
 
   #nextIdentity(): Identity {
-    return { ...this.#identity, clusterId: this.#clusterId, generation: this.#identity.generation + 1 };
+    return { ...this.#identity, clusterId: this.#nextClusterId, generation: this.#identity.generation + 1 };
   }
 
   /** Sets the cluster ID that the next install writes to IDENTITY. */
   setNextClusterId(clusterId: bigint): void {
-    this.#clusterId = clusterId;
+    this.#nextClusterId = clusterId;
   }
 
   /** For reading only. Write through `writeLog` and `writeBackend`. */
@@ -255,7 +252,7 @@ export class MemberStorage {
     const { paths, notice } = this.#options;
     if (membershipVersion(membership) >= membershipVersion(this.#membership)) this.#membership = membership;
     return this.#membersWrites.run(async () => {
-      const warning = await refreshMembers(memberPaths(paths.member).members, membership, this.#ownership.assertOwned);
+      const warning = await refreshMembers(memberPaths(paths.member).members, membership, this.assertOwned);
       if (warning !== undefined) notice(warning);
     });
   }
@@ -263,7 +260,7 @@ export class MemberStorage {
   /** Replaces a damaged MEMBERS file. */
   rewriteMembers(): Promise<void> {
     const { members } = memberPaths(this.#options.paths.member);
-    return this.#membersWrites.run(() => writeMembers(members, this.#membership, this.#ownership.assertOwned));
+    return this.#membersWrites.run(() => writeMembers(members, this.#membership, this.assertOwned));
   }
 
   /** Replaces a damaged IDENTITY file, unless an install is doing so. */
@@ -288,11 +285,6 @@ export class MemberStorage {
   /** Whether the last measurement found more than twice `DiskSpace.reserveBytes` free. */
   get hasSpareSpace(): boolean {
     return this.#hasSpareSpace;
-  }
-
-  /** Opens the backend on disk as a stream. Rejects if it is empty or damaged. */
-  openSnapshot(): Promise<SnapshotSource> {
-    return openSnapshot(this.#current.backend);
   }
 
   /** Reclaims disk space, like etcd's defragmentation. Returns false if that was not completed. Rejects if a table is damaged. */
@@ -437,7 +429,7 @@ export class MemberStorage {
     const { directory } = generationPaths(paths.member, this.#identity.generation);
     hook('switch');
     this.#identity = identity;
-    this.#current = this.#adopt(next);
+    this.#current = this.#attachCallbacks(next);
     // Quarantined backends are removed with their generation, because the new one has everything that this member ever applied.
     this.#quarantine = undefined;
     return async () => {
@@ -465,9 +457,9 @@ export class MemberStorage {
     await this.#current.backend.close();
   }
 
-  #adopt(generation: Generation): Generation {
+  #attachCallbacks(generation: Generation): Generation {
     const { wal, backend } = generation;
-    const guard = this.#ownership.assertOwned;
+    const guard = this.assertOwned;
     wal.setOwner({
       guard,
       onDamage: (description) => this.#reportDamage(generation, description),
@@ -507,7 +499,7 @@ export class MemberStorage {
 
   #writeIdentity(identity: Identity, hook = this.#options.hook): Promise<void> {
     const { paths } = this.#options;
-    return writeIdentity(memberPaths(paths.member).identity, identity, { guard: this.#ownership.assertOwned, hook });
+    return writeIdentity(memberPaths(paths.member).identity, identity, { guard: this.assertOwned, hook });
   }
 
   #assertNotInstalling(): void {
@@ -520,7 +512,7 @@ async function copyLog(suffix: LogSuffix, wal: FsWal): Promise<void> {
   for (let isCopied = false; !isCopied; ) {
     const group = suffix.nextGroup();
     isCopied = suffix.isCopied;
-    await new Promise<void>((resolve, reject) => wal.write(group, (error) => (error ? reject(error) : resolve())));
+    await promisify(wal.write).call(wal, group);
   }
 }
 

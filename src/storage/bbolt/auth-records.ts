@@ -6,19 +6,15 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { accessTypes } from '../../state/auth/change.ts';
 import type { AuthRecord, AuthSettings, Permission, Role, User } from '../../state/auth/codec.ts';
-import { encodeField } from './records.ts';
+import { type BucketItem, uint64 } from './buckets.ts';
+import type { EtcdFile } from './reader.ts';
+import { encodeField, encodeMessage } from './records.ts';
 
-type Item = readonly [key: Buffer, value: Buffer];
-
-/** Items of the buckets, each ascending by key. */
-export interface AuthItems {
-  readonly auth: readonly Item[];
-  readonly authRoles: readonly Item[];
-  readonly authUsers: readonly Item[];
-}
+/** Items by bucket name, ascending by key. */
+type AuthItems = Record<'auth' | 'authRoles' | 'authUsers', BucketItem[]>;
 
 export function authItems(records: readonly AuthRecord[]): AuthItems {
-  const items = { auth: [] as Item[], authRoles: [] as Item[], authUsers: [] as Item[] };
+  const items: AuthItems = { auth: [], authRoles: [], authUsers: [] };
   for (const record of records) {
     if ('settings' in record) items.auth.push(...settingsItems(record.settings));
     else if ('user' in record) items.authUsers.push([Buffer.from(record.user.name), encodeUser(record.user)]);
@@ -28,12 +24,8 @@ export function authItems(records: readonly AuthRecord[]): AuthItems {
 }
 
 /** Reads the auth records of a file. Returns undefined if any is malformed. */
-export function readAuth(file: {
-  items(bucket: string): Iterable<{ readonly key: Buffer; readonly value: Buffer }>;
-}): readonly AuthRecord[] | undefined {
-  const settingsByName = new Map(
-    [...file.items('auth')].map(({ key, value }) => [key.toString('latin1'), Buffer.from(value)]),
-  );
+export function readAuth(file: Pick<EtcdFile, 'items'>): readonly AuthRecord[] | undefined {
+  const settingsByName = new Map([...file.items('auth')].map(({ key, value }) => [key.toString('latin1'), value]));
   const revisionBytes = settingsByName.get('authRevision');
   const revision = revisionBytes?.length === 8 ? Number(revisionBytes.readBigUInt64BE(0)) : 1;
   const enabled = settingsByName.get('authEnabled')?.[0] === 1;
@@ -46,12 +38,10 @@ export function readAuth(file: {
   return records.length === 1 + roles.length + users.length ? records : undefined;
 }
 
-function settingsItems({ enabled, revision }: AuthSettings): readonly Item[] {
-  const number = Buffer.alloc(8);
-  number.writeBigUInt64BE(BigInt(revision));
+function settingsItems({ enabled, revision }: AuthSettings): BucketItem[] {
   return [
     [Buffer.from('authEnabled'), Buffer.of(Number(enabled))],
-    [Buffer.from('authRevision'), number],
+    [Buffer.from('authRevision'), uint64(BigInt(revision))],
   ];
 }
 
@@ -60,7 +50,7 @@ function encodeUser({ name, hash, roles, withoutPassword }: User): Buffer {
     encodeField(1, Buffer.from(name)),
     encodeField(2, hash),
     ...roles.map((role) => encodeField(3, Buffer.from(role))),
-    ...(withoutPassword ? [encodeField(4, Buffer.of(1 << 3, 1))] : []),
+    ...(withoutPassword ? [encodeField(4, encodeMessage([1]))] : []),
   ]);
 }
 
@@ -68,54 +58,42 @@ function encodeUser({ name, hash, roles, withoutPassword }: User): Buffer {
 function readUser(name: string, bytes: Buffer, since: number): User | undefined {
   const fields = decodeFields(bytes);
   if (fields === undefined) return undefined;
-  const fieldBytes = (number: number): readonly Buffer[] =>
-    fields.flatMap((each) => (each.number === number ? [each.bytes] : []));
-  const options = decodeFields(fieldBytes(4)[0] ?? Buffer.alloc(0));
+  const options = decodeFields(fieldBytes(fields, 4)[0] ?? Buffer.alloc(0));
   const withoutPassword = options?.some(({ number, value }) => number === 1 && value === 1) === true;
-  return {
-    name,
-    hash: fieldBytes(2)[0] ?? emptyBytes,
-    withoutPassword,
-    since,
-    roles: fieldBytes(3).map((role) => role.toString('utf8')),
-  };
+  const roles = fieldBytes(fields, 3).map((role) => role.toString('utf8'));
+  return { name, hash: fieldBytes(fields, 2)[0] ?? emptyBytes, withoutPassword, since, roles };
 }
 
 function encodeRole({ name, permissions }: Role): Buffer {
-  const encodePermission = ({ key, rangeEnd, access }: Permission): Buffer => {
-    const type = accessTypes.indexOf(access);
-    return Buffer.concat([
-      type === 0 ? Buffer.alloc(0) : Buffer.of(1 << 3, type),
-      encodeField(2, key),
-      encodeField(3, rangeEnd),
-    ]);
-  };
-  return Buffer.concat([
-    encodeField(1, Buffer.from(name)),
-    ...permissions.map((permission) => encodeField(2, encodePermission(permission))),
-  ]);
+  const encoded = permissions.map((permission) => encodeField(2, encodePermission(permission)));
+  return Buffer.concat([encodeField(1, Buffer.from(name)), ...encoded]);
+}
+
+function encodePermission({ key, rangeEnd, access }: Permission): Buffer {
+  return Buffer.concat([encodeMessage([accessTypes.indexOf(access)]), encodeField(2, key), encodeField(3, rangeEnd)]);
 }
 
 function readRole(name: string, bytes: Buffer): Role | undefined {
-  const permissions = decodeFields(bytes)
-    ?.filter(({ number }) => number === 2)
-    .map((each) => readPermission(each.bytes));
-  const known = permissions?.flatMap((permission) => permission ?? []);
-  return known === undefined || known.length !== permissions?.length ? undefined : { name, permissions: known };
+  const fields = decodeFields(bytes);
+  const permissions = fields && fieldBytes(fields, 2).map(readPermission);
+  return permissions?.every((permission) => permission !== undefined) ? { name, permissions } : undefined;
 }
 
 function readPermission(bytes: Buffer): Permission | undefined {
   const fields = decodeFields(bytes);
   const access = accessTypes[fields?.find(({ number }) => number === 1)?.value ?? 0];
   if (fields === undefined || access === undefined) return undefined;
-  const fieldBytes = (number: number): Uint8Array => fields.find((each) => each.number === number)?.bytes ?? emptyBytes;
-  return { key: fieldBytes(2), rangeEnd: fieldBytes(3), access };
+  return { key: fieldBytes(fields, 2)[0] ?? emptyBytes, rangeEnd: fieldBytes(fields, 3)[0] ?? emptyBytes, access };
+}
+
+function fieldBytes(fields: readonly Field[], number: number): Buffer[] {
+  return fields.filter((field) => field.number === number).map(({ bytes }) => bytes);
 }
 
 interface Field {
   readonly number: number;
   readonly value: number;
-  /** A copy. */
+  /** A copy of a length-delimited field's contents. Empty for an integer, which is in `value`. */
   readonly bytes: Buffer;
 }
 

@@ -1,6 +1,6 @@
 /** Converts backend records to items of etcd's buckets, for snapshot files. */
 import { Float64Column, Int32Column } from '../../base/collections/columns.ts';
-import { PauseCounter, type Steps } from '../../base/steps.ts';
+import { PauseCounter } from '../../base/steps.ts';
 import type { VersionContent } from '../../state/mvcc/memory/key-version.ts';
 import { readUint64 } from '../../state/schema/fields.ts';
 import type { BackendMeta } from '../../state/schema/meta-record.ts';
@@ -13,27 +13,26 @@ import {
   type LeasePage,
 } from '../../state/schema/records.ts';
 import type { VersionRecord } from '../../state/schema/version-record.ts';
-import { encodeKeyValue, encodeLease, encodeRevisionKey, keyValueLength } from './records.ts';
+import { encodeKeyValue, encodeLease, encodeRevisionKey, messageLength } from './records.ts';
 import type { TreeSize } from './writer.ts';
 
-type Item = readonly [key: Buffer, value: Buffer];
+export type BucketItem = readonly [key: Buffer, value: Buffer];
 
 /** Empty buckets that etcd's tools require. */
 export const emptyBuckets: readonly string[] = ['alarm', 'cluster', 'members', 'members_removed'];
 
 /** Adds the size of a key version to the size of the `key` bucket. A revision key takes 17 bytes, or 18 for a tombstone. */
-export function countChange(size: TreeSize, version: VersionRecord): void {
-  const { keyLength, valueLength, createRevision, modRevision, version: number, lease } = version;
-  const lengths = { key: keyLength, value: valueLength };
-  if (number > 0) size.add(17, keyValueLength(lengths, [createRevision, modRevision, number], lease));
-  else size.add(18, keyValueLength({ key: keyLength, value: 0 }, [0, 0, 0], 0n));
+export function countVersion(size: TreeSize, record: VersionRecord): void {
+  const { keyLength, valueLength, createRevision, modRevision, version, lease } = record;
+  if (version > 0) size.add(17, messageLength([keyLength, valueLength], [createRevision, modRevision, version, lease]));
+  else size.add(18, messageLength([keyLength], []));
 }
 
-/** Encodes a change as an item of the `key` bucket. The result is a copy. */
-export function changeItem(change: VersionContent): Item {
-  const { modRevision: revision, sub, version } = change;
-  if (version > 0) return [encodeRevisionKey({ revision, sub, isDeletion: false }), encodeKeyValue(change)];
-  const deletion = { key: change.key, value: change.value, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+/** Encodes a key version as an item of the `key` bucket. The result is a copy. */
+export function versionItem(content: VersionContent): BucketItem {
+  const { modRevision: revision, sub, version } = content;
+  if (version > 0) return [encodeRevisionKey({ revision, sub, isDeletion: false }), encodeKeyValue(content)];
+  const deletion = { key: content.key, value: content.value, createRevision: 0, modRevision: 0, version: 0, lease: 0n };
   return [encodeRevisionKey({ revision, sub, isDeletion: true }), encodeKeyValue(deletion)];
 }
 
@@ -41,10 +40,10 @@ export function changeItem(change: VersionContent): Item {
 const storageVersion = '3.7.0';
 
 /**
- * Encodes the `meta` bucket. `sweep` is set while compacted versions are still being removed. The compaction is then only marked as
+ * Encodes the `meta` bucket. `meta.sweep` is set while compacted versions are still being removed. The compaction is then only marked as
  * scheduled, and etcd resumes it.
  */
-export function metaItems(meta: BackendMeta): readonly Item[] {
+export function metaItems(meta: BackendMeta): readonly BucketItem[] {
   const { appliedIndex, appliedTerm, compactRevision, sweep } = meta;
   const compacted = encodeRevisionKey({ revision: Math.max(0, compactRevision), sub: 0, isDeletion: false });
   const items: [string, Buffer][] = [['consistent_index', uint64(BigInt(appliedIndex))]];
@@ -67,6 +66,7 @@ const sortedPerStep = 16_384;
 export class LeaseRange {
   readonly #from: bigint;
   readonly #to: bigint;
+  /** The upper and lower 32 bits of each ID. */
   readonly #highs = new Int32Column();
   readonly #lows = new Int32Column();
   readonly #grantedMs = new Float64Column();
@@ -93,7 +93,7 @@ export class LeaseRange {
   }
 
   /** Returns the indexes of the leases in ID order, using a radix sort. */
-  *sort(): Steps<Uint32Array> {
+  *sort(): Generator<undefined, Uint32Array> {
     const pauses = new PauseCounter(sortedPerStep);
     let [order, scratch] = [new Uint32Array(this.#count), new Uint32Array(this.#count)];
     for (let i = 0; i < order.length; i++) order[i] = i;
@@ -104,15 +104,15 @@ export class LeaseRange {
       for (let i = 0; i < order.length; i++) {
         const digit = (half.get(i) >>> shift) & 0xff;
         starts[digit + 1] = (starts[digit + 1] as number) + 1;
-        if (pauses.due()) yield false;
+        if (pauses.due()) yield;
       }
       for (let i = 1; i < starts.length; i++) starts[i] = (starts[i] as number) + (starts[i - 1] as number);
-      for (const slot of order) {
-        const digit = (half.get(slot) >>> shift) & 0xff;
+      for (const index of order) {
+        const digit = (half.get(index) >>> shift) & 0xff;
         const position = starts[digit] as number;
         starts[digit] = position + 1;
-        scratch[position] = slot;
-        if (pauses.due()) yield false;
+        scratch[position] = index;
+        if (pauses.due()) yield;
       }
       [order, scratch] = [scratch, order];
     }
@@ -123,7 +123,7 @@ export class LeaseRange {
    * Encodes the lease with an index from `sort`. TTLs are rounded up to seconds, so that no lease expires early. `withKeys` marks a lease
    * that is revoked with its last key; the backend stores that flag in the granted TTL.
    */
-  itemAt(i: number): Item {
+  itemAt(i: number): BucketItem {
     const [high, low] = [this.#highs.get(i), this.#lows.get(i)];
     const id = (BigInt(high) << 32n) | BigInt(low >>> 0);
     const granted = this.#grantedMs.get(i);
@@ -133,7 +133,7 @@ export class LeaseRange {
   }
 }
 
-function uint64(value: bigint): Buffer {
+export function uint64(value: bigint): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   bytes.writeBigInt64BE(BigInt.asIntN(64, value));
   return bytes;

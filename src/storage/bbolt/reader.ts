@@ -20,10 +20,7 @@ export class EtcdFileError extends Error {
 export interface Item {
   readonly key: Buffer;
   readonly value: Buffer;
-}
-
-/** An element of a leaf. */
-interface Element extends Item {
+  /** Whether the value is a nested bucket. */
   readonly isBucket: boolean;
 }
 
@@ -70,7 +67,7 @@ export class EtcdFile {
     }
   }
 
-  *#walk(page: Buffer, depth: number): Generator<Element> {
+  *#walk(page: Buffer, depth: number): Generator<Item> {
     if (depth > depthMax) throw new EtcdFileError('its pages form a cycle');
     if (page.length < pageHeaderBytes) throw new EtcdFileError('a page is cut off');
     const [flags, count] = [page.readUInt16LE(8), page.readUInt16LE(10)];
@@ -80,10 +77,10 @@ export class EtcdFile {
       return;
     }
     if (flags !== pageFlags.branch) throw new EtcdFileError(`a page is of the unknown kind ${flags}`);
-    const children = Array.from({ length: count }, (_, i) =>
-      Number(page.readBigUInt64LE(pageHeaderBytes + i * elementBytes + 8)),
-    );
-    for (const child of children) yield* this.#walk(this.#readPage(child), depth + 1);
+    for (let i = 0; i < count; i++) {
+      const child = Number(page.readBigUInt64LE(pageHeaderBytes + i * elementBytes + 8));
+      yield* this.#walk(this.#readPage(child), depth + 1);
+    }
   }
 
   /** Returns a copy of a page, including its overflow pages. */
@@ -110,7 +107,7 @@ function findMeta(file: FileBytes): Meta | undefined {
   );
 }
 
-function decodeElement(page: Buffer, offset: number): Element {
+function decodeElement(page: Buffer, offset: number): Item {
   const keyOffset = offset + page.readUInt32LE(offset + 4);
   const valueOffset = keyOffset + page.readUInt32LE(offset + 8);
   const end = valueOffset + page.readUInt32LE(offset + 12);

@@ -57,17 +57,11 @@ export function encodeKeyValue(kv: StoredKeyValue): Buffer {
   return encodeMessage([key, createRevision, modRevision, version, value, lease]);
 }
 
-/**
- * Returns the length of `encodeKeyValue` for the given key and value lengths. `numbers` are the create revision, mod revision and version.
- */
-export function keyValueLength(
-  { key, value }: { readonly key: number; readonly value: number },
-  numbers: readonly number[],
-  lease: bigint,
-): number {
+/** Returns the encoded length of a message, from the lengths of its byte fields and the values of its integer fields. */
+export function messageLength(byteLengths: readonly number[], integers: readonly (number | bigint)[]): number {
   let length = 0;
-  for (const bytes of [key, value]) if (bytes > 0) length += 1 + varintBytes(bytes) + bytes;
-  for (const number of [...numbers, lease]) if (Number(number) !== 0) length += 1 + varintBytes(number);
+  for (const bytes of byteLengths) if (bytes > 0) length += 1 + varintBytes(bytes) + bytes;
+  for (const number of integers) if (Number(number) !== 0) length += 1 + varintBytes(number);
   return length;
 }
 
@@ -111,7 +105,8 @@ type Field = bigint | number | Uint8Array;
 const varintType = 0;
 const bytesType = 2;
 
-function encodeMessage(fields: readonly Field[]): Buffer {
+/** Numbers the fields from 1, and omits those that are zero or empty. */
+export function encodeMessage(fields: readonly Field[]): Buffer {
   let length = 0;
   for (const field of fields)
     length += 1 + (field instanceof Uint8Array ? varintBytes(field.length) + field.length : varintBytes(field));

@@ -24,11 +24,11 @@ export interface EtcdLease {
 }
 
 export class EtcdState {
+  readonly revision: number = 1;
   readonly #file: EtcdFile;
-  /** For each change in file order, 1 if it is the newest version of a live key. */
+  /** For each item of the `key` bucket, 1 if it is the newest version of a live key. */
   readonly #isNewest: Uint8Array;
   readonly #leases = new Map<LeaseId, EtcdLease>();
-  #revision = 1;
 
   /** `seed` is a uint32 for hashing keys. It does not affect the result. */
   constructor(file: EtcdFile, seed = 0) {
@@ -39,24 +39,18 @@ export class EtcdState {
     for (const { key, value } of file.items('key')) {
       const index = changes++;
       const { revision, isDeletion } = requireValid(readRevisionKey(key), 'a revision');
-      this.#revision = revision;
+      this.revision = revision;
       // `etcdutl snapshot restore --bump-revision` records the new revision with an empty value.
       if (value.length === 0) continue;
-      newest.record(
-        requireValid(readKeyValue(value), `the change at revision ${revision}`).key,
-        isDeletion ? 'deletion' : index,
-      );
+      const kv = requireValid(readKeyValue(value), `the change at revision ${revision}`);
+      newest.record(kv.key, isDeletion ? 'deletion' : index);
     }
     this.#isNewest = new Uint8Array(changes);
     for (const index of newest.indexes()) this.#isNewest[index] = 1;
     for (const { key, value } of file.items('meta')) {
       if (!/^(scheduled|finished)CompactRev$/.test(key.toString('latin1'))) continue;
-      this.#revision = Math.max(this.#revision, readRevisionKey(value)?.revision ?? 0);
+      this.revision = Math.max(this.revision, readRevisionKey(value)?.revision ?? 0);
     }
-  }
-
-  get revision(): number {
-    return this.#revision;
   }
 
   /** Users and roles; none if there never were any. */
@@ -76,15 +70,9 @@ export class EtcdState {
       if (this.#isNewest[index++] !== 1) continue;
       const { revision: modRevision, sub } = requireValid(readRevisionKey(item.key), 'a revision');
       const kv = requireValid(readKeyValue(item.value), `the change at revision ${modRevision}`);
-      yield createDetachedVersion({
-        key: kv.key,
-        modRevision,
-        sub,
-        createRevision: kv.createRevision,
-        version: kv.version,
-        value: kv.value,
-        lease: this.#leases.has(kv.lease) ? kv.lease : NO_LEASE,
-      });
+      const { key, createRevision, version, value } = kv;
+      const lease = this.#leases.has(kv.lease) ? kv.lease : NO_LEASE;
+      yield createDetachedVersion({ key, modRevision, sub, createRevision, version, value, lease });
     }
   }
 

@@ -90,10 +90,10 @@ export class TreeSize {
 const pagesPerPart = 1_024;
 
 /**
- * The first key and page number of each node on one level. There can be hundreds of thousands, so they are stored in parts to avoid long
- * copies.
+ * The first key and page number of each node on one level of a tree. There can be hundreds of thousands, so they are stored in parts to
+ * avoid long copies.
  */
-class Level {
+class TreeLevel {
   readonly #parts: LevelPart[] = [];
   length = 0;
 
@@ -107,7 +107,7 @@ class Level {
   }
 }
 
-/** A compactly stored part of a `Level`. */
+/** A compactly stored part of a `TreeLevel`. */
 class LevelPart {
   #keys = Buffer.alloc(1024);
   #keysEnd = 0;
@@ -116,11 +116,7 @@ class LevelPart {
 
   add(key: Uint8Array, page: number): void {
     const end = this.#keysEnd + key.length;
-    if (end > this.#keys.length) {
-      const grown = Buffer.alloc(end * 2);
-      this.#keys.copy(grown, 0, 0, this.#keysEnd);
-      this.#keys = grown;
-    }
+    if (end > this.#keys.length) this.#keys = Buffer.concat([this.#keys], 2 * end);
     this.#keys.set(key, this.#keysEnd);
     this.#keysEnd = end;
     this.#entries.push(end, page);
@@ -139,14 +135,14 @@ class LevelPart {
 export class TreeWriter {
   /** Reused for all pages without overflow, because new buffers would accumulate faster than they are collected. */
   readonly #buffer = Buffer.alloc(pageBytes);
-  #next: number;
+  #nextPage: number;
   #splitter = new PageSplitter();
   #items: PageItem[] = [];
-  #level = new Level();
+  #level = new TreeLevel();
 
   /** `start` is the number of the tree's first page. */
   constructor(start: number) {
-    this.#next = start;
+    this.#nextPage = start;
   }
 
   /**
@@ -163,7 +159,7 @@ export class TreeWriter {
     yield this.#flushPage(pageFlags.leaf);
     while (this.#level.length > 1) {
       const below = this.#level;
-      this.#level = new Level();
+      this.#level = new TreeLevel();
       this.#splitter = new PageSplitter();
       for (const item of below.items()) {
         const page = this.#add(item, item.key.length, pageFlags.branch);
@@ -181,14 +177,10 @@ export class TreeWriter {
   }
 
   #flushPage(flags: number, pages = this.#splitter.pages): Buffer {
-    const page = encodePage(
-      this.#next,
-      flags,
-      this.#items,
-      pages === 1 ? this.#buffer.fill(0) : Buffer.alloc(pages * pageBytes),
-    );
-    this.#level.add((this.#items[0] as PageItem).key, this.#next);
-    this.#next += pages;
+    const buffer = pages === 1 ? this.#buffer.fill(0) : Buffer.alloc(pages * pageBytes);
+    const page = encodePage(this.#nextPage, flags, this.#items, buffer);
+    this.#level.add((this.#items[0] as PageItem).key, this.#nextPage);
+    this.#nextPage += pages;
     this.#items = [];
     return page;
   }
@@ -199,13 +191,13 @@ export class FileLayout {
   /** Root pages by name; 0 for an empty bucket. */
   readonly #roots = new Map<string, number>();
   /** After the metas and the freelist. */
-  #next = freelistPage + 1;
+  #nextPage = freelistPage + 1;
 
   /** Returns the tree's first page. */
   allocate(name: string, size: TreeSize): number {
-    const start = this.#next;
-    this.#next += size.pages;
-    this.#roots.set(name, size.pages === 0 ? 0 : this.#next - size.rootPages);
+    const start = this.#nextPage;
+    this.#nextPage += size.pages;
+    this.#roots.set(name, size.pages === 0 ? 0 : this.#nextPage - size.rootPages);
     return start;
   }
 
@@ -217,9 +209,9 @@ export class FileLayout {
       value: bucketValue(root),
       isBucket: true,
     }));
-    const trailer = encodePage(this.#next, pageFlags.leaf, items, Buffer.alloc(pageBytes));
-    const end = this.#next + 1;
-    const metas = [0, 1].map((id) => encodeMetaPage(id, { root: this.#next, end }));
+    const trailer = encodePage(this.#nextPage, pageFlags.leaf, items, Buffer.alloc(pageBytes));
+    const end = this.#nextPage + 1;
+    const metas = [0, 1].map((id) => encodeMetaPage(id, { root: this.#nextPage, end }));
     const header = Buffer.concat([...metas, emptyPage(freelistPage, pageFlags.freelist)]);
     return { header, trailer, bytes: end * pageBytes };
   }

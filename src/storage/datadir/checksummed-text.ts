@@ -1,5 +1,5 @@
 /**
- * The text format of the small files (IDENTITY, MEMBERS, PEERS, MARKS, OWNER): a title with a format number, lines of `name value`, and a
+ * The text format of a data directory's small files, such as IDENTITY: a title with a format number, lines of `name value`, and a
  * CRC. Operators can read it, and any changed byte is detected. Only the canonical encoding is accepted, because the CRC cannot detect a
  * change of case in its own digits. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
@@ -10,8 +10,7 @@ export type TextLine = readonly [name: string, value: string];
 
 /** The parsed lines, or the reason why the text is damaged. The type `format` means that the format number is unknown. */
 export type ParsedText =
-  | { readonly type: 'lines'; readonly format: number; readonly lines: readonly TextLine[] }
-  | { readonly type: 'format'; readonly format: number; readonly lines: readonly TextLine[] }
+  | { readonly type: 'lines' | 'format'; readonly format: number; readonly lines: readonly TextLine[] }
   | { readonly type: 'damaged'; readonly reason: string };
 
 /** Encodes `lines` under a one-word title and a format number. */

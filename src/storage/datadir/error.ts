@@ -40,6 +40,11 @@ export const rejoinRemedy = [
   'without one remove this member, and add a new one',
 ].join(' ');
 
+/** `name` is what the message calls the file. */
+export function corruptFileError(path: string, name: string, reason: string): DataDirError {
+  return new DataDirError('damaged', path, `the ${name} file is corrupt (${reason}); ${rejoinRemedy}`);
+}
+
 /** Turns a file system error into one line with a path and a remedy. */
 export function fileSystemError(path: string, action: string, cause: unknown): DataDirError {
   if (cause instanceof DataDirError) return cause;
@@ -51,20 +56,12 @@ export function isSyscallError(error: unknown): boolean {
   return error instanceof Error && 'code' in error && 'syscall' in error;
 }
 
-/** LevelDB's errors have no errno code, so a full disk is also recognized by its message. */
+/** LevelDB's errors have no errno code, so a full disk is also recognized by LevelDB's message, which `action` then includes. */
 function remedyFor(code: string, action: string): string {
-  switch (/: (no space left|there is not enough space)/i.test(action) ? 'ENOSPC' : code) {
-    case 'ENOSPC':
-    case 'EDQUOT':
-      return 'free some space on its disk';
-    case 'EMFILE':
-    case 'ENFILE':
-      return 'raise the limit of open files (ulimit -n)';
-    case 'EROFS':
-      return 'its file system is mounted read-only';
-    case 'EIO':
-      return 'its disk is failing: check the kernel log';
-    default:
-      return 'check that it exists and is writable by this user';
-  }
+  const isDiskFull = /: (no space left|there is not enough space)/i.test(action);
+  if (isDiskFull || code === 'ENOSPC' || code === 'EDQUOT') return 'free some space on its disk';
+  if (code === 'EMFILE' || code === 'ENFILE') return 'raise the limit of open files (ulimit -n)';
+  if (code === 'EROFS') return 'its file system is mounted read-only';
+  if (code === 'EIO') return 'its disk is failing: check the kernel log';
+  return 'check that it exists and is writable by this user';
 }

@@ -14,7 +14,7 @@ import type { MemberId } from '../format/entry.ts';
 import { readIfExists } from '../fs/durable.ts';
 import { type ReplaceOptions, replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
-import { DataDirError, rejoinRemedy } from './error.ts';
+import { corruptFileError, DataDirError, rejoinRemedy } from './error.ts';
 
 /** The owner of a directory. */
 export interface MemberKey {
@@ -39,6 +39,9 @@ export interface Identity extends MemberKey {
   readonly earlierTokens?: readonly bigint[] | undefined;
 }
 
+/** Identifies one start of a member. */
+export type BootId = Pick<Identity, 'boot' | 'bootToken'>;
+
 /** The number of boot tokens that fit in a peer handshake. */
 const earlierTokensMax = 32;
 
@@ -59,7 +62,7 @@ export function formatIdentity(identity: Identity): string {
 /** Parses the file, ignoring unknown lines. Throws a `DataDirError` if it is damaged or in a newer format. */
 export function parseIdentity(path: string, bytes: Buffer): Identity {
   const parsed = parseChecksummed('identity', newestDataFormat, bytes);
-  if (parsed.type === 'damaged') throw corruptionError(path, parsed.reason);
+  if (parsed.type === 'damaged') throw corruptFileError(path, 'IDENTITY', parsed.reason);
   const values = new Map(parsed.lines);
   if (parsed.type === 'format') {
     const text = unknownFormatMessage('data format', parsed.format, newestDataFormat, values.get('release'));
@@ -70,16 +73,9 @@ export function parseIdentity(path: string, bytes: Buffer): Identity {
   const generation = parseCount(values.get('generation'));
   const boot = parseCount(values.get('boot'));
   const bootToken = parseId(values.get('token'));
-  if (
-    clusterId === undefined ||
-    memberId === undefined ||
-    memberId === 0n ||
-    generation === undefined ||
-    generation === 0 ||
-    boot === undefined ||
-    bootToken === undefined
-  ) {
-    throw corruptionError(path, 'a line is missing or wrong');
+  // Member IDs and generations are never 0.
+  if (clusterId === undefined || !memberId || !generation || boot === undefined || bootToken === undefined) {
+    throw corruptFileError(path, 'IDENTITY', 'a line is missing or wrong');
   }
   // 0 stands for an unknown token.
   const earlierTokens = values
@@ -109,8 +105,4 @@ export function nextBoot(identity: Identity): Identity {
   const earlierTokens =
     boot === 0 || identity.dataFormat === 1 ? undefined : [bootToken, ...before].slice(0, earlierTokensMax);
   return { ...identity, boot: boot + 1, bootToken: randomBytes(8).readBigUInt64BE(), earlierTokens };
-}
-
-function corruptionError(path: string, reason: string): DataDirError {
-  return new DataDirError('damaged', path, `the IDENTITY file is corrupt (${reason}); ${rejoinRemedy}`);
 }

@@ -4,23 +4,16 @@
  * handshake rejects it.
  *
  * A boot is synced before any message from that peer is read. Otherwise a crash could lose it, and the stale copy would be accepted later.
- * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the rename, the file's contents
- * are uncertain and the process must exit.
+ * A failed write leaves the old file intact and is retried by the next call. After a failure that follows the new file's rename, the
+ * contents are uncertain and the process must exit.
  * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
 import type { MemberId } from '../format/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';
-import {
-  formatChecksummed,
-  formatId,
-  parseChecksummed,
-  parseCount,
-  parseId,
-  type TextLine,
-} from './checksummed-text.ts';
-import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
+import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
+import { corruptFileError, DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
 
 const PEERS_FORMAT = 1;
 
@@ -41,6 +34,7 @@ export class KnownBoots {
   #recorded = 0;
   #written = 0;
   readonly #writes = new SerialQueue();
+  /** Called before each write. Rejects if another process has taken over the data directory. */
   guard: Guard | undefined;
   /** Called when the file's contents are uncertain and the process must exit. By default it throws an uncaught error. */
   onFatalError: (error: Error) => void = (error) => {
@@ -58,15 +52,12 @@ export class KnownBoots {
   /** Reads the file. Throws a `DataDirError` if it is damaged or missing, since it is created together with IDENTITY. */
   static async open(path: string, hook?: StepHook): Promise<KnownBoots> {
     const bytes = await readIfExists(path);
-    if (bytes === undefined) {
-      const text = `the PEERS file is missing; ${rejoinRemedy}`;
-      throw new DataDirError('missing', path, text);
-    }
+    if (bytes === undefined) throw new DataDirError('missing', path, `the PEERS file is missing; ${rejoinRemedy}`);
     return new KnownBoots(path, parseKnownBoots(path, bytes), hook);
   }
 
-  static async create(path: string, hook?: StepHook): Promise<void> {
-    await replaceFile(path, formatKnownBoots(new Map()), { hook });
+  static async create(path: string): Promise<void> {
+    await replaceFile(path, formatKnownBoots(new Map()));
   }
 
   highestBoot(member: MemberId): number {
@@ -119,9 +110,8 @@ export class KnownBoots {
 
 export function formatKnownBoots(boots: ReadonlyMap<MemberId, PeerBoot>): string {
   const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
-  const lines = ascending.map(
-    ([member, { boot, token }]): TextLine => ['peer', `${formatId(member)} ${boot} ${formatId(token)}`],
-  );
+  const values = ascending.map(([member, { boot, token }]) => `${formatId(member)} ${boot} ${formatId(token)}`);
+  const lines = values.map((value) => ['peer', value] as const);
   return formatChecksummed('peers', PEERS_FORMAT, lines);
 }
 
@@ -132,7 +122,7 @@ export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, Peer
     const text = `written in format ${parsed.format}, this program knows ${PEERS_FORMAT}; start the leasehold that wrote it`;
     throw new DataDirError('format', path, text);
   }
-  if (parsed.type === 'damaged') throw corruptionError(path, parsed.reason);
+  if (parsed.type === 'damaged') throw corruptFileError(path, 'PEERS', parsed.reason);
   const boots = new Map<MemberId, PeerBoot>();
   for (const [name, value] of parsed.lines) {
     const [memberText, bootText, tokenText, ...rest] = value.split(' ');
@@ -140,14 +130,9 @@ export function parseKnownBoots(path: string, bytes: Buffer): Map<MemberId, Peer
     const boot = parseCount(bootText);
     const token = parseId(tokenText);
     if (name !== 'peer' || member === undefined || boot === undefined || token === undefined || rest.length > 0) {
-      throw corruptionError(path, 'a line is wrong');
+      throw corruptFileError(path, 'PEERS', 'a line is wrong');
     }
     boots.set(member, { boot, token });
   }
   return boots;
-}
-
-function corruptionError(path: string, reason: string): DataDirError {
-  const text = `the PEERS file is corrupt (${reason}); ${rejoinRemedy}`;
-  return new DataDirError('damaged', path, text);
 }

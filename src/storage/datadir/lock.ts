@@ -57,7 +57,7 @@ export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
   }
 }
 
-async function takeLock(paths: DataPaths, mayClear: boolean): Promise<Level> {
+async function takeLock(paths: DataPaths, mayReset: boolean): Promise<Level> {
   const store = new Level(paths.lock, { createIfMissing: true });
   try {
     await store.open();
@@ -65,9 +65,9 @@ async function takeLock(paths: DataPaths, mayClear: boolean): Promise<Level> {
   } catch (error) {
     const { kind, text } = classifyBackendError(error);
     if (kind === 'locked') throw inUseError(paths, await readLastHolder(paths), error);
-    if (kind === 'fileSystem' || !mayClear)
+    if (kind === 'fileSystem' || !mayReset)
       throw fileSystemError(paths.lock, `lock the data directory: ${text}`, error);
-    await clearLockStore(paths.lock);
+    await resetLockStore(paths.lock);
     return takeLock(paths, false);
   }
 }
@@ -78,7 +78,7 @@ function inUseError(paths: DataPaths, holder: string, cause?: unknown): DataDirE
 }
 
 /** Resets a damaged lock database, which holds no data. The LOCK file is kept, so that a process that holds the lock does not lose it. */
-async function clearLockStore(directory: string): Promise<void> {
+async function resetLockStore(directory: string): Promise<void> {
   for (const name of await readdir(directory)) {
     if (name !== 'LOCK') await removePath(join(directory, name));
   }

@@ -4,7 +4,7 @@
  *
  * A generation is a numbered directory with a WAL and its backend. A boot is one start of the member (`identity.ts`).
  */
-import { closeSync, fsyncSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { oldestDataFormat } from '../../base/data-format.ts';
@@ -16,7 +16,7 @@ import type { Membership } from '../format/membership.ts';
 import { type Guard, makeDirectory, noHook, pathExists, removeTree, type StepHook } from '../fs/durable.ts';
 import { FsWal, type WalProvider } from '../wal/fs-wal.ts';
 import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
-import { type Identity, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
+import { type BootId, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
 import { removedMarker } from './inspect.ts';
 import { KnownBoots } from './known-boots.ts';
 import { writeMembers } from './members-file.ts';
@@ -89,8 +89,6 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
   }
 }
 
-type BootId = Pick<Identity, 'boot' | 'bootToken'>;
-
 /**
  * Writes DISOWNED, so that this directory never starts again after peers have found it to be a stale or emptied copy. Otherwise, restarts
  * by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is about to
@@ -109,13 +107,8 @@ export function disownMember(
   if (bootId === undefined) return false;
   const found = parseIdentity(files.identity, readFileSync(files.identity));
   if (found.boot !== bootId.boot || found.bootToken !== bootId.bootToken) return false;
-  const fd = openSync(files.disowned, 'w', 0o600);
-  try {
-    writeSync(fd, wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`);
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
-  }
+  const text = wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`;
+  writeFileSync(files.disowned, Buffer.from(text), { mode: 0o600, flush: true });
   syncDirectoryBlocking(paths.member);
   return true;
 }

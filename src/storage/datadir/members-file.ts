@@ -13,14 +13,7 @@ import {
 } from '../format/membership.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
-import {
-  formatChecksummed,
-  formatId,
-  parseChecksummed,
-  parseCount,
-  parseId,
-  type TextLine,
-} from './checksummed-text.ts';
+import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';
 
 const MEMBERS_FORMAT = 1;
 
@@ -30,7 +23,7 @@ const MEMBERS_FORMAT = 1;
  */
 export function formatMembers(membership: Membership): string {
   const { configuration, members } = membership;
-  const lines = members.map(({ id, name, peerUrls }): TextLine => {
+  const lines = members.map(({ id, name, peerUrls }): [string, string] => {
     const role = configuration.voters.includes(id) ? 'voter' : 'learner';
     return [role, [formatId(id), ...[...peerUrls, name].map(encodeURI)].join(' ')];
   });

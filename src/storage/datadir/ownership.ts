@@ -11,7 +11,7 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { isNotFoundError } from '../fs/errors.ts';
 import { DataDirError } from './error.ts';
-import { type Identity, parseIdentity } from './identity.ts';
+import { type BootId, parseIdentity } from './identity.ts';
 
 /** A write rereads IDENTITY if the last write or check is older than this. A takeover needs a longer suspension of this process. */
 const checkIntervalMs = 1_000;
@@ -19,7 +19,7 @@ const checkIntervalMs = 1_000;
 export class Ownership {
   /** Path of IDENTITY. */
   readonly #path: string;
-  readonly #bootId: Pick<Identity, 'boot' | 'bootToken'>;
+  readonly #bootId: BootId;
   readonly #root: string;
   /** When `ifOwned` was last called, by `performance.now()`. */
   #lastWriteMs = performance.now();
@@ -31,7 +31,7 @@ export class Ownership {
   #delayedWrite: Promise<void> = Promise.resolve();
 
   /** `root` is the data directory as the operator specified it. */
-  constructor(path: string, bootId: Pick<Identity, 'boot' | 'bootToken'>, root: string) {
+  constructor(path: string, bootId: BootId, root: string) {
     this.#path = path;
     this.#bootId = bootId;
     this.#root = root;

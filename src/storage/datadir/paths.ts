@@ -30,7 +30,6 @@ export interface DataPaths {
 }
 
 export interface MemberPaths {
-  readonly directory: string;
   readonly identity: string;
   readonly members: string;
   readonly peers: string;
@@ -46,7 +45,6 @@ export function dataPaths(root: string): DataPaths {
 /** A member's files, in `member` or in `member.new`. */
 export function memberPaths(directory: string): MemberPaths {
   return {
-    directory,
     identity: join(directory, 'IDENTITY'),
     members: join(directory, 'MEMBERS'),
     peers: join(directory, 'PEERS'),

@@ -10,7 +10,7 @@ import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseId, type TextLine } from './checksummed-text.ts';
-import { DataDirError, fileSystemError, rejoinRemedy } from './error.ts';
+import { corruptFileError, fileSystemError } from './error.ts';
 
 const SECRETS_FORMAT = 1;
 
@@ -39,10 +39,10 @@ export class PeerSecretsFile {
     if (bytes === undefined)
       return new PeerSecretsFile(path, new Map([[member, randomBytes(16).toString('hex')]]), true);
     const known = parseSecrets(bytes);
-    if (typeof known !== 'string' && known.keys().next().value === member)
-      return new PeerSecretsFile(path, known, false);
-    const reason = typeof known === 'string' ? known : 'it belongs to another member';
-    throw new DataDirError('damaged', path, `the peer secrets file is corrupt (${reason}); ${rejoinRemedy}`);
+    if (typeof known === 'string') throw corruptFileError(path, 'peer secrets', known);
+    if (known.keys().next().value !== member)
+      throw corruptFileError(path, 'peer secrets', 'it belongs to another member');
+    return new PeerSecretsFile(path, known, false);
   }
 
   get known(): SecretsByMember {

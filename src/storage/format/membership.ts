@@ -9,6 +9,7 @@
  * learners to promote automatically (encoded like voters) · origin: member u64, boot u48, seq u48.
  */
 import { assert } from '../../base/assert.ts';
+import { asBuffer } from '../../base/bytes.ts';
 import { dataFormatOfEntry, membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from './entry.ts';
 
@@ -62,13 +63,13 @@ export interface Membership {
 export function encodeMembership(membership: Membership): Uint8Array {
   const { configuration, members, change } = membership;
   const parts: Buffer[] = [Buffer.of(change === undefined ? initialFormat : changedFormat)];
-  parts.push(encodeIds(configuration.voters), encodeIds(configuration.learners), u16(members.length));
+  parts.push(encodeIds(configuration.voters), encodeIds(configuration.learners), uint(members.length, 2));
   for (const { id, name, peerUrls } of members) {
     parts.push(u64(id), encodeMemberText(name), Buffer.of(peerUrls.length), ...peerUrls.map(encodeMemberText));
   }
   if (change !== undefined) {
     const { number, autoPromote, origin } = change;
-    parts.push(u48(number), encodeIds(autoPromote), u64(origin.member), u48(origin.boot), u48(origin.seq));
+    parts.push(uint(number, 6), encodeIds(autoPromote), u64(origin.member), uint(origin.boot, 6), uint(origin.seq, 6));
   }
   const bytes = Buffer.concat(parts);
   assert(decodeMembership(bytes) !== undefined, 'R10: a membership that could not be read again');
@@ -138,20 +139,14 @@ function isAscending(ids: readonly MemberId[]): boolean {
   return ids.every((id, i) => id > (i === 0 ? NO_MEMBER : (ids[i - 1] as MemberId)));
 }
 
-function u16(value: number): Buffer {
-  const bytes = Buffer.alloc(2);
-  bytes.writeUInt16LE(value);
-  return bytes;
-}
-
-function u48(value: number): Buffer {
-  const bytes = Buffer.alloc(6);
-  bytes.writeUIntLE(value, 0, 6);
+function uint(value: number, size: number): Buffer {
+  const bytes = Buffer.alloc(size);
+  bytes.writeUIntLE(value, 0, size);
   return bytes;
 }
 
 function encodeIds(ids: readonly MemberId[]): Buffer {
-  return Buffer.concat([u16(ids.length), ...ids.map(u64)]);
+  return Buffer.concat([uint(ids.length, 2), ...ids.map(u64)]);
 }
 
 function u64(value: bigint): Buffer {
@@ -162,7 +157,7 @@ function u64(value: bigint): Buffer {
 
 export function encodeMemberText(value: string): Buffer {
   const bytes = Buffer.from(value, 'utf8');
-  return Buffer.concat([u16(bytes.length), bytes]);
+  return Buffer.concat([uint(bytes.length, 2), bytes]);
 }
 
 /** Reads little-endian fields. After the first missing one, all fields read as empty and `done` is false. */
@@ -172,7 +167,7 @@ class Reader {
   #failed = false;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#bytes = asBuffer(bytes);
   }
 
   get done(): boolean {
@@ -189,10 +184,8 @@ class Reader {
 
   text(): string {
     const size = this.uint(2);
-    if (size > memberTextBytesMax || !this.#take(size)) {
-      this.#failed = true;
-      return '';
-    }
+    if (size > memberTextBytesMax) this.#failed = true;
+    if (!this.#take(size)) return '';
     const bytes = this.#bytes.subarray(this.#offset - size, this.#offset);
     const value = bytes.toString('utf8');
     // Invalid UTF-8 would come back different; our encoder never writes it.
@@ -209,11 +202,8 @@ class Reader {
   }
 
   #take(size: number): boolean {
-    if (this.#failed || this.#offset + size > this.#bytes.length) {
-      this.#failed = true;
-      return false;
-    }
     this.#offset += size;
-    return true;
+    if (this.#offset > this.#bytes.length) this.#failed = true;
+    return !this.#failed;
   }
 }

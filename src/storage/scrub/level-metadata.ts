@@ -16,12 +16,10 @@ export interface ExpectedFiles {
 }
 
 /** Describes the first damage. No batch may be written meanwhile. A background compaction can cause a false result, so confirm it. */
-export async function findMetadataDamage({
-  directory,
-  tables,
-  lastWritten,
-}: ExpectedFiles): Promise<string | undefined> {
+export async function findMetadataDamage(expected: ExpectedFiles): Promise<string | undefined> {
+  const { directory, tables, lastWritten } = expected;
   const reader = new ScrubReader();
+  /** The file being checked, for the message. */
   let name = 'LOCK';
   const read = (next: string): Promise<Buffer> => {
     name = next;

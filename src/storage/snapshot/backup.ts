@@ -5,28 +5,29 @@
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
-import { PauseCounter, type Steps } from '../../base/steps.ts';
+import { PauseCounter } from '../../base/steps.ts';
 import type { AuthRecord } from '../../state/auth/codec.ts';
-import type { BackendMeta } from '../../state/schema/meta-record.ts';
 import { RecordChecker, type VerifiedRecord } from '../../state/schema/record-checker.ts';
 import { countLeases, decodeRecord } from '../../state/schema/records.ts';
 import { BackendCorruption, BackendVerifier } from '../../state/schema/verifier.ts';
 import { unpackRecords } from '../../state/schema/version-pack.ts';
 import { readVersion } from '../../state/schema/version-record.ts';
 import type { BackendSnapshot } from '../backend/leveldb/store.ts';
-import { type AuthItems, authItems } from '../bbolt/auth-records.ts';
+import { authItems } from '../bbolt/auth-records.ts';
 import {
-  changeItem,
-  countChange,
+  type BucketItem,
+  countVersion,
   emptyBuckets,
   firstLeaseId,
   LeaseRange,
   leaseItemBytes,
   metaItems,
+  versionItem,
 } from '../bbolt/buckets.ts';
 import { FileLayout, TreeSize, TreeWriter } from '../bbolt/writer.ts';
 import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
 import { recordsByteLength } from '../format/contiguous-record.ts';
+import { runInSlices } from '../time-slice.ts';
 import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
 
 /** The size of a chunk in the Snapshot RPC, as in etcd. */
@@ -49,14 +50,18 @@ export interface SnapshotFile {
   close(): Promise<void>;
 }
 
+type Snapshot = BackendSnapshot<RecordOrPack>;
+/** Consecutive pages of the file. Each is valid until the next one is requested. */
+type Pages = Iterable<Buffer> | AsyncIterable<Buffer>;
+
 /** The result of the first pass. */
 interface Plan {
-  readonly meta: BackendMeta;
   readonly keys: TreeSize;
   readonly leases: TreeSize;
   /** The lowest ID of each lease range, ascending from 0. */
   readonly leaseStarts: readonly bigint[];
-  readonly auth: AuthItems;
+  /** The metadata, users and roles, by bucket name. They are few enough to be kept in memory. */
+  readonly smallBuckets: Readonly<Record<string, readonly BucketItem[]>>;
 }
 
 /** Rejects with `BackendUnreadableError` if the backend is damaged. */
@@ -65,38 +70,28 @@ export async function openSnapshotFile(backend: BackendSource, perRange = leases
   const snapshot = backend.snapshot();
   try {
     const plan = await planFile(backend, snapshot, perRange);
-    const meta = new TreeSize();
-    for (const [key, value] of metaItems(plan.meta)) meta.add(key.length, value.length);
     const layout = new FileLayout();
-    // The order must match `encodePages`.
-    const trees = {
-      leases: new TreeWriter(layout.allocate('lease', plan.leases)),
-      keys: new TreeWriter(layout.allocate('key', plan.keys)),
-      meta: new TreeWriter(layout.allocate('meta', meta)),
-    };
-    const auth = (['auth', 'authRoles', 'authUsers'] as const).map((name) => {
-      const size = new TreeSize();
-      for (const [key, value] of plan.auth[name]) size.add(key.length, value.length);
-      return { items: plan.auth[name], tree: new TreeWriter(layout.allocate(name, size)) };
-    });
+    // The generators run only when the file is read, in the order in which their pages are allocated here.
+    const buckets = [
+      encodeLeases(new TreeWriter(layout.allocate('lease', plan.leases)), plan.leaseStarts, snapshot),
+      encodeKeys(new TreeWriter(layout.allocate('key', plan.keys)), snapshot),
+      ...Object.entries(plan.smallBuckets).map(([name, items]) => {
+        const size = new TreeSize();
+        for (const [key, value] of items) size.add(key.length, value.length);
+        return encodeItems(new TreeWriter(layout.allocate(name, size)), items);
+      }),
+    ];
     for (const name of emptyBuckets) layout.allocate(name, new TreeSize());
-    const frame = layout.frame();
-    return {
-      totalBytes: frame.bytes,
-      chunks: () => splitIntoChunks(encodePages(frame, { ...trees, auth }, plan, snapshot)),
-      close: () => snapshot.close(),
-    };
+    const { header, trailer, bytes } = layout.frame();
+    const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]]);
+    return { totalBytes: bytes, chunks, close: () => snapshot.close() };
   } catch (error) {
     await snapshot.close();
     throw reportIfDamage(backend, error);
   }
 }
 
-async function planFile(
-  backend: BackendSource,
-  snapshot: BackendSnapshot<RecordOrPack>,
-  perRange: number,
-): Promise<Plan> {
+async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: number): Promise<Plan> {
   const verifier = new BackendVerifier();
   const [keys, leases] = [new TreeSize(), new TreeSize()];
   const samples: bigint[] = [];
@@ -108,7 +103,7 @@ async function planFile(
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
       const decoded = verifier.read(record);
       if (decoded instanceof BackendCorruption) throw new BackendUnreadableError(backend, decoded.message);
-      if (decoded.type === 'version') countChange(keys, decoded);
+      if (decoded.type === 'version') countVersion(keys, decoded);
       if (decoded.type === 'auth') auth.push(decoded);
       if (decoded.type !== 'lease') continue;
       for (let i = countLeases(decoded); i > 0; i--, count++) leases.add(leaseItemBytes.key, leaseItemBytes.value);
@@ -122,74 +117,56 @@ async function planFile(
   const leaseStarts = Array.from({ length: ranges }, (_, i) =>
     i === 0 ? 0n : (samples[Math.floor((samples.length * i) / ranges)] ?? 0n),
   );
-  return { meta, keys, leases, leaseStarts, auth: authItems(auth) };
+  return { keys, leases, leaseStarts, smallBuckets: { meta: metaItems(meta), ...authItems(auth) } };
 }
 
-interface Trees {
-  readonly leases: TreeWriter;
-  readonly keys: TreeWriter;
-  readonly meta: TreeWriter;
-  /** Users and roles, which are few. */
-  readonly auth: readonly { readonly items: AuthItems['auth']; readonly tree: TreeWriter }[];
+function* encodeItems(tree: TreeWriter, items: readonly BucketItem[]): Pages {
+  for (const [key, value] of items) {
+    const page = tree.add(key, value);
+    if (page !== undefined) yield page;
+  }
+  yield* tree.finish();
 }
 
-async function* encodePages(
-  { header, trailer }: { readonly header: Buffer; readonly trailer: Buffer },
-  trees: Trees,
-  { meta, leaseStarts }: Plan,
-  snapshot: BackendSnapshot<RecordOrPack>,
-): AsyncGenerator<Buffer> {
-  yield header;
-  for (const [i, from] of leaseStarts.entries())
-    yield* encodeLeasePages(trees.leases, new LeaseRange(from, leaseStarts[i + 1] ?? 2n ** 64n), snapshot);
-  yield* trees.leases.finish();
+async function* encodeKeys(tree: TreeWriter, snapshot: Snapshot): Pages {
   const checker = new RecordChecker();
   const pauses = new PauseCounter(workPerStep);
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
       const version = readVersion(reverify(checker, record));
-      const page = version === undefined ? undefined : trees.keys.add(...changeItem(version));
+      const page = version === undefined ? undefined : tree.add(...versionItem(version));
       if (page !== undefined) yield page;
     }
   }
-  yield* trees.keys.finish();
-  for (const [key, value] of metaItems(meta)) trees.meta.add(key, value);
-  yield* trees.meta.finish();
-  for (const { items, tree } of trees.auth) {
-    for (const [key, value] of items) {
-      const page = tree.add(key, value);
-      if (page !== undefined) yield page;
-    }
-    yield* tree.finish();
-  }
-  yield trailer;
+  yield* tree.finish();
 }
 
-async function* encodeLeasePages(
-  tree: TreeWriter,
-  range: LeaseRange,
-  snapshot: BackendSnapshot<RecordOrPack>,
-): AsyncGenerator<Buffer> {
-  const checker = new RecordChecker();
+async function* encodeLeases(tree: TreeWriter, rangeStarts: readonly bigint[], snapshot: Snapshot): Pages {
   const pauses = new PauseCounter(workPerStep);
-  let isDone = false;
+  for (const [i, from] of rangeStarts.entries()) {
+    const range = new LeaseRange(from, rangeStarts[i + 1] ?? 2n ** 64n);
+    await collectLeases(range, snapshot, pauses);
+    for (const index of await runInSlices(range.sort())) {
+      if (pauses.due(recordWork)) await new Promise(setImmediate);
+      const page = tree.add(...range.itemAt(index), leaseItemBytes.value);
+      if (page !== undefined) yield page;
+    }
+  }
+  yield* tree.finish();
+}
+
+async function collectLeases(range: LeaseRange, snapshot: Snapshot, pauses: PauseCounter): Promise<void> {
+  const checker = new RecordChecker();
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
       const decoded = decodeRecord(reverify(checker, record));
-      if (typeof decoded === 'object' && decoded.type === 'lease') range.add(decoded);
-      // Leases come before keys.
-      isDone = typeof decoded === 'object' && decoded.type === 'version';
-      if (isDone) break;
+      if (typeof decoded !== 'object') continue;
+      if (decoded.type === 'lease') range.add(decoded);
+      // Leases sort before key versions.
+      if (decoded.type === 'version') return;
     }
-    if (isDone) break;
-  }
-  for (const i of await runSteps(range.sort())) {
-    if (pauses.due(recordWork)) await new Promise(setImmediate);
-    const [key, value] = range.itemAt(i);
-    const page = tree.add(key, value, leaseItemBytes.value);
-    if (page !== undefined) yield page;
   }
 }
 
@@ -204,29 +181,23 @@ function reverify(checker: RecordChecker, record: BackendRecord): VerifiedRecord
   return bytes;
 }
 
-async function runSteps<T>(steps: Steps<T>): Promise<T> {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    await new Promise(setImmediate);
-  }
-}
-
 /** Regroups pages into chunks of equal size. The last may be shorter. */
-async function* splitIntoChunks(pages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* splitIntoChunks(sections: readonly Pages[]): AsyncGenerator<Buffer> {
   let chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
   let [end, chunkCount] = [0, 0];
-  for await (const page of pages) {
-    for (let from = 0; from < page.length; ) {
-      const count = page.copy(chunk, end, from);
-      from += count;
-      end += count;
-      if (end < snapshotFileChunkBytes) continue;
-      yield chunk;
-      // Branch pages come from memory, so nothing else would yield to the event loop.
-      if (++chunkCount % chunksPerStep === 0) await new Promise(setImmediate);
-      chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
-      end = 0;
+  for (const pages of sections) {
+    for await (const page of pages) {
+      for (let from = 0; from < page.length; ) {
+        const count = page.copy(chunk, end, from);
+        from += count;
+        end += count;
+        if (end < snapshotFileChunkBytes) continue;
+        yield chunk;
+        // Branch pages come from memory, so nothing else would yield to the event loop.
+        if (++chunkCount % chunksPerStep === 0) await new Promise(setImmediate);
+        chunk = Buffer.allocUnsafeSlow(snapshotFileChunkBytes);
+        end = 0;
+      }
     }
   }
   if (end > 0) yield chunk.subarray(0, end);

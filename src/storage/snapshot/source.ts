@@ -64,12 +64,12 @@ export async function openSnapshot(backend: BackendSource, read?: ReadFile): Pro
   try {
     const first = await iterator.next();
     const [firstRecord] = first.done === true ? [] : unpackRecords(first.value);
-    if (first.done === true || firstRecord === undefined) throw new BackendEmptyError('the backend is empty');
+    if (firstRecord === undefined) throw new BackendEmptyError('the backend is empty');
     const meta = decodeSnapshotMeta(firstRecord);
     if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
     return {
       meta,
-      chunks: verifyChunks(backend, first.value, iterator, recordError),
+      chunks: verifyChunks(backend, first, iterator, recordError),
       get damage() {
         return damage;
       },
@@ -94,22 +94,19 @@ export async function checkReadable(backend: BackendSource, read?: ReadFile): Pr
 
 async function* verifyChunks(
   backend: BackendSource,
-  first: RecordOrPack[],
+  first: IteratorResult<RecordOrPack[]>,
   rest: AsyncIterator<RecordOrPack[]>,
   recordError: (error: unknown) => unknown,
 ): AsyncIterable<RecordOrPack[]> {
   const verifier = new BackendVerifier();
   const slice = new TimeSlice();
-  let chunk: RecordOrPack[] | undefined = first;
   try {
-    while (chunk !== undefined) {
-      for (const item of chunk) {
+    for (let next = first; next.done !== true; next = await rest.next()) {
+      for (const item of next.value) {
         throwIfDamage(backend, verifier.check(item));
         if (slice.isOver()) await slice.next();
       }
-      yield chunk;
-      const next = await rest.next();
-      chunk = next.done === true ? undefined : next.value;
+      yield next.value;
     }
     // A missing record shows only in the hash of the whole state, which `finish` compares with the meta record.
     throwIfDamage(backend, verifier.finish());

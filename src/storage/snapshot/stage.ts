@@ -10,6 +10,7 @@
  * Rejection texts are sent to the peer and cannot change. In them, "image" means the backend and "head" the header.
  */
 
+import { promisify } from 'node:util';
 import { assert } from '../../base/assert.ts';
 import { allowsVersionFiles, oldestDataFormat, versionFilesDataFormat } from '../../base/data-format.ts';
 import { snapshotStageBytesMax } from '../../base/limits.ts';
@@ -20,18 +21,13 @@ import { unpackRecords } from '../../state/schema/version-pack.ts';
 import type { DiskBackend } from '../backend/backend.ts';
 import { createBackend } from '../backend/open.ts';
 import type { Identity } from '../datadir/identity.ts';
-import type { GenerationPaths } from '../datadir/paths.ts';
+import { generationPaths } from '../datadir/paths.ts';
 import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
 import { countRecords, recordsByteLength } from '../format/contiguous-record.ts';
 import { decodeMembership, type Membership } from '../format/membership.ts';
 import { type Guard, makeDirectory, removeTree, type StepHook } from '../fs/durable.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { decodeSnapshotMeta } from './meta.ts';
-
-export interface NextGeneration {
-  readonly paths: GenerationPaths;
-  readonly owner: Identity;
-}
 
 /** A complete, verified backend, which the node can now load and install. */
 export interface StagedSnapshot {
@@ -50,33 +46,36 @@ export class SnapshotRejectedError extends Error {
 
 export interface StagedBackend {
   readonly backend: DiskBackend;
+  /** The backend's format, from its meta record. */
   readonly format: number;
-  /** The data format that its records and files need. */
+  /** The format that the data directory must declare before it holds this backend (`base/data-format.ts`). */
   readonly dataFormat: number;
   readonly membership: Membership;
 }
 
 interface IncomingSnapshot {
   readonly header: SnapshotHeader;
-  readonly generation: NextGeneration;
+  /** The directory of the next generation. */
+  readonly directory: string;
   readonly backend: DiskBackend;
   readonly verifier: BackendVerifier;
   /** The first damage found. */
-  damage: BackendCorruption | undefined;
+  damage?: BackendCorruption | undefined;
   recordCount: number;
   sizeBytes: number;
   buffered: RecordOrPack[];
   bufferedBytes: number;
   /** The write of the previous batch. */
-  written: Promise<void>;
+  written?: Promise<void>;
 }
 
 export class SnapshotStage {
-  readonly #nextGeneration: () => NextGeneration;
+  readonly #memberDirectory: string;
+  readonly #nextIdentity: () => Identity;
   readonly #hook: StepHook;
   readonly #guard: Guard;
   #incoming: IncomingSnapshot | undefined;
-  #staged: (StagedBackend & { readonly header: SnapshotHeader; readonly generation: NextGeneration }) | undefined;
+  #staged: (StagedBackend & Pick<IncomingSnapshot, 'header' | 'directory'>) | undefined;
   /** An install has taken the staged backend and is not finished: its directory must not be touched. */
   #isInstalling = false;
   #isReserved = false;
@@ -84,40 +83,39 @@ export class SnapshotStage {
   /** Callers of `settled`. */
   #waiters: (() => void)[] = [];
 
-  /** `guard` is needed because this process's next generation may be the current one of a process that has taken over. */
-  constructor(nextGeneration: () => NextGeneration, hook: StepHook, guard: Guard) {
+  /** `guard` rejects if another process has taken over the data directory. That process may already be using the next generation. */
+  constructor(memberDirectory: string, nextIdentity: () => Identity, hook: StepHook, guard: Guard) {
     this.#guard = guard;
-    this.#nextGeneration = nextGeneration;
+    this.#memberDirectory = memberDirectory;
+    this.#nextIdentity = nextIdentity;
     this.#hook = hook;
   }
 
   /** Starts a stream. It replaces one that is still arriving, but not a staged snapshot. `senderFormat` is the sender's data format. */
   begin(header: SnapshotHeader, senderFormat = oldestDataFormat): Promise<void> {
     return this.#queue.run(async () => {
-      if (this.#staged !== undefined || this.#isInstalling) {
+      if (this.#staged !== undefined || this.#isInstalling)
         throw new SnapshotRejectedError('another snapshot waits to be installed');
-      }
       if (this.#isReserved) throw new SnapshotRejectedError('this member is repairing its data directory');
       await this.#dropIncoming();
-      const generation = this.#nextGeneration();
+      const identity = this.#nextIdentity();
+      const { directory, backend: backendPath } = generationPaths(this.#memberDirectory, identity.generation);
       await this.#guard();
-      await removeTree(generation.paths.directory);
+      await removeTree(directory);
       this.#hook('stage directory');
-      await makeDirectory(generation.paths.directory);
-      const backend = await createBackend(generation.paths.backend, generation.owner);
+      await makeDirectory(directory);
+      const backend = await createBackend(backendPath, identity);
       backend.owner = { ...backend.owner, guard: this.#guard };
-      backend.mayUseVersionFiles = allowsVersionFiles(Math.max(generation.owner.dataFormat, senderFormat));
+      backend.mayUseVersionFiles = allowsVersionFiles(Math.max(identity.dataFormat, senderFormat));
       this.#incoming = {
         header,
-        generation,
+        directory,
         backend,
         verifier: new BackendVerifier(),
-        damage: undefined,
         recordCount: 0,
         sizeBytes: 0,
         buffered: [],
         bufferedBytes: 0,
-        written: Promise.resolve(),
       };
     });
   }
@@ -155,9 +153,9 @@ export class SnapshotStage {
         await incoming.written;
         this.#hook('verify stage');
         const verified = verifyComplete(incoming);
-        const { header, generation, backend, recordCount, sizeBytes } = incoming;
+        const { header, directory, backend, recordCount, sizeBytes } = incoming;
         this.#incoming = undefined;
-        this.#staged = { header, generation, backend, ...verified };
+        this.#staged = { header, directory, backend, ...verified };
         return { header, recordCount, sizeBytes, chunks: backend.chunks() };
       });
     });
@@ -174,7 +172,7 @@ export class SnapshotStage {
       await this.#dropIncoming();
       const staged = this.#staged;
       this.#staged = undefined;
-      if (staged !== undefined) await this.#remove(staged.generation, staged.backend);
+      if (staged !== undefined) await this.#remove(staged.directory, staged.backend);
       this.#settle();
     });
   }
@@ -236,10 +234,8 @@ export class SnapshotStage {
     incoming.buffered = [];
     incoming.bufferedBytes = 0;
     this.#hook('write stage');
-    incoming.written = new Promise<void>((resolve, reject) => {
-      const batch = { ops, appliedIndex: incoming.header.meta.index };
-      incoming.backend.write(batch, (error) => (error === undefined ? resolve() : reject(error)));
-    });
+    const { backend, header } = incoming;
+    incoming.written = promisify(backend.write).call(backend, { ops, appliedIndex: header.meta.index });
     // The next flush or `end` reports a failure.
     incoming.written.catch(() => undefined);
   }
@@ -247,13 +243,13 @@ export class SnapshotStage {
   async #dropIncoming(): Promise<void> {
     const incoming = this.#incoming;
     this.#incoming = undefined;
-    if (incoming !== undefined) await this.#remove(incoming.generation, incoming.backend);
+    if (incoming !== undefined) await this.#remove(incoming.directory, incoming.backend);
   }
 
-  async #remove(generation: NextGeneration, backend: DiskBackend): Promise<void> {
+  async #remove(directory: string, backend: DiskBackend): Promise<void> {
     await backend.close();
     await this.#guard().then(
-      () => removeTree(generation.paths.directory),
+      () => removeTree(directory),
       // Another process owns the directory, so the next write will be fatal.
       () => undefined,
     );

@@ -14,7 +14,7 @@ import { type DataPaths, dataPaths } from '../../../src/storage/datadir/paths.ts
 import type { BackendRecord } from '../../../src/storage/format/backend.ts';
 import type { WriteGroup } from '../../../src/storage/format/entry.ts';
 import { pathExists } from '../../../src/storage/fs/durable.ts';
-import { BackendEmptyError, BackendUnreadableError } from '../../../src/storage/snapshot/source.ts';
+import { BackendEmptyError, BackendUnreadableError, openSnapshot } from '../../../src/storage/snapshot/source.ts';
 import { SnapshotRejectedError } from '../../../src/storage/snapshot/stage.ts';
 import { scratchDirectory } from '../scratch.ts';
 import {
@@ -71,7 +71,7 @@ describe('installing a snapshot', () => {
     const next = entryAt(index + 2);
     machine.apply(next);
     await writeLog(booted.storage, { hardState: undefined, entries: [next] });
-    const source = await booted.storage.openSnapshot();
+    const source = await openSnapshot(booted.storage.current.backend);
     expect(source.meta).toEqual(header.meta);
     await source.close();
     await booted.storage.close();
@@ -313,7 +313,7 @@ describe('reading a snapshot', () => {
     const paths = await freshMember();
     await run(paths, { upTo: index, backendEvery: index });
     const sender = await boot(paths);
-    const source = await sender.storage.openSnapshot();
+    const source = await openSnapshot(sender.storage.current.backend);
     expect(source.meta).toEqual(header.meta);
 
     const { machine } = sender;
@@ -337,7 +337,7 @@ describe('reading a snapshot', () => {
 
   test('an empty backend, and one with a bad record, are not sent', async () => {
     const fresh = await boot(await freshMember());
-    await expect(fresh.storage.openSnapshot()).rejects.toThrow(BackendEmptyError);
+    await expect(openSnapshot(fresh.storage.current.backend)).rejects.toThrow(BackendEmptyError);
     await fresh.storage.close();
 
     const { booted } = await bootFollower();
@@ -345,7 +345,7 @@ describe('reading a snapshot', () => {
     const bad = Uint8Array.from(value);
     bad[3] = (bad[3] ?? 0) ^ 4;
     await writeBackend(booted.storage, { ops: [{ key, value: bad }], appliedIndex: 10 });
-    const source = await booted.storage.openSnapshot();
+    const source = await openSnapshot(booted.storage.current.backend);
     const read = async (): Promise<void> => {
       for await (const chunk of source.chunks) expect(chunk.length).toBeGreaterThan(0);
     };
@@ -356,7 +356,7 @@ describe('reading a snapshot', () => {
 
   test('an abandoned stream releases its resources', async () => {
     const { booted } = await bootFollower();
-    const source = await booted.storage.openSnapshot();
+    const source = await openSnapshot(booted.storage.current.backend);
     await source.close();
     await booted.storage.close();
   });
