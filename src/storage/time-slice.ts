@@ -1,4 +1,4 @@
-/** Splits long loops into time slices, so that the event loop and the node keep running. */
+/** Splits long loops into time slices, so that they do not block the event loop. */
 import { stepsMsMax } from '../base/steps.ts';
 
 const itemsPerClockCheck = 64;

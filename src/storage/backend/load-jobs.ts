@@ -1,4 +1,4 @@
-/** The backend loading jobs that can run on any thread. Their inputs and outputs are plain data. */
+/** The jobs into which loading a backend is split. Their inputs and outputs are plain data, so that they can run on any thread. */
 
 import { type VersionPart, VersionPartLoader } from '../../state/load/version-part.ts';
 import type { RecordOrPack } from '../format/backend.ts';
@@ -8,8 +8,9 @@ import { mergeTables, type TableRange } from './leveldb/table-merge.ts';
 import { type VersionFileSet, visitVersions } from './version-files/read.ts';
 
 export interface Jobs {
+  /** Verifies the checksums of LevelDB tables. The output describes the first damage. */
   readonly check: { readonly input: TableFiles; readonly output: string | undefined };
-  /** The output is undefined unless every record is a valid key version. */
+  /** Loads a range of key versions into memory. The output is undefined unless every record is a valid key version. */
   readonly read: { readonly input: TableRange | VersionFileSet; readonly output: VersionPart | undefined };
 }
 

@@ -4,9 +4,9 @@
  * it detects a member that was started from a stale copy of its directory. Invariants (docs/internals/invariants.md): S6 (wrong data
  * directories are rejected), R11 (atomic snapshot installation), S2 (corrupt data is never used).
  *
- * The counter alone cannot reveal a copy that is exactly one boot behind, because both reach the same number. Each boot therefore also has
- * a random token, and peers remember the pair. A copy that restarts several times before it reaches a peer overtakes the counter, so a
- * member also presents the tokens of its earlier boots.
+ * The counter alone cannot reveal a copy that is exactly one boot behind, because its next start has the number that peers already know.
+ * Each boot therefore also has a random token, and peers remember the pair. A copy that restarts several times before it reaches a peer
+ * overtakes the counter, so a member also presents the tokens of its earlier boots.
  */
 import { randomBytes } from 'node:crypto';
 import { newestDataFormat, release, unknownFormatMessage } from '../../base/data-format.ts';

@@ -1,4 +1,4 @@
-/** Finds the process that holds a data directory's lock, from the holder file and the kernel's lock table, without taking the lock. */
+/** Finds the process that holds a data directory's lock, without taking it. A holder names itself in a file beside the lock. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,8 @@ export async function lastRanHere(paths: DataPaths): Promise<boolean> {
 }
 
 /**
- * Records that the member runs under this kernel. If that fails, the next start needlessly copies WAL segments to fence off this process.
+ * Records the kernel's boot ID for `lastRanHere`. A failure is harmless: the next start then assumes that this process may still be
+ * writing, and replaces the newest WAL segments with copies.
  */
 export async function recordKernelBoot(paths: DataPaths): Promise<void> {
   await writeFile(join(paths.lock, kernelName), kernelBootId(), { mode: 0o600 }).catch(() => undefined);

@@ -18,6 +18,7 @@ const SECRETS_FORMAT = 1;
 type SecretsByMember = ReadonlyMap<MemberId, string>;
 
 export class PeerSecretsFile {
+  /** Called before each write. Rejects if another process has taken over the data directory. */
   guard: Guard | undefined;
   readonly #path: string;
   #known: SecretsByMember;

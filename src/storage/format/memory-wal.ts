@@ -11,7 +11,7 @@ import type { Prng } from '../../base/prng.ts';
 import type { Index, LogBase, WriteGroup } from './entry.ts';
 import type { MemoryFiles } from './memory-files.ts';
 import type { LoadedLog, Wal, WriteCallback } from './wal.ts';
-import { recoverWal } from './wal-recovery.ts';
+import { recoverWal, type WalExpectation } from './wal-recovery.ts';
 import { decodeRepairJournal, findMissingSegment, type RepairStep, repairJournalName } from './wal-repair.ts';
 import { segmentName, type WalDamage, type WalIdentity, type WalStep } from './wal-segment.ts';
 import { freshTail, WalTail } from './wal-tail.ts';
@@ -29,12 +29,7 @@ export interface MemoryWalCreateOptions {
   readonly salt?: bigint;
 }
 
-/** Requirements on the opened log; see `WalExpectation` (`wal-recovery.ts`). */
-export interface MemoryWalOpenOptions {
-  readonly identity: WalIdentity;
-  readonly lastAtLeast?: Index;
-  readonly segmentBytes?: number;
-}
+export type MemoryWalOpenOptions = Partial<WalExpectation> & Pick<WalExpectation, 'identity'>;
 
 export interface OpenedMemoryWal {
   readonly type: 'opened';
@@ -139,7 +134,7 @@ export class MemoryWal implements Wal {
   }
 
   /** Opens the same files again, as a restarted process would. No write may be pending. */
-  reopen(expected: Omit<MemoryWalOpenOptions, 'identity' | 'segmentBytes'> = {}): OpenedMemoryWal | WalDamage {
+  reopen(expected: Pick<WalExpectation, 'lastAtLeast'> = {}): OpenedMemoryWal | WalDamage {
     assert(this.#pending === undefined, 'a log with a write outstanding crashes before it is reopened');
     this.#isClosed = true;
     return MemoryWal.open(this.files, { ...this.#options, ...expected });

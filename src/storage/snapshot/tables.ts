@@ -19,7 +19,7 @@ const cacheTtlMs = 60_000;
 /** The `performance.now()` time of the last successful check of each table. */
 const verifiedTables = new WeakMap<DiskBackend, Map<string, number>>();
 
-/** Describes the first unreadable or damaged table, if there is one. With `read`, no cached result is used. */
+/** Describes the first unreadable or damaged table, if there is one. A custom `read` bypasses the cache. */
 export async function findUnreadableTable(backend: DiskBackend, read?: ReadFile): Promise<string | undefined> {
   const cached = read === undefined ? verifiedTables.get(backend) : undefined;
   const verified = new Map<string, number>();

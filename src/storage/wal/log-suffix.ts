@@ -15,7 +15,7 @@ export class LogSuffix {
   #base: Index;
   #hardState: HardState;
   readonly #entries: Entry[];
-  /** The copy matches the log up to this index. */
+  /** The new WAL that a repair is writing matches this suffix up to this index. */
   #copied: Index = 0;
 
   constructor({ base, hardState, entries }: LoadedLog, backendIndex: Index) {

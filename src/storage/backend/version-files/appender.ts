@@ -24,7 +24,7 @@ export class Appender {
   constructor(level: LevelStore, nextNumber: () => number, firstKey: Uint8Array) {
     this.#level = level;
     this.#nextNumber = nextNumber;
-    this.file = { number: 0, firstKey: new Uint8Array(firstKey), length: 0, liveBytes: 0, listCount: 0 };
+    this.file = { number: 0, firstKey: new Uint8Array(firstKey), length: 0, liveBytes: 0, sweptListCount: 0 };
   }
 
   /** Durably appends the run, unless it is empty. If the file cannot be opened, the run is unchanged and the call can be retried. */

@@ -36,7 +36,7 @@ export interface VersionFile {
   /** Size of the records that are not swept. */
   liveBytes: number;
   /** Number of its `swept` records. Each backend write that sweeps versions from the file adds one. */
-  listCount: number;
+  sweptListCount: number;
 }
 
 /** A file and its lists of swept versions, as plain data that can be sent to a worker. */
@@ -67,7 +67,7 @@ export function encodeFileRecord(file: VersionFile): BackendRecord {
   writeUint64(bytes, file.number, KEY_BYTES);
   writeUint64(bytes, file.length, KEY_BYTES + 8);
   writeUint64(bytes, file.liveBytes, KEY_BYTES + 16);
-  bytes.writeUInt32BE(file.listCount, KEY_BYTES + 24);
+  bytes.writeUInt32BE(file.sweptListCount, KEY_BYTES + 24);
   return sealRecord({ bytes, keyLength: KEY_BYTES });
 }
 
@@ -97,7 +97,7 @@ export function encodeSweptRecord(file: VersionFile, n: number, positions: Uint8
 }
 
 export function* removalOps(file: VersionFile): Generator<BackendOp> {
-  for (let n = 0; n < file.listCount; n++) yield { key: allocateRecord(file, n, 0), value: undefined };
+  for (let n = 0; n < file.sweptListCount; n++) yield { key: allocateRecord(file, n, 0), value: undefined };
   yield { key: allocateRecord(file, FILE_RECORD_NUMBER, 0), value: undefined };
 }
 
@@ -130,7 +130,7 @@ export class CatalogReader {
       firstKey: Uint8Array.of(VERSION_FAMILY, ...bytes.subarray(2, LIST_NUMBER_OFFSET)),
       length: readUint64(body, 8),
       liveBytes: readUint64(body, 16),
-      listCount: swept.length,
+      sweptListCount: swept.length,
     };
     return { file, swept };
   }

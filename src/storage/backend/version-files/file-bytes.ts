@@ -2,7 +2,7 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { BufferView, ensureCapacity } from '../../../base/binary/buffer-view.ts';
 
-/** `buffer` holds the file's bytes [start, end). */
+/** A file of `length` bytes, of which `buffer` currently holds the range [start, end). */
 export interface FileBytes {
   readonly length: number;
   readonly buffer: BufferView;

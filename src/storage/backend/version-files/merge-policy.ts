@@ -2,7 +2,7 @@
  * Chooses adjacent version files to merge. This bounds the number of files, and their size to twice their live data.
  *
  * Version files are append-only, so a key version that compaction has swept (deleted) takes up space until a merge rewrites its file.
- * `listCount > 0` means that a file contains swept versions.
+ * `sweptListCount > 0` means that a file contains swept versions.
  */
 import type { VersionFile } from './catalog.ts';
 
@@ -21,9 +21,9 @@ export interface MergeRules {
 export function chooseMerge(files: readonly VersionFile[], rules: MergeRules): VersionFile[] {
   const smallBytes = rules.fileBytes / 4;
   // Every write is padded to a whole page, so padding alone does not make a small file wasteful.
-  const isWasteful = ({ number, length, liveBytes, listCount }: VersionFile): boolean =>
-    (listCount > 0 && number < rules.reclaimBelow) ||
-    (length > 2 * liveBytes && (listCount > 0 || length > smallBytes));
+  const isWasteful = ({ number, length, liveBytes, sweptListCount }: VersionFile): boolean =>
+    (sweptListCount > 0 && number < rules.reclaimBelow) ||
+    (length > 2 * liveBytes && (sweptListCount > 0 || length > smallBytes));
   let group: VersionFile[] = [];
   let bytes = 0;
   const isWorthMerging = (): boolean => group.length > 1 || group.some(isWasteful);

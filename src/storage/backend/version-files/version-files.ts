@@ -124,7 +124,7 @@ export class VersionFiles {
     for (const [file, { positions }] of changes) {
       assert(file.liveBytes >= 0, 'K6: a version is swept once');
       if (file.liveBytes === 0) continue;
-      if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.listCount++, positions));
+      if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.sweptListCount++, positions));
       levelOps.push(encodeFileRecord(file));
       if (slice.isOver()) await slice.next();
     }
@@ -144,7 +144,7 @@ export class VersionFiles {
 
   /** Whether the merges have completed the last `requestReclaim`. */
   get isReclaimed(): boolean {
-    return this.#files.every(({ number, listCount }) => listCount === 0 || number >= this.#reclaimBelow);
+    return this.#files.every(({ number, sweptListCount }) => sweptListCount === 0 || number >= this.#reclaimBelow);
   }
 
   /**
