@@ -78,6 +78,15 @@ class TableMerger {
 
   /** Visits the records below `key`, or all if it is undefined. Returns false if the visitor stopped the scan. */
   async visitBelow(key: Uint8Array | undefined): Promise<boolean> {
+    for (;;) {
+      const outcome = this.#visitInSlice(key);
+      if (outcome !== 'paused') return outcome === 'done';
+      await this.#slice.next();
+    }
+  }
+
+  /** Visits records until the time slice is over. This loop is slower in an async function. */
+  #visitInSlice(key: Uint8Array | undefined): 'done' | 'stopped' | 'paused' {
     const cursors = this.#cursors;
     const end = key === undefined ? undefined : new BufferView(asBuffer(key));
     while (cursors.length > 0) {
@@ -85,11 +94,11 @@ class TableMerger {
       if (end !== undefined && cursor.compare(end, end.bytes.length) >= 0) break;
       const isNewKey = this.#lastKey.advanceTo(cursor.key.view, 0, cursor.keyLength);
       const isLive = isNewKey && !cursor.isDeletion;
-      if (isLive && !this.#visit(cursor.record())) return false;
+      if (isLive && !this.#visit(cursor.record())) return 'stopped';
       this.#reposition(cursor, cursor.next());
-      if (this.#slice.isOver()) await this.#slice.next();
+      if (this.#slice.isOver()) return 'paused';
     }
-    return true;
+    return 'done';
   }
 
   /** Moves the last cursor to its sorted position, or removes it if it is exhausted. */
