@@ -1,12 +1,12 @@
 /**
- * Delays serializable reads and new watches until a restarted member has caught up. Its disk may lack its last commits and everything
- * since, so it would serve an older state than before, and a watch from the current revision would receive old events as new ones. The
- * delay is bounded, so that a partitioned or last surviving member can still be read (K5).
+ * Delays serializable reads and new watches until a restarted member has caught up. It restarts without the entries that it applied last
+ * or missed while down. It would serve an older state than before, and a watch from the current revision would receive old events as new
+ * ones. The delay is bounded, so that a partitioned or last surviving member can still be read (K5).
  * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
 import { NO_MEMBER } from '../storage/format/entry.ts';
 import type { Member } from './member.ts';
-import { rpcError, UnavailableError } from './wire/errors.ts';
+import { isNoLeaderOrTimeout, rpcError } from './wire/errors.ts';
 import type { CallContext, Incoming, Sink } from './wire/transport.ts';
 
 /** Maximum delay, in election timeouts since startup. Members that start together have a leader after three. */
@@ -37,9 +37,7 @@ async function tryBarrier(member: Member, { signal }: CallContext): Promise<bool
     await member.barrier({ timeoutMs: member.options.electionTimeoutMs, signal });
     return true;
   } catch (error) {
-    const isRetryable =
-      error instanceof UnavailableError && (error.reason === 'noLeader' || error.reason === 'timedOut');
-    if (!isRetryable || member.suspendReason !== undefined || signal.aborted) throw error;
+    if (!isNoLeaderOrTimeout(error) || member.suspendReason !== undefined || signal.aborted) throw error;
     return false;
   }
 }
@@ -50,7 +48,7 @@ export function bufferUntil(ready: Promise<void>, incoming: Incoming, fail: (err
   let buffered: (() => void)[] | undefined = [];
   let isPaused = false;
   const release = (): void => {
-    for (const step of buffered ?? []) step();
+    for (const deliverOne of buffered ?? []) deliverOne();
     buffered = undefined;
     if (!isPaused) incoming.resume();
   };

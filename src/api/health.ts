@@ -5,7 +5,7 @@
 
 import { NO_MEMBER } from '../storage/format/entry.ts';
 import type { ServiceMethods } from './access-levels.ts';
-import type { Member } from './member.ts';
+import type { Api } from './method.ts';
 import { unary } from './method.ts';
 import { rpcError } from './wire/errors.ts';
 import { wire } from './wire/messages.ts';
@@ -15,15 +15,15 @@ const serving = 1;
 const notServing = 2;
 const serviceUnknown = 3;
 /** How often a health watch checks the status. */
-const pollMsDefault = 500;
+const pollMs = 500;
 
-export function healthService(member: Member, pollMs = pollMsDefault): ServiceMethods {
+export function healthService({ member }: Api): ServiceMethods {
   const status = (): number =>
     member.status().leader === NO_MEMBER || member.isCutOff || member.suspendReason !== undefined
       ? notServing
       : serving;
   return {
-    '/grpc.health.v1.Health/Check': unary(wire.HealthCheckRequest, wire.HealthCheckResponse, async (message) => {
+    '/grpc.health.v1.Health/Check': unary('HealthCheck', async (message) => {
       if (message.service !== '') throw rpcError('unknownHealthService');
       return { status: status() };
     }),

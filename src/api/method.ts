@@ -4,24 +4,47 @@
  */
 
 import { unreachable } from '../base/assert.ts';
+import type { Metrics } from '../ops/metrics/metrics.ts';
 import type { Command } from '../state/commands/command.ts';
 import { isPlainPut, type Outcome, type Result } from '../state/commands/outcome.ts';
+import type { Admission } from './admission/admission.ts';
+import type { ResponseHeaders } from './header.ts';
 import type { Member } from './member.ts';
 import type { Sparse, WireType } from './wire/codec.ts';
 import { measureResponse } from './wire/encode/large-response.ts';
-import { rejectionError, rpcError } from './wire/errors.ts';
+import { rejectionError, rpcError, toRpcError } from './wire/errors.ts';
+import type { Message, RpcName } from './wire/messages.ts';
+import { wire } from './wire/messages.ts';
 import { readScheduler } from './wire/read-scheduler.ts';
-import type { CallContext, Method, Reply, UnaryResponse } from './wire/transport.ts';
+import type { CallContext, Method, Outgoing, Reply, UnaryResponse } from './wire/transport.ts';
 import { ChainedWaiter, type MaybePromise, settle, toPromise, type Waiter } from './wire/waiter.ts';
 
-/** Creates a unary method from an async handler. `requestBytes` is the encoded size of the request. */
-export function unary<Request, Response>(
-  request: WireType<Request>,
-  response: WireType<Response>,
-  handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<Sparse<Response>>,
-): Method {
+/** What the services and interceptors of a client port share. */
+export interface Api {
+  readonly member: Member;
+  readonly headers: ResponseHeaders;
+  readonly admission: Admission;
+  readonly metrics: Metrics;
+  /** Called with unexpected errors. */
+  readonly onBug: (error: unknown) => void;
+}
+
+/** Wraps the method with the given full name. */
+export type Interceptor = (method: Method, name: string) => Method;
+
+/** `requestBytes` is the encoded size of the request. */
+export type UnaryHandler<Name extends RpcName> = (
+  message: Message<`${Name}Request`>,
+  ctx: CallContext,
+  requestBytes: number,
+) => Promise<Sparse<Message<`${Name}Response`>>>;
+
+/** Creates a unary method whose messages are `<name>Request` and `<name>Response`. */
+export function unary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHandler<Name>>): Method {
+  const request = wire[`${name}Request`] as WireType<unknown>;
+  const response = wire[`${name}Response`] as WireType<unknown>;
   return encodedUnary(request, async (message, ctx, requestBytes) => {
-    const encoded = response.encode(await handler(message, ctx, requestBytes));
+    const encoded = response.encode(await handler(message as Message<`${Name}Request`>, ctx, requestBytes));
     readScheduler.charge(encoded.length);
     return encoded;
   });
@@ -48,6 +71,21 @@ export function callbackUnary<Request>(
       if (ctx.isBacklogged) throw rpcError('tooManyRequests');
       handler(request.decode(bytes), ctx, reply, bytes.length);
     },
+  };
+}
+
+/** Creates a server stream that ends when `send` settles. */
+export function serverStream(
+  { onBug }: Api,
+  send: (request: Uint8Array, outgoing: Outgoing, ctx: CallContext) => Promise<void>,
+): Method {
+  return {
+    kind: 'serverStream',
+    call: (request, outgoing, ctx) =>
+      send(request, outgoing, ctx).then(
+        () => outgoing.end(),
+        (error: unknown) => outgoing.fail(toRpcError(error, onBug)),
+      ),
   };
 }
 
@@ -95,24 +133,16 @@ export function writeFor<Type extends Result['type'], Response>(
 ): void {
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
   const onApplied = (outcome: Outcome): MaybePromise<Response> => {
-    const written = unwrapOutcome(outcome, type);
+    if (!outcome.ok) throw rejectionError(outcome.reason);
+    const { result, revision } = outcome;
+    if (result.type !== type) throw new Error(`expected a ${type} result, got ${result.type}`);
+    const written = { result, revision } as WriteResult<Type>;
     // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. A large
     // response only waits for `ReadScheduler`, which limits the bytes encoded per event loop iteration.
-    return mayBeLarge(written.result) ? readScheduler.submit(ctx.peer, () => next(written, ctx)) : next(written, ctx);
+    return mayBeLarge(result) ? readScheduler.submit(ctx.peer, () => next(written, ctx)) : next(written, ctx);
   };
+  // Continues in `LocalMember.proposeFor` (server/local-member.ts).
   member.proposeFor(new ChainedWaiter(waiter, onApplied), command, ctx);
-}
-
-/** Returns the result of a command, or throws its rejection as an `RpcError`. */
-function unwrapOutcome<Type extends Result['type']>(outcome: Outcome, type: Type): WriteResult<Type> {
-  if (!outcome.ok) throw rejectionError(outcome.reason);
-  const { result, revision } = outcome;
-  if (!hasType(result, type)) throw new Error(`expected a ${type} result, got ${result.type}`);
-  return { result, revision };
-}
-
-function hasType<Type extends Result['type']>(result: Result, type: Type): result is Extract<Result, { type: Type }> {
-  return result.type === type;
 }
 
 /** Whether the response may contain stored keys and values, or many nested responses. */

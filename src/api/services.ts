@@ -1,36 +1,34 @@
 /**
  * The entry point of the client API: builds the table of RPC methods that the gRPC server and the JSON gateway serve.
  *
- * A request passes through metrics (`instrument`), authentication (`guardAuth`), the client and leader guards, admission control
- * (`admitCalls`) and, for keys and leases, the state guard. Its handler then decodes it and calls the `Member`. For example, LeaseGrant in
- * `leaseService` proposes a command with `writeFor` and encodes the result once the command is applied.
+ * A request passes through the interceptors listed in `createServices`, which count, delay or reject it, but never change it. Its handler
+ * then decodes it and calls the `Member`. To follow a LeaseGrant, continue in api/lease/service.ts.
  */
 import type { Metrics } from '../ops/metrics/metrics.ts';
 import { Admission } from './admission/admission.ts';
-import { admitCalls } from './admission/interceptor.ts';
+import { admitMethod } from './admission/interceptor.ts';
 import { Logins } from './auth/logins.ts';
 import { authService } from './auth/service.ts';
 import { lookService } from './cluster/look.ts';
 import { clusterService } from './cluster/service.ts';
+import { ResponseHeaders } from './header.ts';
 import { healthService } from './health.ts';
 import { guardAuth } from './interceptors/auth.ts';
 import { guardClients, guardLeader, guardState } from './interceptors/guards.ts';
 import { instrument } from './interceptors/metrics.ts';
 import { kvService } from './kv/service.ts';
 import { explainService } from './lease/explain.ts';
-import { freezeService } from './lease/freeze.ts';
-import { leaseBatchService } from './lease/keep-alive-formats.ts';
 import { leaseListService } from './lease/list.ts';
-import { leaseGrantService, leaseService } from './lease/service.ts';
+import { leaseService } from './lease/service.ts';
 import { soonestService } from './lease/soonest.ts';
-import { electionService } from './lock/election-service.ts';
-import { lockService } from './lock/lock-service.ts';
 import { LockQueues } from './lock/queues.ts';
+import { electionService, lockService } from './lock/service.ts';
 import { maintenanceService } from './maintenance/service.ts';
 import type { Member } from './member.ts';
+import type { Api, Interceptor } from './method.ts';
 import { reflectionService } from './reflection.ts';
 import { watchService } from './watch/service.ts';
-import type { ServiceTable } from './wire/transport.ts';
+import type { Method, ServiceTable } from './wire/transport.ts';
 
 export interface ServicesOptions {
   readonly metrics: Metrics;
@@ -48,29 +46,42 @@ export interface ServicesOptions {
 export function createServices(member: Member, { metrics, onBug, ...options }: ServicesOptions): ServiceTable {
   const logins = options.logins ?? new Logins(member);
   const admission = options.admission ?? new Admission(member, metrics.clients);
-  const queues = new LockQueues(member, metrics, admission);
-  const stateServices: ServiceTable = {
-    ...kvService(member, admission, onBug),
-    ...watchService(member, admission, metrics, onBug, options.progressIntervalMs),
-    ...leaseService(member, metrics, admission, options.keepAlivesPerStream),
-    ...leaseBatchService(member, metrics, admission, options.keepAlivesPerStream),
-    ...leaseGrantService(member, metrics),
-    ...freezeService(member),
-    ...soonestService(member, admission),
-    ...leaseListService(member, admission),
-    ...explainService(member),
-    ...lockService(member, queues),
-    ...electionService(member, admission, queues),
+  const api: Api = { member, headers: new ResponseHeaders(member), admission, metrics, onBug };
+  const queues = new LockQueues(api);
+  const stateMethods: ServiceTable = {
+    ...kvService(api),
+    ...watchService(api, options.progressIntervalMs),
+    ...leaseService(api, options.keepAlivesPerStream),
+    ...soonestService(api),
+    ...leaseListService(api),
+    ...explainService(api),
+    ...lockService(api, queues),
+    ...electionService(api, queues),
   };
-  const table: ServiceTable = {
-    ...guardState(stateServices, member),
-    ...clusterService(member),
-    ...maintenanceService(member, onBug),
-    ...lookService(member, metrics),
-    ...authService(member, logins),
-    ...healthService(member),
+  const methods: ServiceTable = {
+    ...stateMethods,
+    ...clusterService(api),
+    ...maintenanceService(api),
+    ...lookService(api),
+    ...authService(api, logins),
+    ...healthService(api),
   };
-  const all = admitCalls({ ...table, ...reflectionService(Object.keys(table)) }, admission);
-  const guarded = guardAuth(guardClients(guardLeader(all, member), member), member, logins, metrics.access, admission);
-  return instrument(guarded, metrics, onBug);
+  const stateGuard = guardState(member);
+  // In the order in which a request passes them, after `instrument` has counted it.
+  const interceptors: readonly Interceptor[] = [
+    // Sets `ctx.caller`, if authentication is enabled.
+    guardAuth(api, logins),
+    // Rejects an invalid client version, and most RPCs on a learner.
+    guardClients(member),
+    // Rejects an RPC that requires a leader (`hasleader`) while there is none.
+    guardLeader(member),
+    // Under overload, queues writes fairly by client.
+    (method, name) => admitMethod(method, name, admission),
+    // Rejects access to keys and leases while this member's state is corrupt or missing.
+    (method, name) => (name in stateMethods ? stateGuard(method, name) : method),
+  ];
+  const table: Record<string, Method> = {};
+  for (const [name, method] of Object.entries({ ...methods, ...reflectionService(Object.keys(methods)) }))
+    table[name] = interceptors.reduceRight((inner, intercept) => intercept(inner, name), method);
+  return instrument(table, api);
 }

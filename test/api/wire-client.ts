@@ -3,7 +3,6 @@ import * as grpc from '@grpc/grpc-js';
 import { until as poll } from '../../cluster/launcher/poll.ts';
 import { Admission, type Capacities } from '../../src/api/admission/admission.ts';
 import { type ClientPortOptions, createClientListener } from '../../src/api/gateway/client-port.ts';
-import { batchWire, type KeepAliveRequest, type KeepAliveResponse } from '../../src/api/lease/keep-alive-formats.ts';
 import type { Sparse, WireType } from '../../src/api/wire/codec.ts';
 import { type Message, type WatchRequest, type WatchResponse, wire } from '../../src/api/wire/messages.ts';
 import { asBuffer } from '../../src/base/bytes.ts';
@@ -155,9 +154,11 @@ export class WireClient {
     return new TypedStream(raw, wire.LeaseKeepAliveRequest, wire.LeaseKeepAliveResponse);
   }
 
-  keepAliveBatches(headers: Record<string, string> = {}): TypedStream<KeepAliveRequest, KeepAliveResponse> {
+  keepAliveBatches(
+    headers: Record<string, string> = {},
+  ): TypedStream<Message<'KeepAliveRequest'>, Message<'KeepAliveResponse'>> {
     const raw = this.bidi('/leasehold.v1.Lease/KeepAlive', headers);
-    return new TypedStream(raw, batchWire.KeepAliveRequest, batchWire.KeepAliveResponse);
+    return new TypedStream(raw, wire.KeepAliveRequest, wire.KeepAliveResponse);
   }
 }
 

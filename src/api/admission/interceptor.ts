@@ -11,7 +11,6 @@ import {
   type Method,
   onCallEnd,
   type Reply,
-  type ServiceTable,
   type Unary,
   type UnaryResponse,
 } from '../wire/transport.ts';
@@ -40,13 +39,7 @@ const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.El
 /** These stay open indefinitely, and count as watchers. */
 const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
 
-export function admitCalls(table: ServiceTable, admission: Admission): ServiceTable {
-  return Object.fromEntries(
-    Object.entries(table).map(([name, method]) => [name, admitMethod(name, method, admission)]),
-  );
-}
-
-function admitMethod(name: string, method: Method, admission: Admission): Method {
+export function admitMethod(method: Method, name: string, admission: Admission): Method {
   switch (method.kind) {
     case 'unary':
       if (lockMethods.includes(name)) return method;

@@ -1,22 +1,23 @@
 /**
  * leasehold.v1.Cluster/Look: returns a status report from every member. The serving member collects the reports from its peers and caches
- * them for about a second, so that the cost does not grow with the number of clients.
+ * them for about a second, so that the cost does not grow with the number of clients. proto/leasehold/v1/cluster.proto documents
+ * the fields.
  */
 import { emptyBytes } from '../../base/bytes.ts';
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 import type { RecentLine } from '../../ops/log/recent-lines.ts';
-import type { ClientLoad } from '../../ops/metrics/clients.ts';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { leaseholdVersion } from '../../ops/version.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import { ResponseHeaders } from '../header.ts';
 import { statusErrors } from '../maintenance/service.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { unary } from '../method.ts';
-import { type Sparse, wireType } from '../wire/codec.ts';
-import { type Int, toInt64 } from '../wire/int64.ts';
-import type { BaseResponse } from '../wire/messages.ts';
+import type { Sparse } from '../wire/codec.ts';
+import { toInt64 } from '../wire/int64.ts';
+import type { Message } from '../wire/messages.ts';
+import { wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 
 const cacheTtlMs = 900;
@@ -29,67 +30,17 @@ export const soonestMax = 100;
 export const candidatesMax = 1_000;
 /** Maximum length of a log line's message, and of its fields. */
 const logTextLengthMax = 500;
+/** A report includes the longest pause of the member's process within this time. */
 const pauseWindowMs = 10 * 60_000;
 
-interface Totals {
-  /** The member's uptime when it read the counters. */
-  readonly upMs: Int;
-  readonly renewals: Int;
-  readonly expiries: Int;
-  /** The sum of the delays from deadline to expiry, over the leases counted in `expiries`. */
-  readonly expiryLagMs: Int;
-}
-interface MemberReport extends Totals {
-  readonly release: string;
-  readonly leader: Int;
-  readonly term: Int;
-  readonly commitIndex: Int;
-  readonly appliedIndex: Int;
-  readonly sizeBytes: Int;
-  readonly errors: readonly string[];
-  readonly roundTrips: readonly { readonly member: Int; readonly microseconds: Int }[];
-  /** Recent log lines. `timeMs` is in Unix milliseconds. */
-  readonly lines: readonly {
-    readonly timeMs: Int;
-    readonly level: string;
-    readonly text: string;
-    readonly fields: string;
-  }[];
-  /** The ids of the leases that expire next. Only a leader with more than `candidatesMax` leases reports them. */
-  readonly soonest: readonly Int[];
-  /** The counters as recorded every five seconds, oldest first. */
-  readonly history: readonly Totals[];
-  /** The time for which lease expiry remains suspended by `leasectl lease freeze`. */
-  readonly frozenLeftMs: Int;
-  /** When auth tokens were last used on streams, encoded by api/auth/token-activity.ts. */
-  readonly tokenActivity: Uint8Array;
-  readonly problems: readonly { readonly member: Int; readonly kind: string }[];
-  /** The longest pause of the member's process in the last `pauseWindowMs`. */
-  readonly longestPauseMs: Int;
-  readonly heaviestClients: readonly {
-    readonly [Field in keyof ClientLoad]: ClientLoad[Field] extends number ? Int : string;
-  }[];
-}
-interface MemberLook {
-  readonly id: Int;
-  readonly name: string;
-  readonly clientUrls: readonly string[];
-  readonly isLearner: boolean;
-  readonly report: MemberReport | null;
-}
+type MemberReport = Message<'MemberReport'>;
+type MemberLook = Message<'MemberLook'>;
 
-export const lookWire = {
-  LookRequest: wireType<{ readonly history: boolean }>('leasehold.v1.LookRequest'),
-  LookResponse: wireType<BaseResponse & { readonly members: readonly MemberLook[] }>('leasehold.v1.LookResponse'),
-  MemberReport: wireType<MemberReport>('leasehold.v1.MemberReport'),
-};
-
-export function lookService(member: Member, metrics: Metrics): ServiceMethods {
-  const headers = new ResponseHeaders(member);
+export function lookService({ member, headers, metrics }: Api): ServiceMethods {
   let cached: Promise<readonly Sparse<MemberLook>[]> | undefined;
   let cachedAtMs = Number.NEGATIVE_INFINITY;
   return {
-    '/leasehold.v1.Cluster/Look': unary(lookWire.LookRequest, lookWire.LookResponse, async ({ history }, ctx) => {
+    '/leasehold.v1.Cluster/Look': unary('Look', async ({ history }, ctx) => {
       const nowMs = member.clock.nowMs();
       if (cached === undefined || nowMs - cachedAtMs >= cacheTtlMs) {
         cachedAtMs = nowMs;
@@ -105,18 +56,21 @@ export function lookService(member: Member, metrics: Metrics): ServiceMethods {
   };
 }
 
-/** Encodes this member's report for a peer. */
+/**
+ * Encodes this member's report for a peer. It has two fields that clients do not get: `soonest`, the ids of the leases that expire next,
+ * and `tokenActivity`, which says when auth tokens were last used (api/auth/token-activity.ts).
+ */
 export async function encodeLocalReport(
   member: Member,
   metrics: Metrics,
   tokenActivity: Uint8Array = emptyBytes,
-  moreErrors: readonly string[] = [],
+  extraErrors: readonly string[] = [],
 ): Promise<Uint8Array> {
   const hasManyLeases = member.status().isLeader && member.state.lessor.count > candidatesMax;
   const soonest = hasManyLeases ? await readScheduler.runSteps(member.findNextToExpire(soonestMax), 'members') : [];
   const report = buildReport(member, metrics);
-  const errors = [...(report.errors ?? []), ...moreErrors];
-  return lookWire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });
+  const errors = [...(report.errors ?? []), ...extraErrors];
+  return wire.MemberReport.encode({ ...report, errors, soonest: soonest.map(toInt64), tokenActivity });
 }
 
 function collectReports(member: Member, metrics: Metrics): Promise<readonly Sparse<MemberLook>[]> {
@@ -135,7 +89,7 @@ function collectReports(member: Member, metrics: Metrics): Promise<readonly Spar
 export async function fetchPeerReport(member: Member, id: MemberId): Promise<MemberReport | undefined> {
   const bytes = await member.fetchReport(id);
   try {
-    return bytes === undefined ? undefined : lookWire.MemberReport.decode(bytes);
+    return bytes === undefined ? undefined : wire.MemberReport.decode(bytes);
   } catch {
     return undefined;
   }
@@ -155,7 +109,9 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
     heaviestClients: metrics.clients.heaviest,
     problems: member.problems().map(({ member: id, kind }) => ({ member: toInt64(id), kind })),
     longestPauseMs: longestPauseMs(member),
+    // The lease counters as recorded every five seconds.
     history: metrics.pastTotals,
+    // How much longer an operator has suspended lease expiry.
     frozenLeftMs: Math.ceil(member.frozenLeftMs),
     roundTrips: [...metrics.peers.lastRoundTrips].map(([id, ms]) => ({
       member: toInt64(id),
@@ -172,7 +128,7 @@ function longestPauseMs({ leaseHistory }: Member): number {
   return Math.round(Math.max(0, ...pauses));
 }
 
-function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<MemberReport['lines'][number]> {
+function logLineMessage({ atMs, level, text, fields }: RecentLine): Sparse<Message<'LogLine'>> {
   const json = JSON.stringify(fields, (_name, value: unknown) => {
     if (typeof value === 'bigint') return String(BigInt.asUintN(64, value));
     return value instanceof Error ? value.message : value;

@@ -3,16 +3,13 @@
 import { randomBytes } from 'node:crypto';
 import type { MemberChange } from '../../storage/format/member-change.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import { ResponseHeaders } from '../header.ts';
-import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { unary } from '../method.ts';
 import { rejectionError, UnavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
-import { wire } from '../wire/messages.ts';
 import type { CallContext } from '../wire/transport.ts';
 
-export function clusterService(member: Member): ServiceMethods {
-  const headers = new ResponseHeaders(member);
+export function clusterService({ member, headers }: Api): ServiceMethods {
   // As in etcd, the member list belongs to no revision of the store.
   const list = () => ({
     header: headers.at(0),
@@ -47,28 +44,22 @@ export function clusterService(member: Member): ServiceMethods {
     }
   };
   return {
-    '/etcdserverpb.Cluster/MemberList': unary(wire.MemberListRequest, wire.MemberListResponse, async (message, ctx) => {
+    '/etcdserverpb.Cluster/MemberList': unary('MemberList', async (message, ctx) => {
       if (message.linearizable) await member.barrier(ctx);
       return list();
     }),
-    '/etcdserverpb.Cluster/MemberAdd': unary(wire.MemberAddRequest, wire.MemberAddResponse, async (message, ctx) => {
+    '/etcdserverpb.Cluster/MemberAdd': unary('MemberAdd', async (message, ctx) => {
       const { peerURLs, isLearner } = message;
       const ID = toInt64(randomBytes(8).readBigUInt64LE() || 1n);
       const response = await change(isLearner ? 'addLearner' : 'add', ID, ctx, peerURLs);
       // `member` echoes the request. Every new member starts as a learner, which the member list shows.
       return { ...response, member: { ID, name: '', peerURLs, clientURLs: [], isLearner } };
     }),
-    '/etcdserverpb.Cluster/MemberRemove': unary(wire.MemberRemoveRequest, wire.MemberRemoveResponse, ({ ID }, ctx) =>
-      remove(ID, ctx),
-    ),
-    '/etcdserverpb.Cluster/MemberUpdate': unary(
-      wire.MemberUpdateRequest,
-      wire.MemberUpdateResponse,
-      ({ ID, peerURLs }, ctx) => change('update', ID, ctx, peerURLs),
+    '/etcdserverpb.Cluster/MemberRemove': unary('MemberRemove', ({ ID }, ctx) => remove(ID, ctx)),
+    '/etcdserverpb.Cluster/MemberUpdate': unary('MemberUpdate', ({ ID, peerURLs }, ctx) =>
+      change('update', ID, ctx, peerURLs),
     ),
     // MemberPromote's messages have the same fields as MemberRemove's.
-    '/etcdserverpb.Cluster/MemberPromote': unary(wire.MemberRemoveRequest, wire.MemberRemoveResponse, ({ ID }, ctx) =>
-      change('promote', ID, ctx),
-    ),
+    '/etcdserverpb.Cluster/MemberPromote': unary('MemberRemove', ({ ID }, ctx) => change('promote', ID, ctx)),
   };
 }

@@ -8,9 +8,9 @@ import { gzip } from 'node:zlib';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/version.ts';
 import type { Logins } from '../auth/logins.ts';
-import { checkCaller } from '../interceptors/auth.ts';
+import { authenticate } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
-import { RpcError } from '../wire/errors.ts';
+import { RpcError, rpcError } from '../wire/errors.ts';
 import { checkAccess, type HttpAccessRules } from './access-control.ts';
 import { serveConsoleAsset } from './console-assets.ts';
 import { debugVars } from './debug-vars.ts';
@@ -165,13 +165,9 @@ async function renderMetrics(metrics: Metrics, encoding: Encoding): Promise<Page
 /** Requires the root role when authentication is enabled. */
 async function statePage({ headers }: HttpRequest, member: Member, logins: Logins): Promise<Page> {
   const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
-  const authError = checkCaller(
-    member,
-    logins,
-    { peer: '', metadata, signal: neverAborted, timeoutMs: undefined },
-    true,
-  );
-  if (authError !== undefined) return errorPage(authError);
+  const ctx = { peer: '', metadata, signal: neverAborted, timeoutMs: undefined };
+  const authError = authenticate(member, logins, ctx, true);
+  if (authError !== undefined) return errorPage(rpcError(authError));
   await member.whenFullyApplied();
   return { status: 200, type: jsonType, body: JSON.stringify(member.digest()) };
 }

@@ -4,74 +4,54 @@
  * only when they recognize that form. Invariants (docs/internals/invariants.md): A1 (roles limit access).
  */
 import { assert } from '../../base/assert.ts';
-import type { AccessMetrics } from '../../ops/metrics/access.ts';
-import type { Denial } from '../../state/auth/caller.ts';
 import { accessLevels } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
 import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
 import type { Member } from '../member.ts';
+import type { Api, Interceptor } from '../method.ts';
 import { rejectWatchers } from '../watch/unauthenticated-stream.ts';
-import { type RpcError, rpcError, unknownError } from '../wire/errors.ts';
+import { type RpcError, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
 import { deliver } from '../wire/framed-messages.ts';
-import {
-  type BidiStream,
-  type CallContext,
-  callUnary,
-  type Incoming,
-  type Method,
-  type ServiceTable,
-  type Unary,
-} from '../wire/transport.ts';
+import { type BidiStream, type CallContext, callUnary, type Incoming, type Unary } from '../wire/transport.ts';
 import { ChainedWaiter } from '../wire/waiter.ts';
 import { withGuard } from './guards.ts';
 
 type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';
-/** The member cannot check credentials at the moment. */
-type NotReady = 'noLeader' | 'catchingUp';
+/** `noLeader` and `catchingUp` mean that the member cannot check credentials at the moment. */
+type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
-interface MethodGuard {
+interface MethodGuard extends Api {
   readonly name: string;
   readonly rootOnly: boolean;
-  readonly member: Member;
   readonly logins: Logins;
-  readonly metrics: AccessMetrics;
-  readonly admission: Admission;
 }
 
 const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permissionDenied: 'not_permitted' } as const;
 
 /** Adds authentication to every method that requires it. */
-export function guardAuth(
-  table: ServiceTable,
-  member: Member,
-  logins: Logins,
-  metrics: AccessMetrics,
-  admission: Admission,
-): ServiceTable {
-  return Object.fromEntries(
-    Object.entries(table).map(([name, method]) => {
-      const level = accessLevels.get(name);
-      assert(level !== undefined, 'A1: every method has an access level');
-      const guard = { name, rootOnly: level === 'root', member, logins, metrics, admission };
-      return [name, level === 'none' ? method : guardMethod(method, guard)];
-    }),
-  );
-}
-
-function guardMethod(method: Method, guard: MethodGuard): Method {
-  if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
-  if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
-  return withGuard(method, { check: (ctx) => optionalError(admit(guard, ctx)) });
+export function guardAuth(api: Api, logins: Logins): Interceptor {
+  return (method, name) => {
+    const level = accessLevels.get(name);
+    assert(level !== undefined, 'A1: every method has an access level');
+    if (level === 'none') return method;
+    const guard = { name, rootOnly: level === 'root', logins, ...api };
+    if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
+    if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
+    const check = (ctx: CallContext): RpcError | undefined => {
+      const error = checkCall(guard, ctx);
+      return error && rpcError(error);
+    };
+    return withGuard(method, { check });
+  };
 }
 
 function guardUnary(call: Unary, guard: MethodGuard): Unary {
   const { name, member, logins } = guard;
-  const hasUnknownCodes = /^\/v3(lock|election)pb\./.test(name);
+  const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
   const checked: Unary = (request, ctx, reply) => {
-    const error = admit(guard, ctx);
+    const error = checkCall(guard, ctx);
     if (error === undefined) call(request, ctx, reply);
-    else reply.failed(hasUnknownCodes && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
+    else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
   const afterBarrier = admitUnary(
     (request, ctx, reply) => member.barrierFor(new ChainedWaiter(reply, () => callUnary(checked, request, ctx)), ctx),
@@ -86,15 +66,15 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
 }
 
 function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
-  const { name, member, logins, metrics } = guard;
+  const { name, logins, metrics } = guard;
   return (incoming, outgoing, ctx) => {
-    const error = admit(guard, ctx);
+    const error = checkCall(guard, ctx);
     if (error === undefined) {
       const refresh = logins.tokenRefresher(ctx);
       call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
     } else if (name === '/etcdserverpb.Watch/Watch' && isAuthError(error)) {
-      metrics.rejected(metricReasons[error]);
-      rejectWatchers(member, error, incoming, outgoing);
+      metrics.access.rejected(metricReasons[error]);
+      rejectWatchers(guard, error, incoming, outgoing);
     } else outgoing.fail(rpcError(error));
   };
 }
@@ -113,24 +93,25 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
   };
 }
 
-function admit(
+function checkCall(
   { name, rootOnly, member, logins, metrics }: MethodGuard,
   ctx: CallContext,
-): AuthError | NotReady | undefined {
+): AuthFailure | undefined {
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it reports that
   // condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   const address = logins.anonymousAddress(ctx);
-  if (address !== undefined) metrics.countAnonymous(address);
+  if (address !== undefined) metrics.access.countAnonymous(address);
   return authenticate(member, logins, ctx, rootOnly);
 }
 
-function authenticate(
+/** Sets `ctx.caller`. Returns the name of an error if the caller is rejected. */
+export function authenticate(
   member: Member,
   logins: Logins,
   ctx: CallContext,
   rootOnly: boolean,
-): AuthError | NotReady | undefined {
+): AuthFailure | undefined {
   const { authorizer } = member.state;
   if (!authorizer.enabled) return undefined;
   if (logins.isTokenAhead(ctx)) return 'catchingUp';
@@ -141,24 +122,6 @@ function authenticate(
   return denial === undefined ? undefined : toAuthError(denial);
 }
 
-function isAuthError(error: AuthError | NotReady): error is AuthError {
+function isAuthError(error: AuthFailure): error is AuthError {
   return error in metricReasons;
-}
-
-function optionalError(error: AuthError | NotReady | undefined): RpcError | undefined {
-  return error === undefined ? undefined : rpcError(error);
-}
-
-/** Sets `ctx.caller`, or returns the error for a caller that is not admitted. */
-export function checkCaller(member: Member, logins: Logins, ctx: CallContext, rootOnly: boolean): RpcError | undefined {
-  return optionalError(authenticate(member, logins, ctx, rootOnly));
-}
-
-/** A token for a former password or a deleted user is reported as invalid. */
-export function toAuthError(denial: Denial): AuthError {
-  return denial === 'authOldRevision' ? 'badAuthToken' : denial;
-}
-
-export function throwIfDenied(denial: Denial | undefined): void {
-  if (denial !== undefined) throw rpcError(toAuthError(denial));
 }

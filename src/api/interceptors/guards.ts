@@ -9,9 +9,10 @@ import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
+import type { Interceptor } from '../method.ts';
 import { RpcError, rpcError, TryAnotherMember } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { type CallContext, type Method, type Outgoing, onCallEnd, type ServiceTable } from '../wire/transport.ts';
+import { type CallContext, type Method, type Outgoing, onCallEnd } from '../wire/transport.ts';
 
 interface Guard {
   /** Returns the error to reject the RPC with, or undefined to admit it. `request` is passed only for unary RPCs. */
@@ -87,7 +88,8 @@ class OpenStreams {
   }
 }
 
-const clientVersionKey = 'client-api-version';
+/** The metadata key in which clientv3 sends its version. */
+export const clientVersionKey = 'client-api-version';
 const statusMethod = '/etcdserverpb.Maintenance/Status';
 const rangeMethod = '/etcdserverpb.KV/Range';
 const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
@@ -99,7 +101,7 @@ const ascii = /^[ -~]*$/;
  * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. Clients retry the latter on another member
  * only if they recognize the status code, which etcd changed in 3.6.
  */
-export function guardClients(table: ServiceTable, member: Member): ServiceTable {
+export function guardClients(member: Member): Interceptor {
   const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
     const version = ctx.metadata.get(clientVersionKey) ?? '';
     if (member.isLearner && !name.startsWith('/grpc.') && !isServedByLearner(name, request))
@@ -109,12 +111,7 @@ export function guardClients(table: ServiceTable, member: Member): ServiceTable 
       ? undefined
       : rpcError('invalidClientVersion');
   };
-  return Object.fromEntries(
-    Object.entries(table).map(([name, method]) => [
-      name,
-      withGuard(method, { check: (ctx, request) => check(name, ctx, request) }),
-    ]),
-  );
+  return (method, name) => withGuard(method, { check: (ctx, request) => check(name, ctx, request) });
 }
 
 function isServedByLearner(name: string, request: Uint8Array | undefined): boolean {
@@ -137,7 +134,7 @@ const leaderlessChecksMax = 3;
  * three election timeouts. A member that is cut off (broken peer links or a hung disk keep it from serving) ends them with a timeout
  * instead, so that clients resume on another member.
  */
-export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
+export function guardLeader(member: Member): Interceptor {
   const isLeaderless = (): boolean => member.status().leader === NO_MEMBER;
   const streams: OpenStreams = new OpenStreams(() => {
     let leaderlessChecks = 0;
@@ -161,13 +158,11 @@ export function guardLeader(table: ServiceTable, member: Member): ServiceTable {
     ...guard,
     check: (ctx) => (member.isCutOff ? redirect(lenient.check(ctx) ?? cutOffError(ctx)) : lenient.check(ctx)),
   };
-  return Object.fromEntries(
-    Object.entries(table).map(([name, method]) => {
-      if (name === keepAliveMethod) return [name, withGuard(method, redirecting)];
-      const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
-      return [name, withGuard(method, isEtcdStream ? lenient : guard)];
-    }),
-  );
+  return (method, name) => {
+    if (name === keepAliveMethod) return withGuard(method, redirecting);
+    const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
+    return withGuard(method, isEtcdStream ? lenient : guard);
+  };
 }
 
 /**
@@ -209,7 +204,7 @@ const credentialCheckIntervalMs = 1_000;
  * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
  * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.
  */
-export function guardState(table: ServiceTable, member: Member): ServiceTable {
+export function guardState(member: Member): Interceptor {
   const streams = new OpenStreams(() => member.clock.every(credentialCheckIntervalMs, checkCredentials));
   const keepAlives = new WeakSet<CallContext>();
   let { settings } = member.state.users;
@@ -233,7 +228,5 @@ export function guardState(table: ServiceTable, member: Member): ServiceTable {
       streams.add(outgoing, ctx);
     },
   });
-  return Object.fromEntries(
-    Object.entries(table).map(([name, method]) => [name, withGuard(method, createGuard(name))]),
-  );
+  return (method, name) => withGuard(method, createGuard(name));
 }

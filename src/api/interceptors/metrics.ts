@@ -5,6 +5,7 @@
 import type { AuthRejectionReason } from '../../ops/metrics/access.ts';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import type { RpcMeter } from '../../ops/metrics/rpc.ts';
+import type { Api } from '../method.ts';
 import { declaredMethods } from '../wire/codec.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { errorText, RpcError, toRpcError } from '../wire/errors.ts';
@@ -24,9 +25,7 @@ import {
   type Unary,
   type UnaryResponse,
 } from '../wire/transport.ts';
-
-/** The metadata key in which clientv3 sends its version. */
-const clientVersionKey = 'client-api-version';
+import { clientVersionKey } from './guards.ts';
 
 /** Maps the texts of auth errors to metric labels. */
 const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
@@ -39,15 +38,16 @@ const authFailureReasons: ReadonlyMap<string, AuthRejectionReason> = new Map([
 
 interface Meter extends RpcMeter {
   failed(error: RpcError, startedMs: number): void;
+  readonly onBug: (error: unknown) => void;
 }
 
 /** Adds metrics to every method. Also registers methods of `proto/` that are not served, so that every series exists from the start. */
-export function instrument(table: ServiceTable, metrics: Metrics, onBug: (error: unknown) => void): ServiceTable {
+export function instrument(table: ServiceTable, api: Api): ServiceTable {
   const counted: Record<string, Method> = {};
   for (const [name, type] of declaredMethods()) {
-    const meter = createMeter(name, type, metrics);
+    const meter = createMeter(name, type, api);
     const method = table[name];
-    if (method !== undefined) counted[name] = instrumentMethod(method, meter, onBug);
+    if (method !== undefined) counted[name] = instrumentMethod(method, meter);
   }
   return counted;
 }
@@ -57,30 +57,30 @@ export function instrument(table: ServiceTable, metrics: Metrics, onBug: (error:
  */
 export function* registerRpcSeries(metrics: Metrics): Generator<undefined, void> {
   for (const [name, type] of declaredMethods()) {
-    createMeter(name, type, metrics);
+    metrics.rpc(...splitMethodName(name), type);
     yield;
   }
 }
 
-function createMeter(name: string, type: string, metrics: Metrics): Meter {
+function createMeter(name: string, type: string, { metrics, onBug }: Api): Meter {
   const meter = metrics.rpc(...splitMethodName(name), type);
   const failed = ({ code, message }: RpcError, startedMs: number): void => {
     meter.handled(code, startedMs);
     const reason = authFailureReasons.get(message);
     if (reason !== undefined) metrics.access.rejected(reason);
   };
-  return { ...meter, failed };
+  return { ...meter, failed, onBug };
 }
 
-function instrumentMethod(method: Method, meter: Meter, onBug: (error: unknown) => void): Method {
+function instrumentMethod(method: Method, meter: Meter): Method {
   switch (method.kind) {
     case 'unary':
-      return { kind: 'unary', call: instrumentUnary(method.call, meter, onBug) };
+      return { kind: 'unary', call: instrumentUnary(method.call, meter) };
     case 'serverStream': {
       const call: ServerStream = (request, outgoing, ctx) => {
         meter.received(request.length);
         const stream = new CountedOutgoing(outgoing, ctx, meter);
-        stream.guard(onBug, () => method.call(request, stream, ctx));
+        stream.failOnThrow(() => method.call(request, stream, ctx));
       };
       return { kind: 'serverStream', call };
     }
@@ -88,20 +88,20 @@ function instrumentMethod(method: Method, meter: Meter, onBug: (error: unknown) 
       const call: BidiStream = (incoming, outgoing, ctx) => {
         const stream = new CountedOutgoing(outgoing, ctx, meter);
         const counted = {
-          listen: (sink: Sink) => incoming.listen(new CountedSink(sink, stream, meter, onBug)),
+          listen: (sink: Sink) => incoming.listen(new CountedSink(sink, stream, meter)),
           pause: () => incoming.pause(),
           resume: () => incoming.resume(),
         };
-        stream.guard(onBug, () => method.call(counted, stream, ctx));
+        stream.failOnThrow(() => method.call(counted, stream, ctx));
       };
       return { kind: 'bidi', call };
     }
   }
 }
 
-function instrumentUnary(call: Unary, meter: Meter, onBug: (error: unknown) => void): Unary {
+function instrumentUnary(call: Unary, meter: Meter): Unary {
   return (request, ctx, reply) => {
-    const counted = new CountedReply(reply, meter, onBug);
+    const counted = new CountedReply(reply, meter);
     meter.started(ctx.metadata.get(clientVersionKey));
     meter.received(request.length);
     try {
@@ -115,13 +115,11 @@ function instrumentUnary(call: Unary, meter: Meter, onBug: (error: unknown) => v
 class CountedReply implements Reply {
   readonly #reply: Reply;
   readonly #meter: Meter;
-  readonly #onBug: (error: unknown) => void;
   readonly #startedMs = performance.now();
 
-  constructor(reply: Reply, meter: Meter, onBug: (error: unknown) => void) {
+  constructor(reply: Reply, meter: Meter) {
     this.#reply = reply;
     this.#meter = meter;
-    this.#onBug = onBug;
   }
 
   done(response: UnaryResponse): void {
@@ -131,7 +129,7 @@ class CountedReply implements Reply {
   }
 
   failed(error: unknown): void {
-    const status = toRpcError(error, this.#onBug);
+    const status = toRpcError(error, this.#meter.onBug);
     this.#meter.failed(status, this.#startedMs);
     this.#reply.failed(status);
   }
@@ -142,13 +140,11 @@ class CountedSink implements Sink {
   readonly #sink: Sink;
   readonly #stream: CountedOutgoing;
   readonly #meter: Meter;
-  readonly #onBug: (error: unknown) => void;
 
-  constructor(sink: Sink, stream: CountedOutgoing, meter: Meter, onBug: (error: unknown) => void) {
+  constructor(sink: Sink, stream: CountedOutgoing, meter: Meter) {
     this.#sink = sink;
     this.#stream = stream;
     this.#meter = meter;
-    this.#onBug = onBug;
   }
 
   message(bytes: Uint8Array): void {
@@ -160,12 +156,12 @@ class CountedSink implements Sink {
     try {
       deliver(this.#sink, bytes, from, to);
     } catch (error) {
-      this.#stream.fail(toRpcError(error, this.#onBug));
+      this.#stream.fail(toRpcError(error, this.#meter.onBug));
     }
   }
 
   end(): void {
-    this.#stream.guard(this.#onBug, () => this.#sink.end());
+    this.#stream.failOnThrow(() => this.#sink.end());
   }
 }
 
@@ -218,12 +214,11 @@ class CountedOutgoing implements Outgoing {
     this.#outgoing.fail(error);
   }
 
-  /** Errors thrown by `step` end the stream. */
-  guard(onBug: (error: unknown) => void, step: () => void): void {
+  failOnThrow(action: () => void): void {
     try {
-      step();
+      action();
     } catch (error) {
-      this.fail(toRpcError(error, onBug));
+      this.fail(toRpcError(error, this.#meter.onBug));
     }
   }
 

@@ -9,46 +9,26 @@ import { responseStallMsMax } from '../../base/limits.ts';
 import type { RangeResult } from '../../state/commands/outcome.ts';
 import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
-import type { Admission } from '../admission/admission.ts';
-import type { ResponseHeaders } from '../header.ts';
 import { resolvesWithin } from '../host-clock.ts';
-import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { toRange } from '../wire/convert.ts';
 import { encodeRangeStreamResponse } from '../wire/encode/large-kv-responses.ts';
-import { rejectionError, rpcError, toRpcError } from '../wire/errors.ts';
-import { type RangeRequest, wire } from '../wire/messages.ts';
+import { rpcError } from '../wire/errors.ts';
+import type { RangeRequest } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, Method, Outgoing } from '../wire/transport.ts';
-import { openAuthorizedRange, readInSteps, waitUntilReadable } from './read.ts';
+import type { CallContext, Outgoing } from '../wire/transport.ts';
+import { readRange, waitUntilReadable } from './read.ts';
 import { checkRange } from './validate.ts';
 
 const initialKeyCount = 10;
 
-export function rangeStreamMethod(
-  member: Member,
-  admission: Admission,
-  headers: ResponseHeaders,
-  onBug: (error: unknown) => void,
-): Method {
-  return {
-    kind: 'serverStream',
-    call: (request, outgoing, ctx) => {
-      streamRange(member, admission, headers, wire.RangeRequest.decode(request), outgoing, ctx).then(
-        () => outgoing.end(),
-        (error: unknown) => outgoing.fail(toRpcError(error, onBug)),
-      );
-    },
-  };
-}
-
-async function streamRange(
-  member: Member,
-  admission: Admission,
-  headers: ResponseHeaders,
+export async function streamRange(
+  api: Api,
   message: RangeRequest,
   outgoing: Outgoing,
   ctx: CallContext,
 ): Promise<void> {
+  const { member, headers } = api;
   checkRange(message);
   const range = toRange(message);
   if (range.sortOrder !== 'none' && (range.sortOrder !== 'ascend' || range.sortTarget !== 'key'))
@@ -56,13 +36,10 @@ async function streamRange(
   if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision)
     throw rpcError('filteredStream');
   await waitUntilReadable(member, ctx, message.serializable);
-  const { result, revision } = await readInSteps(member, admission, ctx, (state) =>
-    openAuthorizedRange(state, ctx, range),
-  );
+  const { result, revision } = await readRange(api, ctx, range);
   // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and they would
   // deadlock if they were queued behind it.
   ctx.ticket?.release(true);
-  if (result.type === 'rejected') throw rejectionError(result.reason);
   const header = headers.field(revision).bytes;
   const versions = getVersions(result);
   const targetBytes = member.options.maxRequestBytes;
@@ -74,10 +51,8 @@ async function streamRange(
       withValues: !range.keysOnly,
     };
     const isLast = to === versions.length;
-    const bytes = encodeRangeStreamResponse(
-      found,
-      isLast ? { header, more: result.more, count: result.count } : undefined,
-    );
+    const summary = isLast ? { header, more: result.more, count: result.count } : undefined;
+    const bytes = encodeRangeStreamResponse(found, summary);
     readScheduler.charge(bytes.length);
     if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
       throw rpcError('responseStalled');

@@ -4,12 +4,13 @@
  * revision at which it began.
  */
 import type { Range } from '../../state/commands/command.ts';
+import type { RangeResult, TxnOpResult } from '../../state/commands/outcome.ts';
+import type { Rejection } from '../../state/mvcc/kv-store.ts';
 import type { OpenRead } from '../../state/mvcc/open-read.ts';
-import type { Admission } from '../admission/admission.ts';
 import { isCatchingUp, waitForCatchUp } from '../catch-up.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import type { Member, MemberState } from '../member.ts';
-import { rpcError } from '../wire/errors.ts';
+import type { Api } from '../method.ts';
+import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
 import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
@@ -49,29 +50,26 @@ function checkCanRespond(member: Member, ctx: CallContext): void {
   if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
 }
 
-export interface ReadResult<T> {
+export interface ResultAtRevision<T> {
   readonly result: T;
-  /** The store's revision when the read began. */
+  /** The store's revision when the read began, or after the write. */
   readonly revision: number;
 }
 
-/** Checks the caller's permission and opens a range read, both against the same state. */
-export function openAuthorizedRange(
-  state: MemberState,
-  { caller }: CallContext,
-  range: Range,
-): ReturnType<MemberState['openRange']> {
-  throwIfDenied(state.authorizer.checkRead(caller, range));
-  return state.openRange(range);
+/** Checks the caller's permission and reads a range, both against the same state. */
+export function readRange(api: Api, ctx: CallContext, range: Range): Promise<ResultAtRevision<RangeResult>> {
+  return readInSteps<RangeResult>(api, ctx, (state) => {
+    throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
+    return state.openRange(range);
+  });
 }
 
-/** Runs a read to completion. The first step runs synchronously, on the state that the caller has waited for. */
-export async function readInSteps<T>(
-  member: Member,
-  admission: Admission,
+/** Runs a read to completion, or throws its rejection. The first step runs synchronously, on the state that the caller has waited for. */
+export async function readInSteps<T extends TxnOpResult>(
+  { member, admission }: Api,
   ctx: CallContext,
-  open: (state: MemberState) => OpenRead<T>,
-): Promise<ReadResult<T>> {
+  open: (state: MemberState) => OpenRead<T | Rejection>,
+): Promise<ResultAtRevision<T>> {
   for (let steps = 0; ; ) {
     let queued: Promise<void> | undefined;
     const { state } = member;
@@ -80,7 +78,9 @@ export async function readInSteps<T>(
     try {
       // Installing a snapshot replaces the state, which restarts the read.
       while (state === member.state) {
-        if (read.result !== undefined) return { result: read.result.value, revision };
+        const result = read.result?.value;
+        if (result?.type === 'rejected') throw rejectionError(result.reason);
+        if (result !== undefined) return { result, revision };
         if (++steps === smallReadStepsMax) queued = admission.admitLargeRead(ctx);
         // A read that must wait for admission also restarts, because an open read delays compaction.
         if (queued !== undefined) break;

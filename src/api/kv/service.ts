@@ -9,38 +9,31 @@ import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Steps } from '../../base/steps.ts';
 import { preEncodeTxn } from '../../state/commands/codec.ts';
 import { type NewLease, type Range, type Txn, withLeases } from '../../state/commands/command.ts';
-import type { RangeResult } from '../../state/commands/outcome.ts';
-import type { Rejection } from '../../state/mvcc/kv-store.ts';
+import type { TxnOpResult, TxnResult } from '../../state/commands/outcome.ts';
 import { toRangeResult } from '../../state/mvcc/reads.ts';
 import { isSmallResult } from '../../state/mvcc/results.ts';
 import { isReadOnly } from '../../state/mvcc/txn.ts';
 import { largeTxnBytes, precomputeGrowth } from '../../state/quota.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
-import { ResponseHeaders } from '../header.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import { toLeaseCaller } from '../lease/callers.ts';
 import type { Member, MemberState } from '../member.ts';
-import { accountResponse, callbackUnary, encodedUnary, unary, type WriteResult, write, writeFor } from '../method.ts';
+import type { Api } from '../method.ts';
+import { accountResponse, callbackUnary, encodedUnary, serverStream, unary, write, writeFor } from '../method.ts';
 import { wireType } from '../wire/codec.ts';
-import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange, txnResponse } from '../wire/convert.ts';
+import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange } from '../wire/convert.ts';
 import { buildLargeResponse } from '../wire/encode/large-kv-responses.ts';
-import {
-  encodeDeleteRangeResponse,
-  encodePutResponse,
-  encodeRangeResponse,
-  encodeTxnResponse,
-} from '../wire/encode/responses.ts';
+import { encodeKvResponse } from '../wire/encode/responses.ts';
 import { encodeSingleKeyResponse } from '../wire/encode/version.ts';
-import { rejectionError, rpcError } from '../wire/errors.ts';
+import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
 import { type TxnRequest, wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import { type CallContext, hasCallEnded, type UnaryResponse } from '../wire/transport.ts';
 import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
 import { type MaybePromise, settle, toPromise } from '../wire/waiter.ts';
-import { rangeStreamMethod } from './range-stream.ts';
-import { openAuthorizedRange, readInSteps, runWhenReadable, waitUntilReadable } from './read.ts';
+import { streamRange } from './range-stream.ts';
+import type { ResultAtRevision } from './read.ts';
+import { readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
 /**
@@ -59,50 +52,29 @@ interface ParsedTxn {
   readonly serializable: boolean;
 }
 
-export function kvService(member: Member, admission: Admission, onBug: (error: unknown) => void): ServiceMethods {
-  const headers = new ResponseHeaders(member);
-  const rangeReply = (
-    result: RangeResult | Rejection,
-    revision: number,
+export function kvService(api: Api): ServiceMethods {
+  const { member, headers } = api;
+  const respond = (
+    { result, revision }: ResultAtRevision<TxnOpResult>,
     ctx: CallContext,
   ): MaybePromise<UnaryResponse> => {
-    if (result.type === 'rejected') throw rejectionError(result.reason);
     const header = headers.field(revision).bytes;
-    return accountResponse(buildLargeResponse(header, result, revision) ?? encodeRangeResponse(header, result), ctx);
+    const response = buildLargeResponse(header, result, revision) ?? encodeKvResponse(header, result, revision);
+    return accountResponse(response, ctx);
   };
   const readSingleKey = (range: Range, ctx: CallContext): MaybePromise<UnaryResponse> => {
     const { state } = member;
     throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
     const found = state.findKey(range);
     if ('reason' in found) throw rejectionError(found.reason);
-    if (!isSmallResult(found.versions)) return rangeReply(toRangeResult(range, found), state.revision, ctx);
+    if (!isSmallResult(found.versions))
+      return respond({ result: toRangeResult(range, found), revision: state.revision }, ctx);
     return accountResponse(
       encodeSingleKeyResponse(headers.field(state.revision).bytes, found.versions.at(0), !range.keysOnly, found.count),
       ctx,
     );
   };
-  const putReply = ({ result, revision }: WriteResult<'put'>, ctx: CallContext): MaybePromise<UnaryResponse> => {
-    const header = headers.field(revision).bytes;
-    return accountResponse(buildLargeResponse(header, result, revision) ?? encodePutResponse(header, result), ctx);
-  };
-  const deleteReply = (
-    { result, revision }: WriteResult<'deleteRange'>,
-    ctx: CallContext,
-  ): MaybePromise<UnaryResponse> => {
-    const header = headers.field(revision).bytes;
-    return accountResponse(
-      buildLargeResponse(header, result, revision) ?? encodeDeleteRangeResponse(header, result),
-      ctx,
-    );
-  };
-  const txnReply = ({ result, revision }: WriteResult<'txn'>, ctx: CallContext): MaybePromise<UnaryResponse> => {
-    const header = headers.field(revision).bytes;
-    const response =
-      buildLargeResponse(header, result, revision) ??
-      encodeTxnResponse(header, result, revision) ??
-      wire.TxnResponse.encode(txnResponse(result, headers.at(revision), revision));
-    return accountResponse(response, ctx);
-  };
+  /** In a flat txn, the nested txns are still encoded. */
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {
     if (!isSimpleTxn(flat)) return runRequestSteps(parseTxnInSteps(flat, member.options.maxTxnOps), ctx);
     checkSimpleTxn(flat, member.options.maxTxnOps);
@@ -116,19 +88,19 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
   ): Promise<UnaryResponse> => {
     const { txn, readOnly, serializable } = await parsed;
     if (readOnly) {
+      // The txn was admitted as a write, before it was decoded.
       ctx.ticket?.release(false);
       await waitUntilReadable(member, ctx, serializable);
-      const { result, revision } = await readInSteps(member, admission, ctx, (state) => {
+      const read = await readInSteps<TxnResult>(api, ctx, (state) => {
         throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
         return state.openTxn(txn);
       });
-      if (result.type === 'rejected') throw rejectionError(result.reason);
-      return txnReply({ result, revision }, ctx);
+      return respond(read, ctx);
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
       requestBytes < largeTxnBytes ? leasedTxn : await runRequestSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
-    return toPromise((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, txnReply));
+    return toPromise((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, respond));
   };
   return {
     '/etcdserverpb.KV/Range': callbackUnary(wire.RangeRequest, (message, ctx, reply) => {
@@ -136,24 +108,25 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
       const range = toRange(message);
       runWhenReadable(member, ctx, message.serializable, reply, () => {
         if (range.rangeEnd.length === 0) return readSingleKey(range, ctx);
-        const read = readInSteps(member, admission, ctx, (each) => openAuthorizedRange(each, ctx, range));
-        return read.then(({ result, revision }) => rangeReply(result, revision, ctx));
+        return readRange(api, ctx, range).then((read) => respond(read, ctx));
       });
     }),
-    '/etcdserverpb.KV/RangeStream': rangeStreamMethod(member, admission, headers, onBug),
+    '/etcdserverpb.KV/RangeStream': serverStream(api, (request, outgoing, ctx) =>
+      streamRange(api, wire.RangeRequest.decode(request), outgoing, ctx),
+    ),
     '/etcdserverpb.KV/Put': callbackUnary(wire.PutRequest, (message, ctx, reply, requestBytes) => {
       checkPut(message);
-      writeFor(reply, member, toPut(message), 'put', ctx, requestBytes, putReply);
+      writeFor(reply, member, toPut(message), 'put', ctx, requestBytes, respond);
     }),
     '/etcdserverpb.KV/DeleteRange': callbackUnary(wire.DeleteRangeRequest, (message, ctx, reply, requestBytes) => {
       checkDeleteRange(message);
-      writeFor(reply, member, toDeleteRange(message), 'deleteRange', ctx, requestBytes, deleteReply);
+      writeFor(reply, member, toDeleteRange(message), 'deleteRange', ctx, requestBytes, respond);
     }),
     '/etcdserverpb.KV/Txn': callbackUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
-      const read = parseTxn(flat, ctx);
-      const isShortWrite = !(read instanceof Promise) && !read.readOnly && requestBytes < largeTxnBytes;
-      if (isShortWrite) writeFor(reply, member, read.txn, 'txn', ctx, requestBytes, txnReply);
-      else settle(reply, runTxn(read, [], ctx, requestBytes));
+      const parsed = parseTxn(flat, ctx);
+      const isShortWrite = !(parsed instanceof Promise) && !parsed.readOnly && requestBytes < largeTxnBytes;
+      if (isShortWrite) writeFor(reply, member, parsed.txn, 'txn', ctx, requestBytes, respond);
+      else settle(reply, runTxn(parsed, [], ctx, requestBytes));
     }),
     '/leasehold.v1.KV/Txn': encodedUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
       if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
@@ -170,16 +143,12 @@ export function kvService(member: Member, admission: Admission, onBug: (error: u
     }),
     // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend. Only defragmentation
     // frees all their disk space.
-    '/etcdserverpb.KV/Compact': unary(
-      wire.CompactionRequest,
-      wire.CompactionResponse,
-      async (message, ctx, requestBytes) => {
-        const revision = toNumber(message.revision);
-        const compacted = await write(member, { type: 'compact', revision }, 'done', ctx, requestBytes);
-        if (message.physical) await member.waitForSweep(revision, ctx);
-        return { header: headers.at(compacted.revision) };
-      },
-    ),
+    '/etcdserverpb.KV/Compact': unary('Compaction', async (message, ctx, requestBytes) => {
+      const revision = toNumber(message.revision);
+      const compacted = await write(member, { type: 'compact', revision }, 'done', ctx, requestBytes);
+      if (message.physical) await member.waitForSweep(revision, ctx);
+      return { header: headers.at(compacted.revision) };
+    }),
   };
 }
 

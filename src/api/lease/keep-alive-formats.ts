@@ -5,11 +5,8 @@
  */
 
 import { leasesPerKeepAliveMax } from '../../base/limits.ts';
-import type { ServiceMethods } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
-import { type HeaderField, ResponseHeaders } from '../header.ts';
-import type { Member } from '../member.ts';
-import { wireType } from '../wire/codec.ts';
+import type { HeaderField } from '../header.ts';
+import { wholeSeconds } from '../wire/convert.ts';
 import { splitInt64 } from '../wire/encode/fields.ts';
 import { rpcError } from '../wire/errors.ts';
 import { toBigInt } from '../wire/int64.ts';
@@ -20,47 +17,19 @@ import {
   readKeepAliveBatch,
   trySendKeepAlive,
 } from '../wire/keep-alive-codec.ts';
-import { type Message, wire } from '../wire/messages.ts';
-import { type LeaseObserver, wholeSeconds } from './common.ts';
-import { type KeepAliveFormat, keepAliveMethod, type Renewal } from './keep-alive-stream.ts';
-
-const decodeLeaseId = (request: Uint8Array) => wire.LeaseKeepAliveRequest.decode(request).ID;
+import { wire } from '../wire/messages.ts';
+import type { KeepAliveFormat, Renewal } from './keep-alive-stream.ts';
 
 export const etcdKeepAliveFormat: KeepAliveFormat = {
   countLeases: () => 1,
-  read: (bytes, from, to, sink) => readKeepAlive(bytes, from, to, sink, decodeLeaseId),
+  read: readKeepAlive,
   convertTtl: wholeSeconds,
   send: (renewals, outgoing) =>
     (renewals.length === 1 && trySendKeepAlive(renewals[0] as Renewal, outgoing)) ||
     encodeKeepAliveResponses(renewals).send(outgoing),
 };
 
-export type KeepAliveRequest = Message<'KeepAliveRequest'>;
-export type KeepAliveResponse = Message<'KeepAliveResponse'>;
-
-export const batchWire = {
-  KeepAliveRequest: wireType<KeepAliveRequest>('leasehold.v1.KeepAliveRequest'),
-  KeepAliveResponse: wireType<KeepAliveResponse>('leasehold.v1.KeepAliveResponse'),
-};
-
-export function leaseBatchService(
-  member: Member,
-  observer: LeaseObserver,
-  admission: Admission,
-  keepAlivesPerStream?: number,
-): ServiceMethods {
-  const method = keepAliveMethod(
-    batchFormat,
-    member,
-    new ResponseHeaders(member),
-    observer,
-    admission,
-    keepAlivesPerStream,
-  );
-  return { '/leasehold.v1.Lease/KeepAlive': method };
-}
-
-const batchFormat: KeepAliveFormat = {
+export const batchKeepAliveFormat: KeepAliveFormat = {
   // Each varint ends with a byte below 0x80.
   countLeases: (bytes, from, to) => {
     let count = 0;
@@ -70,7 +39,7 @@ const batchFormat: KeepAliveFormat = {
   read: (bytes, from, to, sink) => {
     const request = bytes.subarray(from, to);
     if (readKeepAliveBatch(request, leasesPerKeepAliveMax, sink)) return;
-    const { ids } = batchWire.KeepAliveRequest.decode(request);
+    const { ids } = wire.KeepAliveRequest.decode(request);
     if (ids.length > leasesPerKeepAliveMax) throw rpcError('tooManyKeepAlives');
     for (const id of ids) {
       const { hi, lo } = splitInt64(toBigInt(id));

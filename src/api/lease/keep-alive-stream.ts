@@ -10,16 +10,14 @@ import { keepAlivesPerStreamMax } from '../../base/limits.ts';
 import { ClientLeaseQuery, type QuerySource } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../node/requests/response.ts';
 import type { Denial } from '../../state/auth/caller.ts';
-import type { Admission } from '../admission/admission.ts';
 import type { Client } from '../admission/client.ts';
 import { renewalCostUs } from '../admission/costs.ts';
 import type { Task, Ticket } from '../admission/fair-queue.ts';
 import { RenewalPermit } from '../admission/renewal-permit.ts';
-import type { HeaderField, ResponseHeaders } from '../header.ts';
-import { toAuthError } from '../interceptors/auth.ts';
+import type { HeaderField } from '../header.ts';
 import { cutOffError } from '../interceptors/guards.ts';
-import type { Member } from '../member.ts';
-import { RpcError, rpcError, unavailableError } from '../wire/errors.ts';
+import type { Api } from '../method.ts';
+import { RpcError, rpcError, toAuthError, unavailableError } from '../wire/errors.ts';
 import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import {
@@ -31,7 +29,6 @@ import {
   type Sink,
 } from '../wire/transport.ts';
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
-import type { LeaseObserver } from './common.ts';
 import { type Flushable, RenewalBatcher } from './renewal-batcher.ts';
 import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';
 
@@ -66,41 +63,22 @@ export interface KeepAliveFormat {
   read(bytes: Uint8Array, from: number, to: number, sink: LeaseIdSink): void;
   /** Converts a TTL into the unit of the response. */
   convertTtl(ttlMs: number): number;
-  /** Sends responses for at least one renewal, in the same order. Returns false as `Outgoing.write` does. */
+  /** Sends responses for at least one renewal, in the same order. Returns false if the send buffer is now full. */
   send(renewals: readonly Renewal[], outgoing: Outgoing): boolean;
 }
 
 /** Creates a keep-alive method. A stream stops reading while it has `pendingMax` renewals pending. */
-export function keepAliveMethod(
-  format: KeepAliveFormat,
-  member: Member,
-  headers: ResponseHeaders,
-  observer: LeaseObserver,
-  admission: Admission,
-  pendingMax = keepAlivesPerStreamMax,
-): Method {
+export function keepAliveMethod(api: Api, format: KeepAliveFormat, pendingMax = keepAlivesPerStreamMax): Method {
+  const batcher = new RenewalBatcher(api.member);
+  const delay = new RenewalDelay(api.member.clock);
   const request = { header: undefined, isAuthEnabled: false, receivedMs: 0 };
-  const shared = {
-    format,
-    member,
-    headers,
-    observer,
-    admission,
-    pendingMax,
-    batcher: new RenewalBatcher(member),
-    delay: new RenewalDelay(member.clock),
-    request,
-  };
+  const shared = { format, pendingMax, batcher, delay, request, ...api };
   return { kind: 'bidi', call: (incoming, outgoing, ctx) => new KeepAliveStream(shared, incoming, outgoing, ctx) };
 }
 
 /** State shared by all streams of a method. */
-interface SharedState {
+interface SharedState extends Api {
   readonly format: KeepAliveFormat;
-  readonly member: Member;
-  readonly headers: ResponseHeaders;
-  readonly observer: LeaseObserver;
-  readonly admission: Admission;
   readonly pendingMax: number;
   readonly batcher: RenewalBatcher;
   readonly delay: RenewalDelay;
@@ -136,6 +114,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   #flushScheduled = false;
   #halfClosed = false;
   #closed = false;
+  /** The send buffer is full. */
   #blocked = false;
   #paused = false;
 
@@ -270,7 +249,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     if (renewals.length > 0) {
       let renewedCount = 0;
       for (const { ttl } of renewals) if (ttl > 0) renewedCount++;
-      this.#shared.observer.leaseRenewed(renewedCount);
+      this.#shared.metrics.leaseRenewed(renewedCount);
       isWritable = this.#shared.format.send(renewals, this.#outgoing);
     }
     if (this.#unavailableReason !== undefined) {

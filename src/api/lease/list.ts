@@ -11,39 +11,24 @@ import type { Authorizer } from '../../state/auth/authorizer.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import { toInterval } from '../../state/mvcc/key-index.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
-import { ResponseHeaders } from '../header.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { accountResponse, encodedUnary } from '../method.ts';
-import { wireType } from '../wire/codec.ts';
 import { encodeListResponse, type ListedLease } from '../wire/encode/lease-lists.ts';
-import { unavailableError } from '../wire/errors.ts';
+import { throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
+import { wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext } from '../wire/transport.ts';
 
-interface ListRequest {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-  /** The cursor that the previous page returned as `next`. */
-  readonly after: Int;
-  readonly limit: Int;
-  /** Only leases whose remaining TTL is below this; 0 for all. */
-  readonly leftBelowMs: Int;
-  readonly withoutKeys: boolean;
-  readonly keysMax: Int;
-}
-
-export const listWire = { ListRequest: wireType<ListRequest>('leasehold.v1.ListRequest') };
-
-export function leaseListService(member: Member, admission: Admission): ServiceMethods {
-  const headers = new ResponseHeaders(member);
+export function leaseListService(api: Api): ServiceMethods {
+  const { member, headers, admission } = api;
   return {
-    '/leasehold.v1.Lease/List': encodedUnary(listWire.ListRequest, async (message, ctx) => {
+    '/leasehold.v1.Lease/List': encodedUnary(wire.ListRequest, async (message, ctx) => {
       const { key, rangeEnd, withoutKeys } = message;
       const search = {
         keys: key.length === 0 ? undefined : toInterval(byteString(key), byteString(rangeEnd)),
+        // The cursor that the previous page returned as `next`.
         after: toBigInt(message.after),
         countMax: clampLimit(message.limit, 1_000, 10_000),
         withoutKeys,
@@ -57,12 +42,13 @@ export function leaseListService(member: Member, admission: Admission): ServiceM
       throwIfDenied(authorizer.checkCaller(ctx.caller));
       const readable = await readScheduler.runSteps(filterReadable(authorizer, leases, ctx), ctx.peer);
       const ttlBelowMs = toNumber(message.leftBelowMs);
-      const listed = await addTtls(member, admission, readable, ctx);
+      const listed = await addTtls(api, readable, ctx);
       const matching = ttlBelowMs > 0 ? listed.filter(({ leftMs }) => leftMs < ttlBelowMs) : listed;
-      return accountResponse(
-        await readScheduler.runSteps(encodeListResponse(headers.field().bytes, matching, next), ctx.peer),
-        ctx,
+      const response = await readScheduler.runSteps(
+        encodeListResponse(headers.field().bytes, matching, next),
+        ctx.peer,
       );
+      return accountResponse(response, ctx);
     }),
   };
 }
@@ -93,8 +79,7 @@ function* filterReadable(
 
 /** Adds the remaining TTLs from the leader, and drops leases that no longer exist. */
 async function addTtls(
-  member: Member,
-  admission: Admission,
+  { member, admission }: Api,
   leases: readonly FoundLease[],
   ctx: CallContext,
 ): Promise<readonly ListedLease[]> {

@@ -1,39 +1,46 @@
 /**
- * etcd's Lease service, and leasehold's own Grant. Grants and revokes are proposed to the Raft log. A grant first gets an id if it has
- * none, and at least the minimum TTL. The response is sent once this member has applied the entry. Keep-alives and TTL queries go to the
- * primary lessor on the leader instead. TTLs are whole seconds in etcd's messages and milliseconds internally.
+ * etcd's Lease service, and leasehold's own Grant, KeepAlive and Freeze. TTLs are whole seconds in etcd's messages, and milliseconds in
+ * leasehold's and internally.
+ *
+ * Grants, revokes and freezes are commands in the Raft log: `write`, or its callback form `writeFor`, passes one to the node through
+ * `LocalMember.proposeFor` (server/local-member.ts), and continues once this member has applied it. Keep-alives and TTL queries go to the
+ * primary lessor on the leader instead.
  */
 
+import { freezeMsMax } from '../../lessor/freeze.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
-import { ResponseHeaders } from '../header.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
-import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { accountResponse, callbackUnary, encodedUnary, unary, type WriteResult, write, writeFor } from '../method.ts';
-import { wireType } from '../wire/codec.ts';
+import { wholeSeconds } from '../wire/convert.ts';
+import {
+  halvesFieldSize,
+  numberFieldSize,
+  putCopy,
+  putHalvesField,
+  putNumberField,
+  splitInt64,
+} from '../wire/encode/fields.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
-import { encodeGrantResponse } from '../wire/encode/responses.ts';
-import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
-import { type BaseResponse, wire } from '../wire/messages.ts';
+import { rpcError, throwIfDenied } from '../wire/errors.ts';
+import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
+import { wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, UnaryResponse } from '../wire/transport.ts';
 import { toLeaseCaller } from './callers.ts';
-import { type LeaseObserver, wholeSeconds } from './common.ts';
-import { etcdKeepAliveFormat } from './keep-alive-formats.ts';
+import { batchKeepAliveFormat, etcdKeepAliveFormat } from './keep-alive-formats.ts';
 import { keepAliveMethod } from './keep-alive-stream.ts';
 import { timeToLiveMethod } from './time-to-live.ts';
 
-export function leaseService(
-  member: Member,
-  observer: LeaseObserver,
-  admission: Admission,
-  keepAlivesPerStream?: number,
-): ServiceMethods {
-  const headers = new ResponseHeaders(member);
+/** The reason for a freeze is truncated because it is written to every member's log. */
+const freezeReasonLengthMax = 500;
+
+export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMethods {
+  const { member, headers, admission, metrics } = api;
   const { options } = member;
   const onGranted = ({ result, revision }: WriteResult<'grant'>, ctx: CallContext): UnaryResponse => {
     const ttlSeconds = wholeSeconds(result.ttlMs);
-    observer.leaseGranted(ttlSeconds);
+    metrics.leaseGranted(ttlSeconds);
+    // Only for diagnostics: Lease/Explain reports which client uses a lease.
     member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
     return encodeGrantResponse(headers.field(revision).bytes, result.id, ttlSeconds);
   };
@@ -41,27 +48,19 @@ export function leaseService(
     '/etcdserverpb.Lease/LeaseGrant': callbackUnary(wire.LeaseGrantRequest, (message, ctx, reply, bytes) => {
       // An excessive TTL is rejected at apply time, so that alarm errors take precedence, as in etcd.
       const ttlMs = Math.max(toNumber(message.TTL), options.minTtlSeconds) * 1000;
-      const requestedId = toBigInt(message.ID);
-      const id = requestedId === 0n ? options.newLeaseId() : requestedId;
+      const id = toBigInt(message.ID) || options.newLeaseId();
       writeFor(reply, member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes, onGranted);
     }),
     '/etcdserverpb.Lease/LeaseRevoke': callbackUnary(wire.LeaseRevokeRequest, (message, ctx, reply, bytes) => {
       const id = toBigInt(message.ID);
       writeFor(reply, member, { type: 'revoke', id }, 'done', ctx, bytes, ({ revision }) => {
         member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx));
-        observer.leaseRevoked();
+        metrics.leaseRevoked();
         return headers.field(revision).bytes;
       });
     }),
-    '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveMethod(
-      etcdKeepAliveFormat,
-      member,
-      headers,
-      observer,
-      admission,
-      keepAlivesPerStream,
-    ),
-    '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(member, admission, headers),
+    '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveMethod(api, etcdKeepAliveFormat, keepAlivesPerStream),
+    '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(api),
     '/etcdserverpb.Lease/LeaseLeases': encodedUnary(wire.LeaseLeasesRequest, async (_message, ctx) => {
       await member.barrier(ctx);
       await admission.admitLargeRead(ctx);
@@ -73,31 +72,31 @@ export function leaseService(
         throwIfDenied(await readScheduler.runSteps(authorizer.checkLeases(ctx.caller, ids), ctx.peer));
       return accountResponse(await readScheduler.runSteps(encodeLeasesResponse(header, ids), ctx.peer), ctx);
     }),
-  };
-}
-
-interface LeaseMessage {
-  readonly id: Int;
-  readonly ttlMs: Int;
-}
-
-/** Messages of leasehold.v1.Lease/Grant, which takes a TTL in milliseconds. */
-export const grantWire = {
-  NewLease: wireType<LeaseMessage>('leasehold.v1.NewLease'),
-  GrantResponse: wireType<BaseResponse & LeaseMessage>('leasehold.v1.GrantResponse'),
-};
-
-export function leaseGrantService(member: Member, observer: LeaseObserver): ServiceMethods {
-  const headers = new ResponseHeaders(member);
-  const { options } = member;
-  return {
-    '/leasehold.v1.Lease/Grant': unary(grantWire.NewLease, grantWire.GrantResponse, async (message, ctx, bytes) => {
+    '/leasehold.v1.Lease/Grant': unary('Grant', async (message, ctx, bytes) => {
       const ttlMs = Math.max(toNumber(message.ttlMs), options.minTtlMs);
       const id = toBigInt(message.id) || options.newLeaseId();
       const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
-      observer.leaseGranted(result.ttlMs / 1_000);
+      metrics.leaseGranted(result.ttlMs / 1_000);
       member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
       return { header: headers.at(revision), id: toInt64(result.id), ttlMs: result.ttlMs };
     }),
+    '/leasehold.v1.Lease/KeepAlive': keepAliveMethod(api, batchKeepAliveFormat, keepAlivesPerStream),
+    // Suspends lease expiry for `forMs`; 0 resumes it. `by` names the operator, and `why` is the operator's reason.
+    '/leasehold.v1.Lease/Freeze': unary('Freeze', async (message, ctx, bytes) => {
+      const forMs = toNumber(message.forMs);
+      if (forMs < 0 || forMs > freezeMsMax) throw rpcError('freezeTooLong');
+      const by = ctx.caller?.user ?? ctx.peer;
+      const command = { type: 'freeze', forMs, by, why: message.why.slice(0, freezeReasonLengthMax) } as const;
+      const { revision } = await write(member, command, 'done', ctx, bytes);
+      return { header: headers.at(revision) };
+    }),
   };
+}
+
+/** Encodes a LeaseGrantResponse by hand, for speed: the encoded `header` field, `ID` (field 2) and `TTL` (field 3). */
+export function encodeGrantResponse(header: Uint8Array, id: bigint, ttlSeconds: number): Uint8Array {
+  const { hi, lo } = splitInt64(id);
+  const bytes = Buffer.allocUnsafe(header.length + halvesFieldSize(hi, lo) + numberFieldSize(ttlSeconds));
+  putNumberField(bytes, putHalvesField(bytes, putCopy(bytes, 0, header), 2, hi, lo), 3, ttlSeconds);
+  return bytes;
 }

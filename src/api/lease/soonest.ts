@@ -2,48 +2,23 @@
 import { toBytes } from '../../base/bytes.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Admission } from '../admission/admission.ts';
 import { candidatesMax, fetchPeerReport, soonestMax } from '../cluster/look.ts';
-import { ResponseHeaders } from '../header.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { unary } from '../method.ts';
-import { wireType } from '../wire/codec.ts';
-import { unavailableError } from '../wire/errors.ts';
-import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
-import type { BaseResponse } from '../wire/messages.ts';
+import { throwIfDenied } from '../wire/errors.ts';
+import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext } from '../wire/transport.ts';
+import type { LeaseTtl } from './time-to-live.ts';
+import { unwrapTtl } from './time-to-live.ts';
 
 const keysMax = 5;
 const keyBytesMax = 256;
 
-interface SoonLease {
-  readonly id: Int;
-  /** The remaining TTL; negative if the deadline has passed. */
-  readonly ttlMs: Int;
-  readonly grantedTtlMs: Int;
-  readonly keys: readonly Uint8Array[];
-  readonly keyCount: Int;
-}
-interface SoonestResponse extends BaseResponse {
-  readonly leases: readonly SoonLease[];
-  /** The number of all leases in the cluster. */
-  readonly count: Int;
-  /** False if the leader supplied no list, so that only the leases with the shortest granted TTLs were considered. */
-  readonly exact: boolean;
-}
-
-export const soonestWire = {
-  SoonestRequest: wireType<{ readonly limit: Int }>('leasehold.v1.SoonestRequest'),
-  SoonestResponse: wireType<SoonestResponse>('leasehold.v1.SoonestResponse'),
-};
-
-export function soonestService(member: Member, admission: Admission): ServiceMethods {
-  const headers = new ResponseHeaders(member);
-  const { SoonestRequest, SoonestResponse } = soonestWire;
+export function soonestService({ member, headers, admission }: Api): ServiceMethods {
   return {
-    '/leasehold.v1.Lease/Soonest': unary(SoonestRequest, SoonestResponse, async ({ limit }, ctx) => {
+    '/leasehold.v1.Lease/Soonest': unary('Soonest', async ({ limit }, ctx) => {
       const requested = toNumber(limit);
       const countMax = requested > 0 ? Math.min(requested, soonestMax) : soonestMax;
       await admission.admitLargeRead(ctx);
@@ -69,7 +44,8 @@ export function soonestService(member: Member, admission: Admission): ServiceMet
 
 /**
  * Returns candidates for the leases that expire first. Only the leader knows the deadlines, so a follower fetches the leader's list, unless
- * there are few enough leases to query each.
+ * there are few enough leases to query each. `exact` is false if the leader sent no list, so that the candidates are only the leases with
+ * the shortest granted TTLs.
  */
 async function findCandidates(
   member: Member,
@@ -83,17 +59,15 @@ async function findCandidates(
   return { ids, exact: isLeader || hasFew };
 }
 
-interface LeaseTtl {
-  readonly id: LeaseId;
-  readonly grantedMs: number;
-  readonly remainingMs: number;
-}
-
 /** Queries the leader for the TTLs, and drops leases that no longer exist. */
-async function queryTtls(member: Member, ids: readonly LeaseId[], ctx: CallContext): Promise<LeaseTtl[]> {
+async function queryTtls(
+  member: Member,
+  ids: readonly LeaseId[],
+  ctx: CallContext,
+): Promise<(LeaseTtl & { id: LeaseId })[]> {
   const replies = await Promise.all(ids.map(async (id) => ({ id, reply: await member.timeToLive(id, ctx) })));
   return replies.flatMap(({ id, reply }) => {
-    if (reply.type === 'unavailable') throw unavailableError(reply.reason);
-    return reply.type === 'alive' ? [{ id, grantedMs: reply.grantedMs, remainingMs: reply.remainingMs }] : [];
+    const ttl = unwrapTtl(reply);
+    return ttl === undefined ? [] : [{ ...ttl, id }];
   });
 }

@@ -7,33 +7,30 @@ import { keysPerStep, type Steps } from '../../base/steps.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
-import type { Admission } from '../admission/admission.ts';
-import type { ResponseHeaders } from '../header.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { accountResponse, callbackUnary } from '../method.ts';
+import { wholeSeconds } from '../wire/convert.ts';
 import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
 import { encodeTimeToLiveResponse } from '../wire/encode/responses.ts';
-import { unavailableError } from '../wire/errors.ts';
+import { throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { toBigInt } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Method, UnaryResponse } from '../wire/transport.ts';
 import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
-import { wholeSeconds } from './common.ts';
 
-/** The TTLs of a lease, or undefined if it does not exist. */
-type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: number } | undefined;
+export type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: number };
 
-export function timeToLiveMethod(member: Member, admission: Admission, headers: ResponseHeaders): Method {
-  const encode = (id: LeaseId, ttl: LeaseTtl, key?: KeyVersion): Uint8Array => {
+export function timeToLiveMethod({ member, headers, admission }: Api): Method {
+  const encode = (id: LeaseId, ttl: LeaseTtl | undefined, key?: KeyVersion): Uint8Array => {
     const header = headers.field().bytes;
     if (ttl === undefined) return encodeTimeToLiveResponse(header, id, -1, 0);
     return encodeTimeToLiveResponse(header, id, Math.trunc(ttl.remainingMs / 1000), wholeSeconds(ttl.grantedMs), key);
   };
   const respondWithKeys = (
     id: LeaseId,
-    ttl: LeaseTtl,
+    ttl: LeaseTtl | undefined,
     ctx: CallContext,
     isAdmitted = false,
   ): MaybePromise<UnaryResponse> => {
@@ -87,8 +84,8 @@ function* appendReadableKeys(
   return yield* appendLeaseKeys(response, keys);
 }
 
-/** Throws an `RpcError` if the reply is `unavailable`. */
-function unwrapTtl(reply: ClientLeaseResponse): LeaseTtl {
+/** Returns undefined if the lease does not exist. Throws an `RpcError` if the reply is `unavailable`. */
+export function unwrapTtl(reply: ClientLeaseResponse): LeaseTtl | undefined {
   if (reply.type === 'unavailable') throw unavailableError(reply.reason);
   return reply.type === 'alive' ? reply : undefined;
 }

@@ -20,12 +20,11 @@ import {
   QueueWaiter,
   queuePrefix,
 } from '../../state/lock/queue.ts';
-import { throwIfDenied } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
 import { write } from '../method.ts';
-import { rpcError, UnavailableError } from '../wire/errors.ts';
+import { isNoLeaderOrTimeout, rpcError, throwIfDenied, UnavailableError } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
-import { type CallContext, onCallEnd } from '../wire/transport.ts';
+import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
 
 export interface AcquireRequest {
   readonly name: Uint8Array;
@@ -57,6 +56,7 @@ interface KeyUsage {
   acquired: boolean;
 }
 
+/** What a call needs from `LockQueues` (api/lock/queues.ts), which creates it. */
 export interface QueueHost {
   readonly member: Member;
   /** Indexed by create revision and key. */
@@ -79,7 +79,10 @@ export class AcquireCall {
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
-  /** With `removeOnFailure`, a key that has not acquired the lock is removed when the RPC fails. Calls `done` or `failed` once. */
+  /**
+   * With `removeOnFailure`, a key that has not acquired the lock is removed when the RPC fails. Calls `done` or `failed` once. The result
+   * 'gone' means that the key was deleted while it waited.
+   */
   constructor(
     host: QueueHost,
     request: AcquireRequest,
@@ -98,7 +101,7 @@ export class AcquireCall {
 
   /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
   async start(onJoined: () => void): Promise<void> {
-    if (this.#hasEnded()) throw rpcError('canceled');
+    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     const { name, lease, value, bytes } = this.#request;
     const prefix = queuePrefix(name);
     const { member } = this.#host;
@@ -123,21 +126,17 @@ export class AcquireCall {
     const { replacesValue, value: newValue } = this.#request;
     // If the caller has gone, a key that is new or must wait is removed. A key that existed and is first stays, because an earlier call
     // with this lease may hold the lock.
-    if (this.#hasEnded() && (created || !first)) this.#fail(rpcError('canceled'));
+    if (hasCallEnded(this.#ctx) && (created || !first)) this.#fail(rpcError('canceled'));
     else if (replacesValue && !created && compareBytes(value, newValue) !== 0) this.#proclaim(candidate, first);
     else this.#waitUntilFirst(first);
   }
 
   #proclaim({ key, createRevision }: Candidate, first: boolean): void {
     const { lease, value, bytes } = this.#request;
-    proclaim(this.#host.member, { key, createRevision, lease }, value, this.#ctx, bytes).then(
-      (done) => (done === undefined ? this.#fail(rpcError('electionNotLeader')) : this.#waitUntilFirst(first)),
+    write(this.#host.member, proclaimCommand(key, createRevision, value, lease), 'txn', this.#ctx, bytes).then(
+      ({ result }) => (result.succeeded ? this.#waitUntilFirst(first) : this.#fail(rpcError('electionNotLeader'))),
       this.#fail,
     );
-  }
-
-  #hasEnded(): boolean {
-    return this.#ctx.hasEnded ?? this.#ctx.signal.aborted;
   }
 
   #waitUntilFirst(first: boolean): void {
@@ -169,7 +168,7 @@ export class AcquireCall {
   }
 
   #checkPosition(confirmed: boolean): void {
-    if (this.#hasEnded()) throw rpcError('canceled');
+    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
     const { state } = this.#host.member;
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
@@ -195,8 +194,7 @@ export class AcquireCall {
       await this.#host.member.barrier({ timeoutMs: undefined, signal });
       return true;
     } catch (error) {
-      if (!(error instanceof UnavailableError && (error.reason === 'noLeader' || error.reason === 'timedOut')))
-        throw error;
+      if (!isNoLeaderOrTimeout(error)) throw error;
       // The barrier has already waited before failing, so one event loop iteration is enough backoff.
       await new Promise((resolve) => setImmediate(resolve));
       return false;
@@ -234,23 +232,6 @@ export class AcquireCall {
     this.#waiter?.close();
     if (--(this.#keyUsage as KeyUsage).calls === 0) this.#host.keyUsage.delete(usageKey(this.#candidate as Candidate));
   }
-}
-
-/** Sets a new value for a candidate's key. Returns the revision, or undefined if the key no longer exists. */
-export async function proclaim(
-  member: Member,
-  {
-    key,
-    createRevision,
-    lease,
-  }: { readonly key: Uint8Array; readonly createRevision: number; readonly lease: LeaseId },
-  value: Uint8Array,
-  ctx: CallContext,
-  bytes: number,
-): Promise<number | undefined> {
-  const command = proclaimCommand(key, createRevision, value, lease);
-  const { result, revision } = await write(member, command, 'txn', ctx, bytes);
-  return result.succeeded ? revision : undefined;
 }
 
 function usageKey({ key, createRevision }: Candidate): string {

@@ -7,17 +7,15 @@ import { watchPullBytesMax, watchPullsPerTurnMax } from '../../base/limits.ts';
 import type { Range } from '../../state/commands/command.ts';
 import { ElectionObserver } from '../../state/lock/election-observer.ts';
 import { oldestKeyRange } from '../../state/lock/queue.ts';
-import { ResponseHeaders } from '../header.ts';
-import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { keyValueMessage } from '../wire/convert.ts';
 import { type RpcError, rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
-import { lockWire } from '../wire/lock-messages.ts';
+import { wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import { type CallContext, type Outgoing, onCallEnd } from '../wire/transport.ts';
 
 export class ObserveStream {
-  readonly #member: Member;
-  readonly #headers: ResponseHeaders;
+  readonly #api: Api;
   readonly #outgoing: Outgoing;
   readonly #observer: ElectionObserver;
   readonly #ctx: CallContext;
@@ -26,13 +24,12 @@ export class ObserveStream {
   #flushScheduled = false;
   #closed = false;
 
-  constructor(member: Member, prefix: Uint8Array, outgoing: Outgoing, ctx: CallContext) {
-    this.#member = member;
-    this.#headers = new ResponseHeaders(member);
+  constructor(api: Api, prefix: Uint8Array, outgoing: Outgoing, ctx: CallContext) {
+    this.#api = api;
     this.#outgoing = outgoing;
     this.#ctx = ctx;
     this.#range = oldestKeyRange(prefix);
-    this.#observer = new ElectionObserver(member.hub, prefix, () => this.#flushSoon(queueMicrotask));
+    this.#observer = new ElectionObserver(api.member.hub, prefix, () => this.#flushSoon(queueMicrotask));
     onCallEnd(ctx, () => this.#close());
     void this.#start(ctx);
   }
@@ -40,7 +37,7 @@ export class ObserveStream {
   /** Starts at the cluster's current revision, which this member may not have applied yet. */
   async #start(ctx: CallContext): Promise<void> {
     try {
-      await this.#member.barrier(ctx);
+      await this.#api.member.barrier(ctx);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
       this.#fail(unknownError(unavailableError(error.reason)));
@@ -57,10 +54,10 @@ export class ObserveStream {
     });
   }
 
-  /** Pulls and sends until nothing is left, the caller is slow, or other work is due. */
+  /** Reads and sends updates until nothing is left, the caller is slow, or other work is due. */
   #flush(): void {
     for (let pulls = 0; pulls < watchPullsPerTurnMax && !this.#blocked && !this.#closed; pulls++) {
-      const { state } = this.#member;
+      const { state } = this.#api.member;
       const denial = state.authorizer.checkRead(this.#ctx.caller, this.#range);
       if (denial !== undefined) {
         this.#fail(denial === 'permissionDenied' ? unknownError(rpcError(denial)) : rpcError('usersChanged'));
@@ -68,8 +65,8 @@ export class ObserveStream {
       }
       const pulled = this.#observer.pull(state, watchPullBytesMax);
       for (const { kv, revision } of pulled.updates) {
-        const response = { header: this.#headers.at(revision), kv: keyValueMessage(kv) };
-        this.#write(lockWire.LeaderResponse.encode(response));
+        const response = { header: this.#api.headers.at(revision), kv: keyValueMessage(kv) };
+        this.#write(wire.LeaderResponse.encode(response));
       }
       if (pulled.shouldYield) this.#flushSoon((step) => void readScheduler.step(this.#ctx.peer).then(step));
       if (pulled.shouldYield || !pulled.more) return;

@@ -9,10 +9,9 @@ import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import { queueLeaveAttemptsMax } from '../../base/limits.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import { type Command, type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
-import type { Admission } from '../admission/admission.ts';
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
-import type { LeaseObserver } from '../lease/common.ts';
 import type { Member, RequestContext } from '../member.ts';
+import type { Api } from '../method.ts';
 import { write } from '../method.ts';
 import { rpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
@@ -29,35 +28,31 @@ const internalContext: RequestContext = {
 };
 
 export class LockQueues {
-  readonly #member: Member;
-  readonly #observer: LeaseObserver;
-  readonly #admission: Admission;
+  readonly #api: Api;
   readonly #order = new LockKeyOrder();
   readonly #keyUsage: QueueHost['keyUsage'] = new ShardedMap();
 
-  constructor(member: Member, observer: LeaseObserver, admission: Admission) {
-    this.#member = member;
-    this.#observer = observer;
-    this.#admission = admission;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
   acquire(request: AcquireRequest, ctx: CallContext): Promise<Acquisition | 'gone'> {
-    const client = this.#admission.getClient(ctx);
+    const client = this.#api.admission.getClient(ctx);
     const [weight, costUs] = [lockWaiterWeight(request.bytes), lockCostUs(request.bytes)];
     client.record(1, request.bytes, costUs);
     if (!client.acquire('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
     let cleanup: Promise<void> | undefined;
-    const { writes } = this.#admission;
+    const { writes } = this.#api.admission;
     const hasLease = request.lease !== NO_LEASE;
     const key = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('key of a new lease');
     const host: QueueHost = {
-      member: this.#member,
+      member: this.#api.member,
       keyUsage: this.#keyUsage,
       leave: (command) => {
         const propose = (): Promise<unknown> =>
-          writes.run(client.lockCleanups, costUs, () => this.#member.propose(command(), internalContext));
-        cleanup = this.#order.leave(key, () => leaveWithRetries(this.#member, propose));
+          writes.run(client.lockCleanups, costUs, () => this.#api.member.propose(command(), internalContext));
+        cleanup = this.#order.leave(key, () => leaveWithRetries(this.#api.member, propose));
       },
     };
     const join = (lease: LeaseId): Promise<Acquisition | 'gone'> =>
@@ -69,7 +64,7 @@ export class LockQueues {
     const acquire = hasLease
       ? join(request.lease)
       : grant().then((lease) => revokeUnlessAcquired(host, lease, join(lease)));
-    // A call counts until its key is removed, which limits pending cleanups too.
+    // A call counts against the limit on lock waiters until its key is removed, which limits pending cleanups too.
     const release = (): void => client.release('lock_waiters', weight);
     const onEnd = (): void => (cleanup === undefined ? release() : void cleanup.then(release, release));
     acquire.then(onEnd, onEnd);
@@ -78,11 +73,11 @@ export class LockQueues {
 
   /** Grants a lease for a caller without one. */
   async grant(ctx: CallContext): Promise<LeaseId> {
-    const { options } = this.#member;
+    const { options } = this.#api.member;
     const ttlSeconds = Math.max(sessionTtlSeconds, options.minTtlSeconds);
     const command: Command = { type: 'grant', id: options.newLeaseId(), ttlMs: ttlSeconds * 1_000 };
-    const { result } = await write(this.#member, command, 'grant', ctx, 0);
-    this.#observer.leaseGranted(ttlSeconds);
+    const { result } = await write(this.#api.member, command, 'grant', ctx, 0);
+    this.#api.metrics.leaseGranted(ttlSeconds);
     return result.id;
   }
 }

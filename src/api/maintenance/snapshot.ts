@@ -8,67 +8,42 @@ import { snapshotStallMsMax, snapshotStreamsMax } from '../../base/limits.ts';
 import { etcdClusterVersion as version } from '../../ops/version.ts';
 import { resolvesWithin } from '../host-clock.ts';
 import type { Member, MemberSnapshot } from '../member.ts';
-import { type RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import type { Api } from '../method.ts';
+import { serverStream } from '../method.ts';
+import { rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import type { CallContext, Method, Outgoing } from '../wire/transport.ts';
 
-export function snapshotMethod(
-  member: Member,
-  onBug: (error: unknown) => void,
-  stallMs: number = snapshotStallMsMax,
-): Method {
+export function snapshotMethod(api: Api, stallMs: number = snapshotStallMsMax): Method {
   let streams = 0;
-  return {
-    kind: 'serverStream',
-    call: (_request, outgoing, ctx) => {
-      if (streams >= snapshotStreamsMax) {
-        outgoing.fail(rpcError('tooManyRequests'));
-        return;
-      }
-      streams++;
-      void sendSnapshot(member, outgoing, ctx, stallMs)
-        .catch((error: unknown) => toRpcError(error, onBug))
-        .then((failure) => {
-          streams--;
-          if (failure === undefined) outgoing.end();
-          else outgoing.fail(failure);
-        });
-    },
-  };
-}
-
-/** Resolves with the error that ends the stream, if any. */
-async function sendSnapshot(
-  member: Member,
-  outgoing: Outgoing,
-  ctx: CallContext,
-  stallMs: number,
-): Promise<RpcError | undefined> {
-  const snapshot = await member.snapshot(ctx);
-  try {
-    return await sendChunks(member, snapshot, outgoing, ctx, stallMs);
-  } finally {
-    await snapshot.close();
-  }
+  return serverStream(api, async (_request, outgoing, ctx) => {
+    if (streams >= snapshotStreamsMax) throw rpcError('tooManyRequests');
+    streams++;
+    try {
+      const snapshot = await api.member.snapshot(ctx);
+      await sendChunks(api.member, snapshot, outgoing, ctx, stallMs).finally(() => snapshot.close());
+    } finally {
+      streams--;
+    }
+  });
 }
 
 async function sendChunks(
   member: Member,
-  { totalBytes, pieces }: MemberSnapshot,
+  { totalBytes, pieces: chunks }: MemberSnapshot,
   outgoing: Outgoing,
   ctx: CallContext,
   stallMs: number,
-): Promise<RpcError | undefined> {
+): Promise<void> {
   const hash = createHash('sha256');
   let remaining = totalBytes;
-  for await (const blob of pieces) {
+  for await (const blob of chunks) {
     hash.update(blob);
     remaining -= blob.length;
     const full = !outgoing.write(wire.SnapshotResponse.encode({ remainingBytes: remaining, blob, version }));
-    if (full && !(await resolvesWithin(member.clock, outgoing.whenWritable(), stallMs))) return rpcError('timedOut');
-    if (ctx.signal.aborted) return undefined;
+    if (full && !(await resolvesWithin(member.clock, outgoing.whenWritable(), stallMs))) throw rpcError('timedOut');
+    if (ctx.signal.aborted) return;
   }
   if (remaining !== 0) throw new Error(`the snapshot is ${remaining} bytes shorter than its declared size`);
   outgoing.write(wire.SnapshotResponse.encode({ remainingBytes: 0, blob: hash.digest(), version }));
-  return undefined;
 }

@@ -2,7 +2,7 @@
  * Serves one watch stream (etcd: v3rpc/watch.go). Each watcher is a cursor into the store's history. Its next events are read ("pulled")
  * from the `WatchHub` (state/watch/hub.ts) only while the client keeps reading, so a stalled client costs one cursor per watcher and one
  * bounded buffer (W12).
- * Invariants (docs/internals/invariants.md): A1, W4, W6, W9, W12.
+ * Invariants (docs/internals/invariants.md): A1 (roles limit access), W4, W6, W9 (compaction is reported), W12.
  *
  * The `created` response precedes a watcher's events, and the events of one revision are sent together (W4). No header revision is ahead of
  * an undelivered event (W6), so for a watcher that starts in the past, the `created` response carries the revision before its start.
@@ -12,31 +12,28 @@ import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
 import type { Steps } from '../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../state/watch/watcher.ts';
-import type { Admission } from '../admission/admission.ts';
 import type { Client } from '../admission/client.ts';
 import { requestCostUs, watcherWeight } from '../admission/costs.ts';
 import { ResponseHeaders } from '../header.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
-import { goErrorText, rpcError } from '../wire/errors.ts';
+import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { type CallContext, type Incoming, type Outgoing, onCallEnd } from '../wire/transport.ts';
-import { type CreateRejection, toCancelReason, toWatchSpec } from '../wire/watch-convert.ts';
+import { toWatchSpec } from '../wire/watch-convert.ts';
 import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
 
 /** Shared by all watch streams of a member. */
-export interface SharedWatchState {
-  readonly admission: Admission;
+export interface SharedWatchState extends Api {
   readonly events: EventCache;
   readonly scheduler: WatchScheduler;
   readonly tasks: WatchTaskQueue;
-  /** Called for each watcher that is denied permission. */
-  readonly onDenied: () => void;
 }
 
 interface StreamWatcher extends Linked<StreamWatcher> {
@@ -72,19 +69,13 @@ class StreamWatchers {
   }
 }
 
-/** Returns etcd's `cancel_reason` if the caller may not watch this range. Checked at creation and before each pull (A1). */
-function checkWatchPermission(
-  { state }: Member,
-  { caller }: CallContext,
-  spec: WatchSpec,
-  { onDenied }: SharedWatchState,
-): string | undefined {
-  const { authorizer } = state;
-  const denial = authorizer.enabled ? authorizer.checkRead(caller, spec) : undefined;
-  if (denial === undefined) return undefined;
-  onDenied();
-  return goErrorText(denial);
-}
+/** etcd's texts for `cancel_reason`. */
+const cancelReasons = {
+  emptyRange: 'mvcc: watcher range is empty',
+  duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
+  negativeStart: errorText('compacted'),
+  tooMany: errorText('tooManyWatchers'),
+};
 
 /** The watch id of a rejected creation, or of a progress response for all watchers. */
 const noWatchId = -1;
@@ -120,20 +111,21 @@ export class WatchStream implements Sender {
   readonly #progressTimer: HostTimer;
   #progressRequested = false;
   #isNotifyingProgress = false;
+  /** The send buffer is full, or a large response is being sent. */
   #blocked = false;
   /** Responses queued behind a large response; undefined unless one is being sent. */
   #deferred: Uint8Array[] | undefined;
   #closed = false;
 
   constructor(
-    member: Member,
     shared: SharedWatchState,
     incoming: Incoming,
     outgoing: Outgoing,
     ctx: CallContext,
     progressIntervalMs: number,
-    withCauses = false,
+    withCauses: boolean,
   ) {
+    const { member } = shared;
     this.#member = member;
     this.#withCauses = withCauses;
     this.#shared = shared;
@@ -178,18 +170,16 @@ export class WatchStream implements Sender {
     const start = toNumber(message.startRevision);
     const spec = toWatchSpec(message);
     let entry: StreamWatcher | undefined;
-    const result = this.#checkCreate(spec, requestedId, start) ?? this.#watch(spec, () => this.#wake(entry));
-    const cancelReason = 'type' in result ? toCancelReason(result) : undefined;
-    if (cancelReason !== undefined) {
-      this.#reject(cancelReason);
+    const result = this.#checkCreate(spec, requestedId) ?? this.#watch(spec, () => this.#wake(entry));
+    if (typeof result === 'string') {
+      this.#send({ watchId: noWatchId, created: true, canceled: true, cancelReason: result });
       return;
     }
     const id = requestedId === 0n ? this.#watchers.allocateId() : requestedId;
-    const watchId = toInt64(id);
     const createdRevision = start === 0 ? hub.revision : Math.min(hub.revision, start - 1);
-    this.#send({ header: this.#headers.at(createdRevision), watchId, created: true });
-    if ('type' in result) {
-      this.#cancelCompacted(id, result.type === 'compacted' ? result.compacted : 0);
+    this.#send({ watchId: toInt64(id), created: true }, createdRevision);
+    if ('compacted' in result) {
+      this.#cancelCompacted(id, result.compacted);
       return;
     }
     // Sending that response may have closed the stream of a client that does not read.
@@ -205,11 +195,13 @@ export class WatchStream implements Sender {
     this.#shared.scheduler.add(this);
   }
 
-  #watch(spec: WatchSpec, wake: () => void): Watcher | CreateRejection {
-    if (!this.#client.acquire('watchers', specWeight(spec))) return { type: 'tooMany' };
+  /** Returns the new watcher, the compacted revision if it would start before that, or a cancel reason. */
+  #watch(spec: WatchSpec, wake: () => void): Watcher | { readonly compacted: number } | string {
+    if (!this.#client.acquire('watchers', specWeight(spec))) return cancelReasons.tooMany;
     const result = this.#member.hub.watch(spec, wake);
-    if ('type' in result) this.#client.release('watchers', specWeight(spec));
-    return result;
+    if (!('type' in result)) return result;
+    this.#client.release('watchers', specWeight(spec));
+    return result.type === 'compacted' ? result : cancelReasons[result.type];
   }
 
   #unwatch(watcher: Watcher): void {
@@ -217,19 +209,22 @@ export class WatchStream implements Sender {
     this.#member.hub.cancel(watcher);
   }
 
-  /** Validates a create request in etcd's order, before the hub's own checks. */
-  #checkCreate(spec: WatchSpec, requestedId: bigint, start: number): CreateRejection | undefined {
-    if (toKeyRange(spec) === undefined) return { type: 'emptyRange' };
-    if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return { type: 'duplicateId' };
-    if (start < 0) return { type: 'negativeStart' };
-    const denial = checkWatchPermission(this.#member, this.#ctx, spec, this.#shared);
-    if (denial !== undefined) return { type: 'denied', reason: denial };
-    return this.#watchers.count >= watchersPerStreamMax ? { type: 'tooMany' } : undefined;
+  /** Validates a create request in etcd's order, before the hub's own checks. Returns a cancel reason if it is invalid. */
+  #checkCreate(spec: WatchSpec, requestedId: bigint): string | undefined {
+    if (toKeyRange(spec) === undefined) return cancelReasons.emptyRange;
+    if (requestedId !== 0n && this.#watchers.isTaken(requestedId)) return cancelReasons.duplicateId;
+    if (spec.startRevision < 0) return cancelReasons.negativeStart;
+    const isFull = this.#watchers.count >= watchersPerStreamMax;
+    return this.#checkPermission(spec) ?? (isFull ? cancelReasons.tooMany : undefined);
   }
 
-  #reject(reason: string): void {
-    const header = this.#headers.at(this.#member.hub.revision);
-    this.#send({ header, watchId: noWatchId, created: true, canceled: true, cancelReason: reason });
+  /** Returns a cancel reason if the caller may not watch this range. Checked at creation and before each pull (A1). */
+  #checkPermission(spec: WatchSpec): string | undefined {
+    const { authorizer } = this.#member.state;
+    const denial = authorizer.enabled ? authorizer.checkRead(this.#ctx.caller, spec) : undefined;
+    if (denial === undefined) return undefined;
+    this.#shared.metrics.access.rejected('not_permitted');
+    return goErrorText(denial);
   }
 
   /** Ignores an unknown id, as etcd does. */
@@ -238,7 +233,7 @@ export class WatchStream implements Sender {
     const entry = this.#watchers.live.get(id);
     if (entry !== undefined) this.#remove(entry);
     else if (!this.#watchers.compacted.delete(id)) return;
-    this.#send({ header: this.#headers.at(this.#member.hub.revision), watchId, canceled: true });
+    this.#send({ watchId, canceled: true });
     // A progress response may have waited only for this watcher.
     this.#shared.scheduler.add(this);
   }
@@ -252,7 +247,7 @@ export class WatchStream implements Sender {
   /** Cancels a watcher whose next revision was compacted, and notifies the client (W9). */
   #cancelCompacted(id: bigint, compactRevision: number): void {
     this.#watchers.compacted.add(id);
-    this.#send({ header: this.#headers.at(0), watchId: toInt64(id), canceled: true, compactRevision });
+    this.#send({ watchId: toInt64(id), canceled: true, compactRevision }, 0);
   }
 
   /** Called while the node applies entries, so it only queues the watcher for sending. */
@@ -280,11 +275,10 @@ export class WatchStream implements Sender {
 
   /** Pulls one watcher's events. Returns the scheduling cost, which is at least 1. */
   #pull(entry: StreamWatcher): number {
-    const cancelReason = checkWatchPermission(this.#member, this.#ctx, entry.watcher.spec, this.#shared);
+    const cancelReason = this.#checkPermission(entry.watcher.spec);
     if (cancelReason !== undefined) {
       this.#remove(entry);
-      const header = this.#headers.at(this.#member.hub.revision);
-      this.#send({ header, watchId: toInt64(entry.id), canceled: true, cancelReason });
+      this.#send({ watchId: toInt64(entry.id), canceled: true, cancelReason });
       return 1;
     }
     const { hub } = this.#member;
@@ -328,8 +322,8 @@ export class WatchStream implements Sender {
   }
 
   /** Sends pulled events first, then this response. */
-  #send(response: Sparse<WatchResponse>): void {
-    const bytes = wire.WatchResponse.encode(response);
+  #send(response: Sparse<WatchResponse>, headerRevision = this.#member.hub.revision): void {
+    const bytes = wire.WatchResponse.encode({ header: this.#headers.at(headerRevision), ...response });
     if (this.#deferred !== undefined) this.#deferred.push(bytes);
     else {
       this.#flush();
@@ -362,9 +356,10 @@ export class WatchStream implements Sender {
   /** Responds to a pending progress request. Call it only when no watcher lags. */
   #sendRequestedProgress(): void {
     if (!this.#progressRequested) return;
+    // While the hub is still notifying watchers of new events, some may lag without being queued yet.
     this.#progressRequested = this.#member.hub.waking;
     if (this.#progressRequested) this.#shared.scheduler.add(this);
-    else this.#send({ header: this.#headers.at(this.#member.hub.revision), watchId: noWatchId });
+    else this.#send({ watchId: noWatchId });
   }
 
   /** Sends the periodic progress notification to watchers that requested it, are synced, and received no event since the last one. */
@@ -375,7 +370,7 @@ export class WatchStream implements Sender {
     for (const entry of this.#watchers.live.values()) {
       if (this.#closed) break;
       if (!entry.progressNotify || !hub.isSynced(entry.watcher)) continue;
-      if (entry.quiet) this.#send({ header: this.#headers.at(hub.revision), watchId: toInt64(entry.id) });
+      if (entry.quiet) this.#send({ watchId: toInt64(entry.id) });
       entry.quiet = true;
       yield;
     }

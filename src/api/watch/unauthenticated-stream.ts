@@ -3,19 +3,17 @@
  * in again after such a response, but closes its watcher permanently after an error status. The stream has no access to keys or events.
  */
 
-import { ResponseHeaders } from '../header.ts';
-import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { type ErrorName, goErrorText, rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import type { Incoming, Outgoing } from '../wire/transport.ts';
 
-export function rejectWatchers(member: Member, error: ErrorName, incoming: Incoming, outgoing: Outgoing): void {
-  const headers = new ResponseHeaders(member);
+export function rejectWatchers(api: Api, error: ErrorName, incoming: Incoming, outgoing: Outgoing): void {
   const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
   const message = (bytes: Uint8Array): void => {
     if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
-      if (member.state.authorizer.enabled)
-        outgoing.write(wire.WatchResponse.encode({ header: headers.now(), ...rejection }));
+      if (api.member.state.authorizer.enabled)
+        outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
       else outgoing.fail(rpcError('usersChanged'));
     }
     // An unauthenticated client gets one request per event loop iteration, and only while it reads its responses.

@@ -3,43 +3,27 @@ import { unreachable } from '../../base/assert.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../state/commands/command.ts';
-import type {
-  DeleteRangeResult,
-  KeyValue,
-  PutResult,
-  RangeResult,
-  TxnOpResult,
-  TxnResult,
-} from '../../state/commands/outcome.ts';
+import type { KeyValue } from '../../state/commands/outcome.ts';
 import type { Sparse } from './codec.ts';
-import { hasWrites } from './encode/large-kv-responses.ts';
 import { rpcError } from './errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from './int64.ts';
 import type {
   CompareMessage,
   DeleteRangeRequest,
-  DeleteRangeResponse,
-  HeaderMessage,
   KeyValueMessage,
   PutRequest,
-  PutResponse,
   RangeRequest,
-  RangeResponse,
   RequestOp,
-  ResponseOp,
   TxnRequest,
-  TxnResponse,
 } from './messages.ts';
 import { txnOpsPerStep } from './txn-decode.ts';
 
-type Header = Sparse<HeaderMessage>;
-
 /** Enum numbers of RangeRequest, in order. */
-export const sortOrders = ['none', 'ascend', 'descend'] as const;
-export const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
+const sortOrders = ['none', 'ascend', 'descend'] as const;
+const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 /** Enum numbers of Compare, in order. */
-export const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
-export const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
+const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
+const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
 
 /** A negative limit means none. Negative revisions are left to the store. */
 export function toRange(message: RangeRequest): Range {
@@ -172,43 +156,10 @@ export function keyValueMessage(kv: KeyValue): Sparse<KeyValueMessage> {
   };
 }
 
-export function rangeResponse(result: RangeResult, header: Header): Sparse<RangeResponse> {
-  return { header, kvs: result.kvs.map(keyValueMessage), more: result.more, count: result.count };
-}
-
-export function putResponse(result: PutResult, header: Header): Sparse<PutResponse> {
-  const { prevKv } = result;
-  return { header, prevKv: prevKv === undefined ? undefined : keyValueMessage(prevKv) };
-}
-
-export function deleteRangeResponse(result: DeleteRangeResult, header: Header): Sparse<DeleteRangeResponse> {
-  return { header, deleted: result.deleted, prevKvs: result.prevKvs.map(keyValueMessage) };
-}
-
 /**
- * As in etcd, the header of an inner response contains only a revision: the previous revision until the txn's first write, then the txn's
- * own. The header of a nested txn is empty.
+ * Converts a TTL to etcd's whole seconds, rounding down so as never to overstate it. Less than a second becomes 0, which clients treat as
+ * expired.
  */
-export function txnResponse(result: TxnResult, header: Header, revision: number): Sparse<TxnResponse> {
-  let innerRevision = hasWrites(result) ? revision - 1 : revision;
-  return txnMessage(result, header);
-
-  function txnMessage({ succeeded, responses }: TxnResult, txnHeader: Header): Sparse<TxnResponse> {
-    return { header: txnHeader, succeeded, responses: responses.map(responseOp) };
-  }
-
-  function responseOp(inner: TxnOpResult): Sparse<ResponseOp> {
-    if (inner.type === 'txn') return { responseTxn: txnMessage(inner, {}) };
-    if (hasWrites(inner)) innerRevision = revision;
-    switch (inner.type) {
-      case 'range':
-        return { responseRange: rangeResponse(inner, { revision: innerRevision }) };
-      case 'put':
-        return { responsePut: putResponse(inner, { revision: innerRevision }) };
-      case 'deleteRange':
-        return { responseDeleteRange: deleteRangeResponse(inner, { revision: innerRevision }) };
-      default:
-        return unreachable(inner);
-    }
-  }
+export function wholeSeconds(ttlMs: number): number {
+  return Math.floor(ttlMs / 1000);
 }

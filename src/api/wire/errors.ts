@@ -7,6 +7,7 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import type { UnavailableReason } from '../../node/requests/response.ts';
+import type { Denial } from '../../state/auth/caller.ts';
 import type { RejectionReason } from '../../state/commands/outcome.ts';
 
 /** gRPC's status codes, by name (google.rpc.Code). */
@@ -213,16 +214,6 @@ export function unknownError(error: RpcError): RpcError {
   return new RpcError('Unknown', error.message);
 }
 
-/** Runs a call and gives its errors the code Unknown. `call` must not throw, only reject. */
-export function withUnknownCode<T>(call: () => Promise<T>): Promise<T> {
-  return call().catch(throwUnknown);
-}
-
-function throwUnknown(error: unknown): never {
-  if (error instanceof UnavailableError) throw unknownError(unavailableError(error.reason));
-  throw error instanceof RpcError ? unknownError(error) : error;
-}
-
 /**
  * Turns whatever a service threw into a status. An unexpected error is a bug: `onBug` gets it (the program exits there), and the client
  * sees only "internal error".
@@ -236,3 +227,17 @@ export function toRpcError(error: unknown, onBug: (error: unknown) => void): Rpc
 
 /** The shared abort reason of ended RPCs. Without a reason, each signal would create an exception, which costs more than most RPCs. */
 export const callEnded = new Error('the call has ended');
+
+/** A token for a former password or a deleted user is reported as invalid. */
+export function toAuthError(denial: Denial): Exclude<Denial, 'authOldRevision'> | 'badAuthToken' {
+  return denial === 'authOldRevision' ? 'badAuthToken' : denial;
+}
+
+export function throwIfDenied(denial: Denial | undefined): void {
+  if (denial !== undefined) throw rpcError(toAuthError(denial));
+}
+
+/** Whether a request failed for a reason that a retry on this member may overcome. */
+export function isNoLeaderOrTimeout(error: unknown): boolean {
+  return error instanceof UnavailableError && (error.reason === 'noLeader' || error.reason === 'timedOut');
+}

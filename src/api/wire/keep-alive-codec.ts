@@ -20,7 +20,7 @@ import {
   varintType,
 } from './encode/fields.ts';
 import { FramedMessages } from './framed-messages.ts';
-import type { Int } from './int64.ts';
+import { wire } from './messages.ts';
 import { grpcPrefixBytes, type Outgoing } from './transport.ts';
 
 /** Receives lease ids as int32 halves. */
@@ -39,16 +39,10 @@ export interface RenewalResult {
 const idTag = (1 << 3) | varintType;
 const idsTag = (1 << 3) | bytesType;
 
-/** Reads the id of the LeaseKeepAliveRequest in `bytes[from, to)`. `fallback` decodes non-canonical encodings. */
-export function readKeepAlive(
-  bytes: Uint8Array,
-  from: number,
-  to: number,
-  sink: LeaseIdSink,
-  fallback: (bytes: Uint8Array) => Int,
-): void {
+/** Reads the id of the LeaseKeepAliveRequest in `bytes[from, to)`. */
+export function readKeepAlive(bytes: Uint8Array, from: number, to: number, sink: LeaseIdSink): void {
   if (bytes[from] === idTag && readVarints(bytes, from + 1, to, 1, sink)) return;
-  const id = fallback(bytes.subarray(from, to));
+  const id = wire.LeaseKeepAliveRequest.decode(bytes.subarray(from, to)).ID;
   if (typeof id === 'number') sink.onLeaseId(Math.floor(id / 2 ** 32) | 0, id | 0);
   else sink.onLeaseId(id.high | 0, id.low | 0);
 }

@@ -1,5 +1,5 @@
 /**
- * Types and codecs of the messages that services read and write. The fields of etcd's messages are declared once, in the client library
+ * Types and codecs of the messages that services read and write. The fields of most messages are declared once, in the client library
  * (`client/wire/messages.ts`, `client/wire/schema.ts`), and tested against `proto/` there; this file adds how the server reads them.
  */
 import type { Messages } from '../../client/wire/codec.ts';
@@ -26,31 +26,48 @@ type Decoded<T> = T extends bigint
       ? readonly Decoded<Item>[]
       : { readonly [Field in keyof T]-?: Decoded<Exclude<T[Field], undefined>> } & OneofCase<T>;
 
-/** etcd's message of this name, as the server reads it. */
-export type Message<Name extends keyof Messages> = Decoded<Messages[Name]>;
+/** Messages that the client library does not declare. */
+interface ServerOnlyMessages {
+  HashRequest: object;
+  HashResponse: BaseResponse & { readonly hash: number };
+  HealthCheckRequest: { readonly service: string };
+  HealthCheckResponse: { readonly status: number };
+  LockRequest: { readonly name: Uint8Array; readonly lease: Int };
+  LockResponse: BaseResponse & { readonly key: Uint8Array };
+  UnlockRequest: { readonly key: Uint8Array };
+  UnlockResponse: BaseResponse;
+  LeaderKey: { readonly name: Uint8Array; readonly key: Uint8Array; readonly rev: Int; readonly lease: Int };
+  CampaignRequest: { readonly name: Uint8Array; readonly lease: Int; readonly value: Uint8Array };
+  CampaignResponse: BaseResponse & { readonly leader: Message<'LeaderKey'> | null };
+  ProclaimRequest: { readonly leader: Message<'LeaderKey'> | null; readonly value: Uint8Array };
+  ProclaimResponse: BaseResponse;
+  LeaderRequest: { readonly name: Uint8Array };
+  LeaderResponse: BaseResponse & { readonly kv: KeyValueMessage | null };
+  ResignRequest: { readonly leader: Message<'LeaderKey'> | null };
+  ResignResponse: BaseResponse;
+  GrantRequest: Message<'NewLease'>;
+}
+
+type AllMessages = { [Name in keyof Messages]: Decoded<Messages[Name]> } & ServerOnlyMessages;
+
+/** The message of this name, as the server reads it. */
+export type Message<Name extends keyof AllMessages> = AllMessages[Name];
 
 /** The fields common to all etcd responses. */
-export type BaseResponse = Message<'CompactionResponse'>;
+type BaseResponse = Message<'CompactionResponse'>;
 export type HeaderMessage = Message<'ResponseHeader'>;
 export type KeyValueMessage = Message<'KeyValue'>;
 export type RangeRequest = Message<'RangeRequest'>;
 export type RangeResponse = Message<'RangeResponse'>;
 export type PutRequest = Message<'PutRequest'>;
-export type PutResponse = Message<'PutResponse'>;
 export type DeleteRangeRequest = Message<'DeleteRangeRequest'>;
-export type DeleteRangeResponse = Message<'DeleteRangeResponse'>;
 export type CompareMessage = Message<'Compare'>;
 export type RequestOp = Message<'RequestOp'>;
-export type ResponseOp = Message<'ResponseOp'>;
 export type TxnRequest = Message<'TxnRequest'>;
-export type TxnResponse = Message<'TxnResponse'>;
 export type WatchRequest = Message<'WatchRequest'>;
 export type WatchCreateRequest = Message<'WatchCreateRequest'>;
 export type WatchResponse = Message<'WatchResponse'>;
 
-export interface HealthResponse {
-  readonly status: number;
-}
 export interface ReflectionRequest {
   readonly host: string;
   readonly messageRequest:
@@ -84,93 +101,44 @@ export interface ReflectionResponse {
   readonly errorResponse: { readonly errorCode: number; readonly errorMessage: string } | null;
 }
 
-function etcd<Name extends keyof Messages>(name: Name): WireType<Message<Name>> {
-  return wireType(`etcdserverpb.${name}`);
+/** Each `X` for which `Names` has both `XRequest` and `XResponse`. */
+type PairName<Names, Each = Names> = Each extends `${infer Name}Request`
+  ? `${Name}Response` extends Names
+    ? Name
+    : never
+  : never;
+
+type Codecs<Names extends keyof AllMessages> = { readonly [Name in Names]: WireType<Message<Name>> };
+
+/** Returns the codecs `XRequest` and `XResponse` for each name `X`. */
+function codecPairs<Name extends PairName<keyof AllMessages>>(protoPackage: string, names: readonly Name[]) {
+  const messages = names.flatMap((name) => [`${name}Request`, `${name}Response`]);
+  const entries = messages.map((name) => [name, wireType(`${protoPackage}.${name}`)]);
+  return Object.fromEntries(entries) as Codecs<`${Name}Request` | `${Name}Response`>;
 }
 
+/** The common prefix of the names of an RPC's two messages, such as `LeaseGrant`. */
+export type RpcName = PairName<keyof typeof wire & keyof AllMessages>;
+
+/** The codecs by message name, such as `wire.LeaseGrantRequest`. */
 export const wire = {
-  RangeRequest: etcd('RangeRequest'),
-  RangeResponse: etcd('RangeResponse'),
-  PutRequest: etcd('PutRequest'),
-  PutResponse: etcd('PutResponse'),
-  DeleteRangeRequest: etcd('DeleteRangeRequest'),
-  DeleteRangeResponse: etcd('DeleteRangeResponse'),
-  TxnRequest: etcd('TxnRequest'),
-  TxnResponse: etcd('TxnResponse'),
-  CompactionRequest: etcd('CompactionRequest'),
-  CompactionResponse: etcd('CompactionResponse'),
-  WatchRequest: etcd('WatchRequest'),
-  WatchResponse: etcd('WatchResponse'),
-  LeaseGrantRequest: etcd('LeaseGrantRequest'),
-  LeaseGrantResponse: etcd('LeaseGrantResponse'),
-  LeaseRevokeRequest: etcd('LeaseRevokeRequest'),
-  LeaseRevokeResponse: etcd('LeaseRevokeResponse'),
-  LeaseKeepAliveRequest: etcd('LeaseKeepAliveRequest'),
-  LeaseKeepAliveResponse: etcd('LeaseKeepAliveResponse'),
-  LeaseTimeToLiveRequest: etcd('LeaseTimeToLiveRequest'),
-  LeaseTimeToLiveResponse: etcd('LeaseTimeToLiveResponse'),
-  LeaseLeasesRequest: etcd('LeaseLeasesRequest'),
-  LeaseLeasesResponse: etcd('LeaseLeasesResponse'),
-  MemberListRequest: etcd('MemberListRequest'),
-  MemberListResponse: etcd('MemberListResponse'),
-  MemberAddRequest: etcd('MemberAddRequest'),
-  MemberAddResponse: etcd('MemberAddResponse'),
-  MemberRemoveRequest: etcd('MemberRemoveRequest'),
-  MemberRemoveResponse: etcd('MemberRemoveResponse'),
-  MemberUpdateRequest: etcd('MemberUpdateRequest'),
-  MemberUpdateResponse: etcd('MemberUpdateResponse'),
-  AlarmRequest: etcd('AlarmRequest'),
-  AlarmResponse: etcd('AlarmResponse'),
-  StatusRequest: etcd('StatusRequest'),
-  StatusResponse: etcd('StatusResponse'),
-  HashKVRequest: etcd('HashKVRequest'),
-  HashKVResponse: etcd('HashKVResponse'),
-  HashRequest: wireType<object>('etcdserverpb.HashRequest'),
-  HashResponse: wireType<BaseResponse & { readonly hash: number }>('etcdserverpb.HashResponse'),
-  DefragmentRequest: etcd('DefragmentRequest'),
-  DefragmentResponse: etcd('DefragmentResponse'),
-  SnapshotRequest: etcd('SnapshotRequest'),
-  SnapshotResponse: etcd('SnapshotResponse'),
-  MoveLeaderRequest: etcd('MoveLeaderRequest'),
-  DowngradeRequest: etcd('DowngradeRequest'),
-  DowngradeResponse: etcd('DowngradeResponse'),
-  MoveLeaderResponse: etcd('MoveLeaderResponse'),
-  AuthEnableRequest: etcd('AuthEnableRequest'),
-  AuthEnableResponse: etcd('AuthEnableResponse'),
-  AuthDisableRequest: etcd('AuthDisableRequest'),
-  AuthDisableResponse: etcd('AuthDisableResponse'),
-  AuthStatusRequest: etcd('AuthStatusRequest'),
-  AuthStatusResponse: etcd('AuthStatusResponse'),
-  AuthenticateRequest: etcd('AuthenticateRequest'),
-  AuthenticateResponse: etcd('AuthenticateResponse'),
-  AuthUserAddRequest: etcd('AuthUserAddRequest'),
-  AuthUserAddResponse: etcd('AuthUserAddResponse'),
-  AuthUserGetRequest: etcd('AuthUserGetRequest'),
-  AuthUserGetResponse: etcd('AuthUserGetResponse'),
-  AuthUserListRequest: etcd('AuthUserListRequest'),
-  AuthUserListResponse: etcd('AuthUserListResponse'),
-  AuthUserDeleteRequest: etcd('AuthUserDeleteRequest'),
-  AuthUserDeleteResponse: etcd('AuthUserDeleteResponse'),
-  AuthUserChangePasswordRequest: etcd('AuthUserChangePasswordRequest'),
-  AuthUserChangePasswordResponse: etcd('AuthUserChangePasswordResponse'),
-  AuthUserGrantRoleRequest: etcd('AuthUserGrantRoleRequest'),
-  AuthUserGrantRoleResponse: etcd('AuthUserGrantRoleResponse'),
-  AuthUserRevokeRoleRequest: etcd('AuthUserRevokeRoleRequest'),
-  AuthUserRevokeRoleResponse: etcd('AuthUserRevokeRoleResponse'),
-  AuthRoleAddRequest: etcd('AuthRoleAddRequest'),
-  AuthRoleAddResponse: etcd('AuthRoleAddResponse'),
-  AuthRoleGetRequest: etcd('AuthRoleGetRequest'),
-  AuthRoleGetResponse: etcd('AuthRoleGetResponse'),
-  AuthRoleListRequest: etcd('AuthRoleListRequest'),
-  AuthRoleListResponse: etcd('AuthRoleListResponse'),
-  AuthRoleDeleteRequest: etcd('AuthRoleDeleteRequest'),
-  AuthRoleDeleteResponse: etcd('AuthRoleDeleteResponse'),
-  AuthRoleGrantPermissionRequest: etcd('AuthRoleGrantPermissionRequest'),
-  AuthRoleGrantPermissionResponse: etcd('AuthRoleGrantPermissionResponse'),
-  AuthRoleRevokePermissionRequest: etcd('AuthRoleRevokePermissionRequest'),
-  AuthRoleRevokePermissionResponse: etcd('AuthRoleRevokePermissionResponse'),
-  HealthCheckRequest: wireType<{ readonly service: string }>('grpc.health.v1.HealthCheckRequest'),
-  HealthCheckResponse: wireType<HealthResponse>('grpc.health.v1.HealthCheckResponse'),
+  ...codecPairs('etcdserverpb', ['Range', 'Put', 'DeleteRange', 'Txn', 'Compaction', 'Watch']),
+  ...codecPairs('etcdserverpb', ['LeaseGrant', 'LeaseRevoke', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases']),
+  ...codecPairs('etcdserverpb', ['MemberList', 'MemberAdd', 'MemberRemove', 'MemberUpdate']),
+  ...codecPairs('etcdserverpb', ['Alarm', 'Status', 'Hash', 'HashKV']),
+  ...codecPairs('etcdserverpb', ['Defragment', 'Snapshot', 'MoveLeader', 'Downgrade']),
+  ...codecPairs('etcdserverpb', ['AuthEnable', 'AuthDisable', 'AuthStatus', 'Authenticate']),
+  ...codecPairs('etcdserverpb', ['AuthUserAdd', 'AuthUserGet', 'AuthUserList', 'AuthUserDelete']),
+  ...codecPairs('etcdserverpb', ['AuthUserChangePassword', 'AuthUserGrantRole', 'AuthUserRevokeRole']),
+  ...codecPairs('etcdserverpb', ['AuthRoleAdd', 'AuthRoleGet', 'AuthRoleList', 'AuthRoleDelete']),
+  ...codecPairs('etcdserverpb', ['AuthRoleGrantPermission', 'AuthRoleRevokePermission']),
+  ...codecPairs('v3lockpb', ['Lock', 'Unlock']),
+  ...codecPairs('v3electionpb', ['Campaign', 'Proclaim', 'Leader', 'Resign']),
+  ...codecPairs('grpc.health.v1', ['HealthCheck']),
+  ...codecPairs('leasehold.v1', ['KeepAlive', 'List', 'Soonest', 'Explain', 'Freeze', 'Look']),
+  GrantRequest: wireType<Message<'GrantRequest'>>('leasehold.v1.NewLease'),
+  GrantResponse: wireType<Message<'GrantResponse'>>('leasehold.v1.GrantResponse'),
+  MemberReport: wireType<Message<'MemberReport'>>('leasehold.v1.MemberReport'),
   ReflectionRequest: wireType<ReflectionRequest>('grpc.reflection.v1.ServerReflectionRequest'),
   ReflectionResponse: wireType<ReflectionResponse>('grpc.reflection.v1.ServerReflectionResponse'),
 };

@@ -1,8 +1,7 @@
 /** Tests logins and the effect of auth changes on open streams. `permissions.test.ts` covers every method. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Logins } from '../../../src/api/auth/logins.ts';
-import { encodeLocalReport, lookWire } from '../../../src/api/cluster/look.ts';
-import { listWire } from '../../../src/api/lease/list.ts';
+import { encodeLocalReport } from '../../../src/api/cluster/look.ts';
 import { wireType } from '../../../src/api/wire/codec.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
 import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
@@ -120,7 +119,7 @@ test('a keep-alive requires write permission for all attached keys, and List omi
   const listed = async (name: string) => {
     const response = wireType<{ leases: readonly { id: Int }[] }>('leasehold.v1.ListResponse');
     const path = '/leasehold.v1.Lease/List';
-    const { leases } = await client.call(path, listWire.ListRequest, response, {}, await authenticate(name));
+    const { leases } = await client.call(path, wire.ListRequest, response, {}, await authenticate(name));
     return leases.map(({ id }) => toNumber(id));
   };
   expect([await listed('ann'), await listed('root')]).toEqual([[5], [5, 6]]);
@@ -158,7 +157,7 @@ test('renewals keep a simple token valid, on this member and on one that reads i
   vi.spyOn(member, 'fetchReport').mockImplementation(async (id) => (id === otherMember ? report : undefined));
   await otherLogins.syncTokenActivity();
   expect([await renew(other, used), await renew(other, unused)]).toEqual(['ok', invalid]);
-  const look = await client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, {}, used);
+  const look = await client.call('/leasehold.v1.Cluster/Look', wire.LookRequest, wire.LookResponse, {}, used);
   expect(look.members.flatMap((each) => each.report?.tokenActivity.length ?? [])).toEqual([0, 0]);
 });
 

@@ -1,9 +1,9 @@
 /** Tests Cluster/Look and Lease/Soonest. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Tokens } from '../../../src/api/auth/tokens.ts';
-import { encodeLocalReport, lookWire } from '../../../src/api/cluster/look.ts';
-import { soonestWire } from '../../../src/api/lease/soonest.ts';
+import { encodeLocalReport } from '../../../src/api/cluster/look.ts';
 import { toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';
 import { internalCaller } from '../../../src/state/auth/caller.ts';
 import { authChange } from '../../../src/state/auth/change.ts';
@@ -23,9 +23,9 @@ afterEach(async () => {
 });
 
 const soonest = (limit = 0) =>
-  client.call('/leasehold.v1.Lease/Soonest', soonestWire.SoonestRequest, soonestWire.SoonestResponse, { limit });
+  client.call('/leasehold.v1.Lease/Soonest', wire.SoonestRequest, wire.SoonestResponse, { limit });
 const look = (history = false, metadata: Record<string, string> = {}) =>
-  client.call('/leasehold.v1.Cluster/Look', lookWire.LookRequest, lookWire.LookResponse, { history }, metadata);
+  client.call('/leasehold.v1.Cluster/Look', wire.LookRequest, wire.LookResponse, { history }, metadata);
 
 test('a report has the longest pause of the last ten minutes', async () => {
   const { member } = fixture;
@@ -35,7 +35,7 @@ test('a report has the longest pause of the last ten minutes', async () => {
       clock.advance(clock.hostMs + ms);
       member.leaseHistory.observe(memberId, clock);
     }
-    return toNumber(lookWire.MemberReport.decode(await encodeLocalReport(member, fixture.metrics)).longestPauseMs);
+    return toNumber(wire.MemberReport.decode(await encodeLocalReport(member, fixture.metrics)).longestPauseMs);
   };
   expect(await pauseAfter(0, 5_000, 2_000)).toBe(5_000);
   expect(await pauseAfter(...Array(5_990).fill(100))).toBe(2_000);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { instrument } from '../../../src/api/interceptors/metrics.ts';
 import type { BidiStream, CallContext, Incoming, Outgoing } from '../../../src/api/wire/transport.ts';
-import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { fakeApi } from '../fake-api.ts';
 
 const name = '/etcdserverpb.Lease/LeaseKeepAlive';
 
@@ -10,11 +10,11 @@ test.each([
   ['rejects', () => false, 0],
   ['does not support', undefined, 0],
 ])('a short message that the transport %s counts only if it is sent', async (_what, trySend, count) => {
-  const metrics = new Metrics();
+  const api = fakeApi();
   const taken: unknown[] = [];
   const call: BidiStream = (_incoming, outgoing) =>
     taken.push(outgoing.trySend?.(new DataView(new ArrayBuffer(12)), 12));
-  const method = instrument({ [name]: { kind: 'bidi', call } }, metrics, () => {})[name]?.call as BidiStream;
+  const method = instrument({ [name]: { kind: 'bidi', call } }, api)[name]?.call as BidiStream;
   const ctx: CallContext = {
     peer: '',
     metadata: new Map(),
@@ -23,7 +23,7 @@ test.each([
   };
   method({} as Incoming, { trySend } as unknown as Outgoing, ctx);
   expect(taken).toEqual([count === 1]);
-  const { text } = await metrics.page();
+  const { text } = await api.metrics.page();
   expect(text).toMatch(new RegExp(`^grpc_server_msg_sent_total\\{grpc_method="LeaseKeepAlive".* ${count}$`, 'm'));
   expect(text).toContain(`\netcd_network_client_grpc_sent_bytes_total ${7 * count}\n`);
 });

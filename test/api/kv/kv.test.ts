@@ -1,13 +1,12 @@
 /** Tests the KV service. Status codes and error texts match etcd 3.4.23. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { Admission } from '../../../src/api/admission/admission.ts';
 import { kvService } from '../../../src/api/kv/service.ts';
 import type { Sparse } from '../../../src/api/wire/codec.ts';
 import { toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
 import { type RequestOp, type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
 import { callUnary } from '../../../src/api/wire/transport.ts';
 import { readsPerTurnMax } from '../../../src/base/limits.ts';
-import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { fakeApi } from '../fake-api.ts';
 import { clusterId, FakeMember, memberId } from '../fake-member.ts';
 import { bytes, Fixture, text, type WireClient } from '../wire-client.ts';
 
@@ -43,9 +42,7 @@ const deleteOp = (name: string, end = ''): Sparse<RequestOp> => ({
 describe('valid requests', () => {
   test('write responses that contain values are spread over event loop iterations', async () => {
     const member = new FakeMember();
-    const method = kvService(member, new Admission(member, new Metrics().clients), () => undefined)[
-      '/etcdserverpb.KV/Put'
-    ];
+    const method = kvService(fakeApi(member))['/etcdserverpb.KV/Put'];
     if (method?.kind !== 'unary') throw new Error('Put is a unary call');
     const { signal } = new AbortController();
     const context = { peer: 'one', metadata: { get: () => undefined }, signal, timeoutMs: undefined };

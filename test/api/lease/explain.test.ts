@@ -1,7 +1,6 @@
 /** Tests Lease/Explain and the diagnosis of clients whose leases expired. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LeaseCallers } from '../../../src/api/lease/callers.ts';
-import { explainWire } from '../../../src/api/lease/explain.ts';
 import { LostLeases } from '../../../src/api/lease/lost-leases.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
@@ -24,7 +23,7 @@ afterEach(async () => {
   expect(fixture.bugs).toEqual([]);
 });
 
-const { ExplainRequest, ExplainResponse } = explainWire;
+const { ExplainRequest, ExplainResponse } = wire;
 const explain = (id: number) => client.call('/leasehold.v1.Lease/Explain', ExplainRequest, ExplainResponse, { id });
 const renew = async (id: number): Promise<void> => {
   const stream = client.bidi('/etcdserverpb.Lease/LeaseKeepAlive');

@@ -1,13 +1,12 @@
 /** Tests leasehold's batched keep-alive stream, with the same cases as for etcd's stream. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { batchWire, type KeepAliveRequest, type KeepAliveResponse } from '../../../src/api/lease/keep-alive-formats.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
-import { wire } from '../../../src/api/wire/messages.ts';
+import { type Message, wire } from '../../../src/api/wire/messages.ts';
 import { leasesPerKeepAliveMax } from '../../../src/base/limits.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture, type TypedStream, until, type WireClient } from '../wire-client.ts';
 
-type Stream = TypedStream<KeepAliveRequest, KeepAliveResponse>;
+type Stream = TypedStream<Message<'KeepAliveRequest'>, Message<'KeepAliveResponse'>>;
 
 let fixture: Fixture;
 let client: WireClient;
@@ -23,7 +22,7 @@ afterEach(async () => {
 });
 
 const grant = (id: bigint, ttlMs: number): unknown => fixture.member.apply({ type: 'grant', id, ttlMs });
-const pairsOf = ({ ids, ttlMs }: KeepAliveResponse): [bigint, number][] =>
+const pairsOf = ({ ids, ttlMs }: Message<'KeepAliveResponse'>): [bigint, number][] =>
   ids.map((id, at) => [toBigInt(id), toNumber(ttlMs[at] ?? -1)]);
 
 /** Reads the next `count` results, and counts the messages that carried them. */
@@ -270,7 +269,7 @@ test('reading pauses if the client does not read its responses', { tags: ['slow'
   grant(7n, 60_000);
   const stream = client.keepAliveBatches();
   stream.raw.stream.pause();
-  const request = batchWire.KeepAliveRequest.encode({ ids: Array.from({ length: 1_000 }, () => 7) });
+  const request = wire.KeepAliveRequest.encode({ ids: Array.from({ length: 1_000 }, () => 7) });
   const sent = 10_000;
   for (let at = 0; at < sent; at++) stream.raw.write(request);
   const received = async (): Promise<number> => {

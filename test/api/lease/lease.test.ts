@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { grantWire } from '../../../src/api/lease/service.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes, Fixture, text, until, type WireClient } from '../wire-client.ts';
@@ -52,7 +51,7 @@ describe('grant', () => {
   });
 
   test('a TTL in milliseconds is rounded down to whole seconds in etcd’s RPCs', async () => {
-    const { NewLease, GrantResponse } = grantWire;
+    const { GrantRequest: NewLease, GrantResponse } = wire;
     const grantMs = async (ttlMs: number, id = 0) => {
       const response = await client.call('/leasehold.v1.Lease/Grant', NewLease, GrantResponse, { id, ttlMs });
       return [toBigInt(response.id), toNumber(response.ttlMs)];

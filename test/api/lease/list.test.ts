@@ -1,8 +1,8 @@
 /** Tests leasehold.v1.Lease/List. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { listWire } from '../../../src/api/lease/list.ts';
 import { type Sparse, wireType } from '../../../src/api/wire/codec.ts';
 import { type Int, toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { put } from '../../state/support/commands.ts';
 import { bytes, Fixture, text } from '../wire-client.ts';
 
@@ -26,9 +26,9 @@ afterEach(async () => {
   expect(fixture.bugs).toEqual([]);
 });
 
-async function list(request: Sparse<Parameters<typeof listWire.ListRequest.encode>[0]> = {}, headers = {}) {
+async function list(request: Sparse<Parameters<typeof wire.ListRequest.encode>[0]> = {}, headers = {}) {
   const path = '/leasehold.v1.Lease/List';
-  const { leases, next } = await fixture.client().call(path, listWire.ListRequest, ListResponse, request, headers);
+  const { leases, next } = await fixture.client().call(path, wire.ListRequest, ListResponse, request, headers);
   const shown = leases.map(({ id, grantedMs, leftMs, keyCount, keys }) => [
     toBigInt(id),
     ...[grantedMs, leftMs, keyCount].map(toNumber),

@@ -1,7 +1,7 @@
 /** Tests which renewals a keep-alive stream delays, on a fake clock. */
 import { setImmediate as nextIteration } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Admission } from '../../../src/api/admission/admission.ts';
+import type { Admission } from '../../../src/api/admission/admission.ts';
 import { hostClock } from '../../../src/api/host-clock.ts';
 import { renewalDelayMs } from '../../../src/api/lease/renewal-delay.ts';
 import { leaseService } from '../../../src/api/lease/service.ts';
@@ -9,7 +9,7 @@ import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import type { BidiStream, Sink } from '../../../src/api/wire/transport.ts';
 import type { LeaseQueryBatch } from '../../../src/node/requests/lease-query.ts';
-import { Metrics } from '../../../src/ops/metrics/metrics.ts';
+import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 
 class RecordingMember extends FakeMember {
@@ -29,10 +29,10 @@ let keepAlive: BidiStream;
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] });
-  const metrics = new Metrics();
   member = new RecordingMember();
-  admission = new Admission(member, metrics.clients);
-  keepAlive = leaseService(member, metrics, admission)['/etcdserverpb.Lease/LeaseKeepAlive']?.call as BidiStream;
+  const api = fakeApi(member);
+  admission = api.admission;
+  keepAlive = leaseService(api)['/etcdserverpb.Lease/LeaseKeepAlive']?.call as BidiStream;
 });
 afterEach(() => void vi.useRealTimers());
 

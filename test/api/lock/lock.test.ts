@@ -1,7 +1,7 @@
 /** Tests the Lock service (F1–F4, C56–C58, C70). `differential/lock.test.ts` compares its behavior with etcd. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
-import { lockWire } from '../../../src/api/wire/lock-messages.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { queueLeaveAttemptsMax } from '../../../src/base/limits.ts';
 import type { Command } from '../../../src/state/commands/command.ts';
 import type { KeyValue, Outcome } from '../../../src/state/commands/outcome.ts';
@@ -258,10 +258,7 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
   test('when its client cancels, and the next waiter moves up', async () => {
     for (const lease of [1, 2, 3]) grantLease(lease);
     await lock(1);
-    const second = client.serverStream(
-      '/v3lockpb.Lock/Lock',
-      lockWire.LockRequest.encode({ name: bytes('m'), lease: 2 }),
-    );
+    const second = client.serverStream('/v3lockpb.Lock/Lock', wire.LockRequest.encode({ name: bytes('m'), lease: 2 }));
     await waitForWaiters(1);
     const third = lock(3);
     await waitForWaiters(2);

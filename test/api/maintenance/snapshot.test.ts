@@ -7,6 +7,7 @@ import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import type { CallContext, Outgoing, ServerStream } from '../../../src/api/wire/transport.ts';
 import { snapshotStreamsMax } from '../../../src/base/limits.ts';
+import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture, until } from '../wire-client.ts';
 
@@ -76,7 +77,7 @@ describe('a snapshot', () => {
 test('a client that stalls for too long gets a timeout', async () => {
   const member = new FakeMember();
   member.snapshotData = { pieces: [bytes('one'), bytes('two')] };
-  const { call } = snapshotMethod(member, () => expect.unreachable(), 5) as { call: ServerStream };
+  const { call } = snapshotMethod(fakeApi(member), 5) as { call: ServerStream };
   let written = 0;
   const outcome = await new Promise<string>((resolve) => {
     const outgoing: Outgoing = {

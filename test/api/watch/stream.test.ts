@@ -1,15 +1,14 @@
 /** Tests watch streams without a socket: shared encoding, backpressure and scheduling (W6, W12). */
 import { afterEach, expect, test } from 'vitest';
-import { Admission } from '../../../src/api/admission/admission.ts';
 import { watchTasksPerIterationMax } from '../../../src/api/watch/scheduler.ts';
-import { watchTable } from '../../../src/api/watch/service.ts';
+import { watchService } from '../../../src/api/watch/service.ts';
 import { EventCache } from '../../../src/api/wire/encode/watch-responses.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
 import type { CallContext, Incoming, Outgoing } from '../../../src/api/wire/transport.ts';
 import { watchPullBytesMax, watchPullsPerTurnMax } from '../../../src/base/limits.ts';
-import { Metrics } from '../../../src/ops/metrics/metrics.ts';
 import { scansPerStep } from '../../../src/state/watch/large-revision.ts';
+import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, text } from '../wire-client.ts';
 
@@ -92,16 +91,10 @@ class FakeClient implements Outgoing {
 class Server {
   readonly member = new FakeMember();
   readonly events = new EventCache();
-  readonly table: ReturnType<typeof watchTable>;
+  readonly table: ReturnType<typeof watchService>;
 
   constructor(progressIntervalMs = 600_000) {
-    this.table = watchTable(
-      this.member,
-      new Admission(this.member, new Metrics().clients),
-      progressIntervalMs,
-      this.events,
-      (bug) => expect.unreachable(String(bug)),
-    );
+    this.table = watchService(fakeApi(this.member), progressIntervalMs, this.events);
   }
 
   put(key: string, value = 'v'): void {

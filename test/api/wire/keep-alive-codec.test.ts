@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeHeaderField, ResponseHeaders } from '../../../src/api/header.ts';
-import { batchWire, etcdKeepAliveFormat } from '../../../src/api/lease/keep-alive-formats.ts';
+import { etcdKeepAliveFormat } from '../../../src/api/lease/keep-alive-formats.ts';
 import { Renewal } from '../../../src/api/lease/keep-alive-stream.ts';
 import { splitInt64 } from '../../../src/api/wire/encode/fields.ts';
 import { toBigInt, toInt64 } from '../../../src/api/wire/int64.ts';
@@ -53,7 +53,6 @@ function decodeSingle(bytes: Uint8Array): bigint | undefined {
     2,
     2 + bytes.length,
     { onLeaseId: (hi, lo) => decoded.push(idFrom(hi, lo)) },
-    (left) => wire.LeaseKeepAliveRequest.decode(left).ID,
   );
   expect(decoded).toHaveLength(1);
   return decoded[0];
@@ -85,7 +84,7 @@ function expectLikeProtobufjs(bytes: Uint8Array): void {
 test('a canonical batch takes the fast path, which agrees with protobufjs', () => {
   fc.assert(
     fc.property(fc.array(ids, { minLength: 1, maxLength: 60 }), (many) => {
-      const bytes = batchWire.KeepAliveRequest.encode({ ids: many.map(toInt64) });
+      const bytes = wire.KeepAliveRequest.encode({ ids: many.map(toInt64) });
       expect(decodeBatch(bytes)).toEqual(many);
       expect(decodeBatch(bytes, many.length - 1)).toBeUndefined();
       for (let cut = 0; cut < bytes.length; cut++) expectBatchLikeProtobufjs(bytes.subarray(0, cut));
@@ -96,7 +95,7 @@ test('a canonical batch takes the fast path, which agrees with protobufjs', () =
 
 function expectBatchLikeProtobufjs(bytes: Uint8Array): void {
   const ours = decodeBatch(bytes);
-  if (ours !== undefined) expect(ours).toEqual(batchWire.KeepAliveRequest.decode(bytes).ids.map(toBigInt));
+  if (ours !== undefined) expect(ours).toEqual(wire.KeepAliveRequest.decode(bytes).ids.map(toBigInt));
 }
 
 /** Returns the message that `trySendKeepAlive` passes to the transport. */
@@ -155,7 +154,7 @@ test('responses are encoded exactly as by protobufjs', () => {
       expect(sentMessages(encodeKeepAliveResponses(results))).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
       expect(results.map(captureTrySend)).toEqual(theirs.map((bytes) => Buffer.from(bytes)));
       const [, , revision] = inputs[0] as (typeof inputs)[number];
-      const together = batchWire.KeepAliveResponse.encode({
+      const together = wire.KeepAliveResponse.encode({
         header: headers.at(revision),
         ids: inputs.map(([id]) => toInt64(id)),
         ttlMs: inputs.map(([, ttl]) => ttl),

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
-import { lockWire } from '../../../src/api/wire/lock-messages.ts';
+import { wire } from '../../../src/api/wire/messages.ts';
 import { type Fields, observe, type Plain, plainCall } from '../../api/plain-call.ts';
 import { bytes, type Status, type WireClient } from '../../api/wire-client.ts';
 import { type GrpcConnection, openConnection, settledDigests } from '../support/helpers.ts';
@@ -135,7 +135,7 @@ describe('C56, C58: on every member', () => {
       await waitForQueueLength(client, 'seat', 1);
       const stream = client.serverStream(
         '/v3electionpb.Election/Campaign',
-        lockWire.CampaignRequest.encode({ name: bytes('seat'), lease: waiter }),
+        wire.CampaignRequest.encode({ name: bytes('seat'), lease: waiter }),
       );
       await waitForQueueLength(client, 'seat', 2);
       stream.cancel();

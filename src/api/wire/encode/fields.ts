@@ -109,3 +109,10 @@ export function bytesFieldSize({ length }: Uint8Array): number {
 export function putBytesField(bytes: Uint8Array, offset: number, field: number, value: Uint8Array): number {
   return value.length === 0 ? offset : putCopy(bytes, putLength(bytes, offset, field, value.length), value);
 }
+
+/** Encodes a number field into its own array. */
+export function numberField(field: number, value: number): Uint8Array {
+  const bytes = new Uint8Array(numberFieldSize(value));
+  putNumberField(bytes, 0, field, value);
+  return bytes;
+}

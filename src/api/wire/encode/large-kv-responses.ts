@@ -1,23 +1,13 @@
-/** Builds a `LargeResponse` from the result of a KV request. */
+/**
+ * Builds a `LargeResponse`, which is encoded while it is sent, from the result of a KV request. It consists of pieces, each one or more
+ * protobuf fields. The literal numbers are the field numbers of etcd's rpc.proto.
+ */
 import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
-import {
-  type DeleteRangeResult,
-  isPlainPut,
-  type PutResult,
-  type RangeResult,
-  type TxnOpResult,
-  type TxnResult,
-  type VersionRefs,
-} from '../../../state/commands/outcome.ts';
-import { lengthFieldSize, numberFieldSize, putCopy, putLength, putNumberField } from './fields.ts';
-import { LargeResponse, type NestedMessage, type Piece, type VersionList } from './large-response.ts';
-import {
-  encodeDeleteRangeResponse,
-  encodePutResponse,
-  encodeRangeResponse,
-  encodeRevisionHeader,
-  opFields,
-} from './responses.ts';
+import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../state/commands/outcome.ts';
+import { lengthFieldSize, numberField, putCopy, putLength } from './fields.ts';
+import { LargeResponse, type NestedMessage, type Piece } from './large-response.ts';
+import type { OpResult } from './responses.ts';
+import { encodeOpResponse, encodeRevisionHeader, InnerHeaders, opFields } from './responses.ts';
 
 /** The number of a txn's inner responses that are built before yielding to other work (one step). */
 const responsesPerStep = 512;
@@ -37,7 +27,7 @@ export function encodeRangeStreamResponse(
   found: VersionRefs,
   last: { readonly header: Uint8Array; readonly more: boolean; readonly count: number } | undefined,
 ): Uint8Array {
-  const keys = versionList(2, found);
+  const keys = { field: 2, found };
   const pieces =
     last === undefined ? [keys] : [last.header, keys, numberField(3, last.more ? 1 : 0), numberField(4, last.count)];
   const message = new LargeResponse([nested(1, pieces)]);
@@ -56,28 +46,24 @@ function isLarge(result: TxnOpResult): boolean {
   return visit(result);
 }
 
-function opPieces(header: Uint8Array, result: RangeResult | PutResult | DeleteRangeResult): readonly Piece[] {
+function opPieces(header: Uint8Array, result: OpResult): readonly Piece[] {
   const { found } = result;
+  if (found === undefined) return [encodeOpResponse(header, result)];
   switch (result.type) {
     case 'range':
-      if (found === undefined) return [encodeRangeResponse(header, result)];
-      return [header, versionList(2, found), numberField(3, result.more ? 1 : 0), numberField(4, result.count)];
+      return [header, { field: 2, found }, numberField(3, result.more ? 1 : 0), numberField(4, result.count)];
     case 'put':
-      if (found !== undefined) return [header, versionList(2, found)];
-      return [result.prevKv === undefined ? header : encodePutResponse(header, result)];
+      return [header, { field: 2, found }];
     case 'deleteRange':
-      if (found === undefined) return [encodeDeleteRangeResponse(header, result)];
-      return [header, numberField(2, result.deleted), versionList(3, found)];
+      return [header, numberField(2, result.deleted), { field: 3, found }];
   }
 }
 
-/** As in etcd, inner headers carry the previous revision until the txn's first write, and `revision` from then on. */
 function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): Steps<readonly Piece[]> {
   const pauses = new PauseCounter(responsesPerStep);
-  let innerHeader = encodeRevisionHeader(hasWrites(result) ? revision - 1 : revision);
-  // Most puts have the same response.
-  const writeHeader = encodeRevisionHeader(revision);
-  const plainPutResponse = messageField(3, messageField(opFields.put, writeHeader));
+  const headers = new InnerHeaders(result, revision);
+  // All puts that return no previous value have this response.
+  const plainPutResponse = messageField(3, messageField(opFields.put, encodeRevisionHeader(revision)));
   return yield* buildTxn(header, result);
 
   function* buildTxn(txnHeader: Uint8Array, { succeeded, responses }: TxnResult): Steps<readonly Piece[]> {
@@ -87,36 +73,19 @@ function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): St
     pieces[1] = succeeded ? succeededField : failedField;
     let next = 2;
     for (const each of responses) {
-      if (each.type === 'txn') pieces[next++] = nested(3, [nested(opFields.txn, yield* buildTxn(emptyHeader, each))]);
-      else if (isPlainPut(each)) {
-        innerHeader = writeHeader;
-        pieces[next++] = plainPutResponse;
-      } else pieces[next++] = nested(3, [buildOp(each)]);
+      const innerHeader = headers.next(each);
+      if (each.type === 'txn') pieces[next++] = nested(3, [nested(opFields.txn, yield* buildTxn(innerHeader, each))]);
+      else if (isPlainPut(each)) pieces[next++] = plainPutResponse;
+      else pieces[next++] = nested(3, [nested(opFields[each.type], opPieces(innerHeader, each))]);
       if (pauses.due()) yield false;
     }
     return pieces;
   }
-
-  function buildOp(each: Exclude<TxnOpResult, TxnResult>): NestedMessage {
-    if (hasWrites(each)) innerHeader = writeHeader;
-    return nested(opFields[each.type], opPieces(innerHeader, each));
-  }
-}
-
-export function hasWrites(result: TxnOpResult): boolean {
-  if (result.type === 'txn') return result.responses.some(hasWrites);
-  return result.type === 'put' || (result.type === 'deleteRange' && result.deleted > 0);
 }
 
 /** The two encodings of the `succeeded` field. */
 const succeededField = numberField(2, 1);
 const failedField = numberField(2, 0);
-/** An empty `header` field. */
-const emptyHeader = Uint8Array.of(0x0a, 0);
-
-function versionList(field: number, found: VersionRefs): VersionList {
-  return { field, found };
-}
 
 function nested(field: number, pieces: readonly Piece[]): NestedMessage {
   return { field, pieces, size: 0 };
@@ -125,11 +94,5 @@ function nested(field: number, pieces: readonly Piece[]): NestedMessage {
 function messageField(field: number, message: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(lengthFieldSize(message.length));
   putCopy(bytes, putLength(bytes, 0, field, message.length), message);
-  return bytes;
-}
-
-function numberField(field: number, value: number): Uint8Array {
-  const bytes = new Uint8Array(numberFieldSize(value));
-  putNumberField(bytes, 0, field, value);
   return bytes;
 }

@@ -9,7 +9,7 @@ import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { sendLarge } from '../framed-messages.ts';
 import { readScheduler } from '../read-scheduler.ts';
 import type { Outgoing } from '../transport.ts';
-import { lengthFieldSize, numberFieldSize, putNumberField } from './fields.ts';
+import { lengthFieldSize, numberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 import { eventsFieldNumber, fragmentFieldNumber, frameSize, type ResponseFrame } from './watch-responses.ts';
@@ -99,10 +99,4 @@ function eventPieces({ changes, prevValues }: LargeRevisionEvents, index: number
   const pieces: Piece[] = change.version === 0 ? [deleteTypeField, kv] : [kv];
   if (previous !== undefined) pieces.push({ field: 3, found: { versions: [previous], withValues: true } });
   return pieces;
-}
-
-function numberField(field: number, value: number): Uint8Array {
-  const bytes = new Uint8Array(numberFieldSize(value));
-  putNumberField(bytes, 0, field, value);
-  return bytes;
 }

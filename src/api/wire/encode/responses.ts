@@ -4,14 +4,8 @@
  * on every access, so each is read only once.
  */
 
-import {
-  type DeleteRangeResult,
-  isPlainPut,
-  type KeyValue,
-  type PutResult,
-  type RangeResult,
-  type TxnResult,
-} from '../../../state/commands/outcome.ts';
+import type { TxnOpResult } from '../../../state/commands/outcome.ts';
+import { isPlainPut, type KeyValue, type TxnResult } from '../../../state/commands/outcome.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import {
   halvesFieldSize,
@@ -25,55 +19,77 @@ import {
 } from './fields.ts';
 import { keyValueSize, putKeyValue } from './key-value.ts';
 
+/** The result of a single operation. */
+export type OpResult = Exclude<TxnOpResult, TxnResult>;
+
 /** A message whose size is known and that can be written into a buffer. */
 interface SizedMessage {
   readonly size: number;
   put(bytes: Uint8Array, offset: number): number;
 }
 
-export function encodePutResponse(header: Uint8Array, result: PutResult): Uint8Array {
-  return isPlainPut(result) ? header : serialize(sizedPut(header, result));
+/** Encodes the response to a Range, Put, DeleteRange or Txn. */
+export function encodeKvResponse(header: Uint8Array, result: TxnOpResult, revision: number): Uint8Array {
+  if (result.type !== 'txn') return encodeOpResponse(header, result);
+  if (isPlainPut(result)) return encodeSinglePutTxn(header, result.succeeded, revision);
+  return serialize(sizedTxn(header, result, new InnerHeaders(result, revision)));
 }
 
-export function encodeRangeResponse(header: Uint8Array, result: RangeResult): Uint8Array {
-  return serialize(sizedRange(header, result));
-}
-
-export function encodeDeleteRangeResponse(header: Uint8Array, result: DeleteRangeResult): Uint8Array {
-  return serialize(sizedDeleteRange(header, result));
+export function encodeOpResponse(header: Uint8Array, result: OpResult): Uint8Array {
+  return isPlainPut(result) ? header : serialize(sizedOp(header, result));
 }
 
 /**
- * The headers of inner responses contain only the revision (see `txnResponse` in api/wire/convert.ts). Returns undefined for nested txns,
- * which are left to protobufjs.
+ * Provides the headers of a txn's inner responses. As in etcd, they contain only a revision: the previous one until the txn's first write,
+ * and then the txn's own. The header of a nested txn is empty.
  */
-export function encodeTxnResponse(header: Uint8Array, result: TxnResult, revision: number): Uint8Array | undefined {
-  if (isPlainPut(result)) return encodeSinglePutTxn(header, result.succeeded, revision);
+export class InnerHeaders {
+  readonly #revision: number;
+  #isBeforeWrite: boolean;
+  #header: Uint8Array | undefined;
+
+  constructor(txn: TxnResult, revision: number) {
+    this.#revision = revision;
+    this.#isBeforeWrite = hasWrites(txn);
+  }
+
+  /** Call it for every inner response, in depth-first order. */
+  next(result: TxnOpResult): Uint8Array {
+    if (result.type === 'txn') return emptyHeader;
+    if (this.#isBeforeWrite && hasWrites(result)) {
+      this.#isBeforeWrite = false;
+      this.#header = undefined;
+    }
+    this.#header ??= encodeRevisionHeader(this.#isBeforeWrite ? this.#revision - 1 : this.#revision);
+    return this.#header;
+  }
+}
+
+const emptyHeader = encodeRevisionHeader(0);
+
+function hasWrites(result: TxnOpResult): boolean {
+  if (result.type === 'txn') return result.responses.some(hasWrites);
+  return result.type === 'put' || (result.type === 'deleteRange' && result.deleted > 0);
+}
+
+function sizedTxn(header: Uint8Array, { succeeded, responses }: TxnResult, headers: InnerHeaders): SizedMessage {
   const inner: { readonly field: number; readonly message: SizedMessage }[] = [];
-  let size = header.length + numberFieldSize(result.succeeded ? 1 : 0);
-  const writes = result.responses.some(
-    (each) => each.type === 'put' || (each.type === 'deleteRange' && each.deleted > 0),
-  );
-  let innerHeader: Uint8Array | undefined;
-  for (const response of result.responses) {
-    let message: SizedMessage;
-    if (response.type === 'txn') return undefined;
-    if (response.type === 'put' || (response.type === 'deleteRange' && response.deleted > 0))
-      innerHeader = encodeRevisionHeader(revision);
-    innerHeader ??= encodeRevisionHeader(writes ? revision - 1 : revision);
-    if (response.type === 'range') message = sizedRange(innerHeader, response);
-    else if (response.type === 'put') message = sizedPut(innerHeader, response);
-    else message = sizedDeleteRange(innerHeader, response);
-    inner.push({ field: opFields[response.type], message });
+  let size = header.length + numberFieldSize(succeeded ? 1 : 0);
+  for (const each of responses) {
+    const innerHeader = headers.next(each);
+    const message = each.type === 'txn' ? sizedTxn(innerHeader, each, headers) : sizedOp(innerHeader, each);
+    inner.push({ field: opFields[each.type], message });
     size += lengthFieldSize(lengthFieldSize(message.size));
   }
-  const bytes = Buffer.allocUnsafe(size);
-  let end = putNumberField(bytes, putCopy(bytes, 0, header), 2, result.succeeded ? 1 : 0);
-  for (const { field, message } of inner) {
-    end = putLength(bytes, end, 3, lengthFieldSize(message.size));
-    end = message.put(bytes, putLength(bytes, end, field, message.size));
-  }
-  return bytes;
+  const put = (bytes: Uint8Array, start: number): number => {
+    let offset = putNumberField(bytes, putCopy(bytes, start, header), 2, succeeded ? 1 : 0);
+    for (const { field, message } of inner) {
+      offset = putLength(bytes, offset, 3, lengthFieldSize(message.size));
+      offset = message.put(bytes, putLength(bytes, offset, field, message.size));
+    }
+    return offset;
+  };
+  return { size, put };
 }
 
 /** The fast path for a txn whose only result is a put without a previous value. */
@@ -90,13 +106,6 @@ function encodeSinglePutTxn(header: Uint8Array, succeeded: boolean, revision: nu
 
 /** Field numbers of ResponseOp. */
 export const opFields = { range: 1, put: 2, deleteRange: 3, txn: 4 } as const;
-
-export function encodeGrantResponse(header: Uint8Array, id: bigint, ttlSeconds: number): Uint8Array {
-  const { hi, lo } = splitInt64(id);
-  const bytes = Buffer.allocUnsafe(header.length + halvesFieldSize(hi, lo) + numberFieldSize(ttlSeconds));
-  putNumberField(bytes, putHalvesField(bytes, putCopy(bytes, 0, header), 2, hi, lo), 3, ttlSeconds);
-  return bytes;
-}
 
 /** `ttlSeconds` may be negative. Pass `key` if the lease has exactly one, and use `appendLeaseKeys` for more. */
 export function encodeTimeToLiveResponse(
@@ -133,46 +142,27 @@ export function encodeRevisionHeader(revision: number): Uint8Array {
   return bytes;
 }
 
-function sizedPut(header: Uint8Array, { prevKv }: PutResult): SizedMessage {
-  return sizedMessage(header, 2, prevKv === undefined ? [] : [prevKv], noScalars);
-}
-
-function sizedRange(header: Uint8Array, result: RangeResult): SizedMessage {
-  const { more, count } = result;
-  return sizedMessage(header, 2, result.kvs, { kvsFirst: true, more: more ? 1 : 0, count });
-}
-
-function sizedDeleteRange(header: Uint8Array, result: DeleteRangeResult): SizedMessage {
-  return sizedMessage(header, 3, result.prevKvs, { kvsFirst: false, more: 0, count: result.deleted });
-}
-
-/** The scalar fields of a response. A range has `more` and `count` after its keys; a delete has its count before them. */
-interface ScalarFields {
-  readonly kvsFirst: boolean;
-  readonly more: number;
-  readonly count: number;
-}
-const noScalars: ScalarFields = { kvsFirst: true, more: 0, count: 0 };
-
-function sizedMessage(
-  header: Uint8Array,
-  kvField: number,
-  kvs: readonly KeyValue[],
-  scalars: ScalarFields,
-): SizedMessage {
-  const { kvsFirst, more, count } = scalars;
+/** A put has only a key-value. A delete has `deleted` before its key-values, and a range has `more` and `count` after them. */
+function sizedOp(header: Uint8Array, result: OpResult): SizedMessage {
+  const deleted = result.type === 'deleteRange' ? result.deleted : 0;
+  const kvField = result.type === 'deleteRange' ? 3 : 2;
+  const more = result.type === 'range' && result.more ? 1 : 0;
+  const count = result.type === 'range' ? result.count : 0;
+  const kvs = getKeyValues(result);
   const sizes = kvs.map(keyValueSize);
-  let size = header.length + numberFieldSize(more) + numberFieldSize(count);
+  let size = header.length + numberFieldSize(deleted) + numberFieldSize(more) + numberFieldSize(count);
   for (const each of sizes) size += lengthFieldSize(each);
-  return {
-    size,
-    put(bytes: Uint8Array, start: number): number {
-      let offset = putCopy(bytes, start, header);
-      if (!kvsFirst) offset = putNumberField(bytes, offset, 2, count);
-      for (const [index, kv] of kvs.entries())
-        offset = putKeyValue(bytes, putLength(bytes, offset, kvField, sizes[index] as number), kv);
-      if (kvsFirst) offset = putNumberField(bytes, putNumberField(bytes, offset, 3, more), 4, count);
-      return offset;
-    },
+  const put = (bytes: Uint8Array, start: number): number => {
+    let offset = putNumberField(bytes, putCopy(bytes, start, header), 2, deleted);
+    for (const [index, kv] of kvs.entries())
+      offset = putKeyValue(bytes, putLength(bytes, offset, kvField, sizes[index] as number), kv);
+    return putNumberField(bytes, putNumberField(bytes, offset, 3, more), 4, count);
   };
+  return { size, put };
+}
+
+function getKeyValues(result: OpResult): readonly KeyValue[] {
+  if (result.type !== 'put') return result.type === 'range' ? result.kvs : result.prevKvs;
+  const { prevKv } = result;
+  return prevKv === undefined ? [] : [prevKv];
 }

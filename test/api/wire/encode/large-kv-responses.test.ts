@@ -8,7 +8,6 @@ import { protobufToJson } from '../../../../src/api/gateway/json/encode.ts';
 import { encodeJsonParts } from '../../../../src/api/gateway/json/encode-parts.ts';
 import { JsonTypes } from '../../../../src/api/gateway/json/schema.ts';
 import { ResponseHeaders } from '../../../../src/api/header.ts';
-import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from '../../../../src/api/wire/convert.ts';
 import { buildLargeResponse } from '../../../../src/api/wire/encode/large-kv-responses.ts';
 import type { LargeResponse } from '../../../../src/api/wire/encode/large-response.ts';
 import { encodeSingleKeyResponse } from '../../../../src/api/wire/encode/version.ts';
@@ -19,6 +18,7 @@ import type { KeyVersion } from '../../../../src/state/mvcc/memory/key-version.t
 import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
 import { toKeyValues } from '../../../../src/state/mvcc/results.ts';
 import { FakeMember } from '../../fake-member.ts';
+import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './reference-responses.ts';
 
 const byteArrays = fc.oneof(
   fc.uint8Array({ maxLength: 30 }),

@@ -2,22 +2,16 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResponseHeaders } from '../../../../src/api/header.ts';
-import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from '../../../../src/api/wire/convert.ts';
+import { encodeGrantResponse } from '../../../../src/api/lease/service.ts';
 import { appendLeaseKeys, encodeLeasesResponse } from '../../../../src/api/wire/encode/lease-lists.ts';
-import {
-  encodeDeleteRangeResponse,
-  encodeGrantResponse,
-  encodePutResponse,
-  encodeRangeResponse,
-  encodeTimeToLiveResponse,
-  encodeTxnResponse,
-} from '../../../../src/api/wire/encode/responses.ts';
+import { encodeKvResponse, encodeTimeToLiveResponse } from '../../../../src/api/wire/encode/responses.ts';
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';
 import type { KeyValue, TxnOpResult, TxnResult } from '../../../../src/state/commands/outcome.ts';
 import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
 import { FakeMember } from '../../fake-member.ts';
+import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './reference-responses.ts';
 
 const int64s = fc.oneof(
   fc.constant(0n),
@@ -77,14 +71,18 @@ test('responses are encoded exactly as by protobufjs', () => {
     fc.property(inputs, ([revision, put, range, deleted, txn]) => {
       const header = headers.at(revision);
       const { bytes } = headers.field(revision);
-      expectSame(encodePutResponse(bytes, put), wire.PutResponse.encode(putResponse(put, header)));
-      expectSame(encodeRangeResponse(bytes, range), wire.RangeResponse.encode(rangeResponse(range, header)));
+      expectSame(encodeKvResponse(bytes, put, revision), wire.PutResponse.encode(putResponse(put, header)));
+      expectSame(encodeKvResponse(bytes, range, revision), wire.RangeResponse.encode(rangeResponse(range, header)));
       expectSame(
-        encodeDeleteRangeResponse(bytes, deleted),
+        encodeKvResponse(bytes, deleted, revision),
         wire.DeleteRangeResponse.encode(deleteRangeResponse(deleted, header)),
       );
-      expectSame(encodeTxnResponse(bytes, txn, revision), wire.TxnResponse.encode(txnResponse(txn, header, revision)));
-      expect(encodeTxnResponse(bytes, { ...txn, responses: [...txn.responses, txn] }, revision)).toBeUndefined();
+      expectSame(encodeKvResponse(bytes, txn, revision), wire.TxnResponse.encode(txnResponse(txn, header, revision)));
+      const nested = { ...txn, responses: [range, { ...txn, responses: [txn, deleted] }, range, ...txn.responses] };
+      expectSame(
+        encodeKvResponse(bytes, nested, revision),
+        wire.TxnResponse.encode(txnResponse(nested, header, revision)),
+      );
     }),
     { numRuns: 500 },
   );

@@ -1,11 +1,11 @@
 /** Compares the fast path for key versions with protobufjs, across all varint length boundaries. */
 import { expect, test } from 'vitest';
-import { rangeResponse } from '../../../../src/api/wire/convert.ts';
 import { fastVersionSize, putVersionFast, smallFieldSize } from '../../../../src/api/wire/encode/version-fast-path.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import type { KeyVersion, VersionContent } from '../../../../src/state/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
 import { toKeyValue } from '../../../../src/state/mvcc/results.ts';
+import { rangeResponse } from './reference-responses.ts';
 
 const int32Max = 2 ** 31 - 1;
 const start = 5;
