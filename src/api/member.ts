@@ -7,27 +7,17 @@
  * A turn is one iteration of the Raft loop. Long operations run in steps (base/steps.ts), and other work runs between the steps.
  */
 
-import type { Sequence } from '../base/collections/paged-list.ts';
 import type { Steps } from '../base/steps.ts';
-import type { FoundLeases, LeaseSearch } from '../lessor/search.ts';
 import type { Problem } from '../node/health/health.ts';
 import type { LeaseHistory } from '../node/lease-history.ts';
 import type { LeaseQueryBatch } from '../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../node/requests/response.ts';
 import type { RecentLine } from '../ops/log/recent-lines.ts';
-import type { Authorizer } from '../state/auth/authorizer.ts';
 import type { Caller } from '../state/auth/caller.ts';
-import type { AuthStore } from '../state/auth/store.ts';
-import type { Command, LeaseId, Range, Txn } from '../state/commands/command.ts';
-import type { Outcome, RangeResult, TxnResult } from '../state/commands/outcome.ts';
-import type { KvHash } from '../state/mvcc/hash-kv.ts';
-import type { History } from '../state/mvcc/history.ts';
-import type { Rejection } from '../state/mvcc/kv-store.ts';
-import type { KeyVersion } from '../state/mvcc/memory/key-version.ts';
-import type { OpenRead } from '../state/mvcc/open-read.ts';
-import type { Selection } from '../state/mvcc/range.ts';
-import type { Scalars } from '../state/scalars.ts';
+import type { Command, LeaseId } from '../state/commands/command.ts';
+import type { Outcome } from '../state/commands/outcome.ts';
 import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
 import type { MemberId } from '../storage/format/entry.ts';
 import type { HostClock } from './host-clock.ts';
@@ -52,50 +42,17 @@ export interface MemberEntry {
 }
 
 /**
- * This member's applied state (a `StateMachine` in state/state-machine.ts). Installing a snapshot replaces the object, so do not keep it
+ * The parts of this member's applied state that services may read. Installing a snapshot replaces the object, so do not keep it
  * across steps. Key reads always see complete revisions. Before any other read, wait for `Member.whenFullyApplied`.
  */
-export interface MemberState {
-  readonly revision: number;
-  readonly compactRevision: number;
-  /** Whether no entry is partially applied. A large entry is applied over several turns. */
-  readonly isBetweenEntries: boolean;
-  readonly users: AuthStore;
-  readonly authorizer: Authorizer;
-  readonly scalars: Pick<Scalars, 'get'>;
-  range(range: Range): RangeResult | Rejection;
-  /** Reads a single key without copying it. */
-  findKey(range: Range): Selection | Rejection;
-  /** Opens a range read that runs in steps, while entries continue to be applied. The caller must close it. */
-  openRange(range: Range): OpenRead<RangeResult | Rejection>;
-  /** Like `openRange`, for a read-only txn. */
-  openTxn(txn: Txn): OpenRead<TxnResult | Rejection>;
-  readonly lessor: LeaseView;
-  /** The changes of each revision that has not been compacted. */
-  readonly history: Pick<History, 'changeCount' | 'changeAt'>;
-  /** Returns the length of a key's value, or 0 if the key does not exist. */
-  valueBytes(key: Uint8Array): number;
-  /** Lists all lease ids in ascending order. */
-  listLeasesInSteps(): Steps<Sequence<LeaseId>>;
-  /** Lists a lease's keys in byte order. The list is empty for an unknown lease. */
-  listLeaseKeysInSteps(id: LeaseId): Steps<Sequence<KeyVersion>>;
-  /** Returns one page of matching leases. */
-  findLeases(search: LeaseSearch): Steps<FoundLeases>;
-  /** Hash of all key versions up to `revision`; 0 means the newest. */
-  hashKv(revision: number): Steps<KvHash | Rejection>;
-}
-
-/**
- * Lease lookups that are cheap enough to run synchronously. A slot is a lease's index in the lessor's table; `slotOf` is negative for an
- * unknown lease.
- */
-interface LeaseView {
-  readonly count: number;
-  slotOf(id: LeaseId): number;
-  keyCountAt(slot: number): number;
-  /** Returns a lease's keys, newest first. The list is empty for an unknown lease. */
-  newestKeysOf(id: LeaseId, countMax: number): readonly KeyVersion[];
-}
+export type MemberState = Pick<StateMachine, StateProperties | KeyReads | LeaseReads> & {
+  readonly lessor: Pick<StateMachine['lessor'], 'count' | 'slotOf' | 'keyCountAt' | 'newestKeysOf'>;
+  readonly history: Pick<StateMachine['history'], 'changeCount' | 'changeAt'>;
+  readonly scalars: Pick<StateMachine['scalars'], 'get'>;
+};
+type StateProperties = 'revision' | 'compactRevision' | 'isBetweenEntries' | 'users' | 'authorizer';
+type KeyReads = 'range' | 'findKey' | 'openRange' | 'openTxn' | 'valueBytes' | 'hashKv';
+type LeaseReads = 'listLeasesInSteps' | 'listLeaseKeysInSteps' | 'findLeases';
 
 /** The status that Maintenance.Status, health checks and the `hasleader` guard use. */
 export interface MemberStatus {
@@ -112,7 +69,7 @@ export interface MemberStatus {
   readonly quotaBytes: number;
   /** Alarms of all members, in this member's applied state, ascending by member. */
   readonly alarms: readonly RaisedAlarm[];
-  /** Damage to this member's data directory that is not repaired yet, and the state of the repair. */
+  /** Corruption in this member's data directory that is not repaired yet, and the state of the repair. */
   readonly diskDamage?: string | undefined;
 }
 
@@ -135,7 +92,7 @@ export interface StateDigest {
 export interface MemberSnapshot {
   /** Size without the hash at the end. */
   readonly totalBytes: number;
-  /** Can be iterated only once. Throws `RpcError` if the backend cannot be read. */
+  /** The file's chunks, which can be iterated only once. Throws `RpcError` if the backend cannot be read. */
   readonly pieces: AsyncIterable<Uint8Array>;
   close(): Promise<void>;
 }

@@ -1,14 +1,15 @@
 /**
- * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are built on the first request. An unknown name gets an
- * ErrorResponse, and the stream stays open.
+ * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are loaded on the first request. An unknown name gets
+ * an ErrorResponse, and the stream stays open.
  */
 
 import type { ServiceMethods } from './access-levels.ts';
 import type { Sparse } from './wire/codec.ts';
 import { codes, rpcError } from './wire/errors.ts';
 import { type ReflectionRequest, type ReflectionResponse, wire } from './wire/messages.ts';
-import { type Descriptors, describeProtos } from './wire/schema/descriptors.ts';
-import { type BidiStream, type Method, splitMethodName } from './wire/transport.ts';
+import type { SerializedFile } from './wire/schema/build-descriptors.ts';
+import { loadProtos } from './wire/schema/protos.ts';
+import { type BidiStream, splitMethodName } from './wire/transport.ts';
 
 const methodNames = [
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
@@ -20,26 +21,14 @@ type ResponseBody = Sparse<Omit<ReflectionResponse, 'validHost' | 'originalReque
 /** `methods` holds the full names of all other served methods. The service adds its own. */
 export function reflectionService(methods: readonly string[]): ServiceMethods {
   const names = [...methods, ...methodNames].map((name) => splitMethodName(name)[0]);
-  const reflection = new Reflection([...new Set(names)].sort());
-  const method: Method = { kind: 'bidi', call: reflection.call };
-  return Object.fromEntries(methodNames.map((name) => [name, method]));
-}
-
-class Reflection {
-  readonly #services: readonly string[];
-  #descriptors: Descriptors | undefined;
-
-  constructor(services: readonly string[]) {
-    this.#services = services;
-  }
-
-  readonly call: BidiStream = (incoming, outgoing) => {
+  const services = [...new Set(names)].sort();
+  const call: BidiStream = (incoming, outgoing) => {
     /** Paths of the files already sent on this stream. */
     const sent = new Set<string>();
     incoming.listen({
       message: (bytes) => {
         const request = wire.ReflectionRequest.decode(bytes);
-        const response = this.#respond(request, sent);
+        const response = respond(request, services, sent);
         const { host, messageRequest, ...fields } = request;
         const originalRequest = { host, ...omitUnset(fields) };
         if (outgoing.write(wire.ReflectionResponse.encode({ validHost: host, originalRequest, ...response }))) return;
@@ -49,51 +38,50 @@ class Reflection {
       end: () => outgoing.end(),
     });
   };
+  return Object.fromEntries(methodNames.map((name) => [name, { kind: 'bidi', call }]));
+}
 
-  #getDescriptors(): Descriptors {
-    this.#descriptors ??= describeProtos();
-    return this.#descriptors;
+function respond(request: ReflectionRequest, services: readonly string[], sent: Set<string>): ResponseBody {
+  const { symbols, messages } = loadProtos('descriptors');
+  switch (request.messageRequest) {
+    case 'listServices':
+      return { listServicesResponse: { service: services.map((name) => ({ name })) } };
+    case 'fileByFilename':
+      return fileResponse(request.fileByFilename ?? '', sent);
+    case 'fileContainingSymbol':
+      return fileResponse(symbols[request.fileContainingSymbol ?? ''], sent);
+    case 'allExtensionNumbersOfType': {
+      const baseTypeName = request.allExtensionNumbersOfType ?? '';
+      return messages.includes(baseTypeName) ? { allExtensionNumbersResponse: { baseTypeName } } : notFound('type');
+    }
+    case 'fileContainingExtension':
+      // proto3 allows extensions only of Google's own options, which are not described.
+      return notFound('extension');
+    case undefined:
+      throw rpcError('emptyReflectionRequest');
   }
+}
 
-  #respond(request: ReflectionRequest, sent: Set<string>): ResponseBody {
-    const { symbols, messages } = this.#getDescriptors();
-    switch (request.messageRequest) {
-      case 'listServices':
-        return { listServicesResponse: { service: this.#services.map((name) => ({ name })) } };
-      case 'fileByFilename':
-        return this.#file(request.fileByFilename ?? '', sent);
-      case 'fileContainingSymbol':
-        return this.#file(symbols.get(request.fileContainingSymbol ?? ''), sent);
-      case 'allExtensionNumbersOfType': {
-        const baseTypeName = request.allExtensionNumbersOfType ?? '';
-        return messages.has(baseTypeName) ? { allExtensionNumbersResponse: { baseTypeName } } : notFound('type');
-      }
-      case 'fileContainingExtension':
-        // proto3 allows extensions only of Google's own options, which are not described.
-        return notFound('extension');
-      case undefined:
-        throw rpcError('emptyReflectionRequest');
+/** A file and its imports, without those already sent on this stream. The file itself is always sent. */
+function fileResponse(path: string | undefined, sent: Set<string>): ResponseBody {
+  const first = findFile(path);
+  if (first === undefined) return notFound('file or symbol');
+  const found = [first];
+  sent.add(first.path);
+  // `found` grows during the loop.
+  for (const { imports } of found) {
+    for (const file of imports.map(findFile)) {
+      if (file === undefined || sent.has(file.path)) continue;
+      sent.add(file.path);
+      found.push(file);
     }
   }
+  const fileDescriptorProto = found.map(({ encoded }) => Buffer.from(encoded, 'base64'));
+  return { fileDescriptorResponse: { fileDescriptorProto } };
+}
 
-  /** A file and its imports, without those already sent on this stream. The file itself is always sent. */
-  #file(path: string | undefined, sent: Set<string>): ResponseBody {
-    const { files } = this.#getDescriptors();
-    const first = files.get(path ?? '');
-    if (first === undefined) return notFound('file or symbol');
-    const found = [first];
-    sent.add(first.path);
-    // Grows during the loop.
-    for (const { imports } of found) {
-      for (const imported of imports) {
-        const file = files.get(imported);
-        if (file === undefined || sent.has(imported)) continue;
-        sent.add(imported);
-        found.push(file);
-      }
-    }
-    return { fileDescriptorResponse: { fileDescriptorProto: found.map(({ encoded }) => encoded) } };
-  }
+function findFile(path: string | undefined): SerializedFile | undefined {
+  return loadProtos('descriptors').files.find((file) => file.path === path);
 }
 
 function notFound(what: string): ResponseBody {

@@ -21,8 +21,8 @@ const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
  */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**
- * Large reads are interleaved with other work, so their window only bounds memory. It holds 16 reads, in addition to those of light
- * connections, which bypass the window (see `FairQueue`).
+ * Large reads are interleaved with other work, so their window only bounds memory. It holds 16 reads, in addition to those of
+ * connections with little in flight, which bypass the window (see `FairQueue`).
  */
 const largeReadUs = 100;
 const largeReadWindow = { minUs: 16 * largeReadUs, initialUs: 16 * largeReadUs, maxUs: 16 * largeReadUs };

@@ -9,6 +9,7 @@ interface Activity {
   requests: number;
   bytes: number;
   costUs: number;
+  /** Requests that were rejected at a shared limit. */
   refused: number;
 }
 
@@ -17,6 +18,7 @@ export class Client {
   readonly user: string;
   /** `host:port`. */
   readonly address: string;
+  /** Each `Flow` holds this client's tasks in a fair queue. */
   readonly writes: Flow;
   /**
    * Deletions of the keys of abandoned Lock calls. They do not wait behind this client's writes: the client may retry on another member

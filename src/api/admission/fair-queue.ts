@@ -8,7 +8,7 @@ import type { HostClock, HostTimer } from '../host-clock.ts';
 import { UnavailableError } from '../wire/errors.ts';
 import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
-/** The credit that each `Flow.owner` gets per round. */
+/** The credit that each `Flow.owner` gets in each pass of the round robin. */
 const quantumUs = 500;
 /** Limits on work that bypasses the window. Active connections share the total, and each may always run one small task. */
 const bypassTotalUs = 1_000;
@@ -66,7 +66,7 @@ export class Ticket implements Linked<Ticket> {
   readonly costUs: number;
   readonly task: Task;
   queuedAtMs = 0;
-  /** Undefined if the task bypassed the window. */
+  /** Identifies the task in the `AdaptiveWindow`; undefined if the task bypassed the window. */
   sequence: number | undefined;
   #onRelease: ((ticket: Ticket, succeeded: boolean) => void) | undefined;
 

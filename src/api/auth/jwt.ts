@@ -115,10 +115,7 @@ export class Jwt {
 /** Rejects if the key is too short for the method. */
 export async function createSignature({ signMethod, signing }: JwtKeys, text: string): Promise<Buffer> {
   const key = signing as KeyObject;
-  if (signMethod.startsWith('HS'))
-    return createHmac(hashAlgorithm(signMethod) as string, key)
-      .update(text)
-      .digest();
+  if (signMethod.startsWith('HS')) return computeHmac(signMethod, key, text);
   const options = { key, ...signOptions(signMethod), saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
   return await signInThread(hashAlgorithm(signMethod), Buffer.from(text), options);
 }
@@ -126,10 +123,13 @@ export async function createSignature({ signMethod, signing }: JwtKeys, text: st
 function verifySignature({ signMethod, verifying: key }: JwtKeys, text: string, signature: Buffer): boolean {
   if (!signMethod.startsWith('HS'))
     return verify(hashAlgorithm(signMethod), Buffer.from(text), { key, ...signOptions(signMethod) }, signature);
-  const expected = createHmac(hashAlgorithm(signMethod) as string, key)
-    .update(text)
-    .digest();
+  const expected = computeHmac(signMethod, key, text);
   return expected.length === signature.length && timingSafeEqual(expected, signature);
+}
+
+function computeHmac(signMethod: SignMethod, key: KeyObject, text: string): Buffer {
+  const algorithm = hashAlgorithm(signMethod) as string;
+  return createHmac(algorithm, key).update(text).digest();
 }
 
 /** Returns null for EdDSA, which has a built-in hash. */

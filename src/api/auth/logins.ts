@@ -19,8 +19,8 @@ export interface LoginOptions {
   readonly bcryptCost: number;
 }
 
-const addressesMax = 10_000;
-const peersMax = 4_096;
+const loginAddressesMax = 10_000;
+const cachedAddressesMax = 4_096;
 /** The maximum number of password checks for one login. A check is repeated if the password changes meanwhile. */
 const checksMax = 5;
 /** Election timeouts that a login without a deadline waits for a leader: by default 7 s, as in etcd. */
@@ -71,7 +71,7 @@ export class Logins {
   }
 
   #cacheAddress(ctx: CallContext): string {
-    if (this.#addresses.size >= peersMax) this.#addresses.clear();
+    if (this.#addresses.size >= cachedAddressesMax) this.#addresses.clear();
     const address = clientHost(ctx);
     this.#addresses.set(ctx.peer, address);
     return address;
@@ -121,17 +121,15 @@ export class Logins {
 
   /** Creates the replicated secret that signs simple tokens. AuthEnable normally does, but a restored cluster has users and no such key. */
   async #createTokenKey(ctx: CallContext): Promise<void> {
-    const outcome = await this.#member.propose(authChange('enable', { secret: randomBytes(32) }), {
-      ...ctx,
-      caller: internalCaller,
-    });
+    const command = authChange('enable', { secret: randomBytes(32) });
+    const outcome = await this.#member.propose(command, { ...ctx, caller: internalCaller });
     if (!outcome.ok) throw rejectionError(outcome.reason);
     await this.#member.barrier(ctx);
   }
 
   async authenticate(name: string, password: string, ctx: CallContext): Promise<string> {
     const address = clientHost(ctx);
-    if (this.#loginAddresses.size < addressesMax) this.#loginAddresses.add(address);
+    if (this.#loginAddresses.size < loginAddressesMax) this.#loginAddresses.add(address);
     await (ctx.timeoutMs === undefined ? barrierThroughElection(this.#member, ctx) : this.#member.barrier(ctx));
     if (!this.#member.state.users.enabled) throw rpcError('authNotEnabled');
     if (this.#member.state.users.settings.tokenKey.length === 0) await this.#createTokenKey(ctx);

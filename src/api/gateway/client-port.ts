@@ -8,35 +8,29 @@ import {
   watchStreamBufferBytesMax,
 } from '../../base/limits.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { ClientListener, type ListenerOptions } from '../../transport/grpc/listener/client-listener.ts';
 import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
-import type { Admission } from '../admission/admission.ts';
 import { Logins } from '../auth/logins.ts';
 import type { Member } from '../member.ts';
+import type { ServicesOptions } from '../services.ts';
 import { createServices } from '../services.ts';
 import type { HttpAccessRules } from './access-control.ts';
 import type { HttpHandler } from './exchange.ts';
 import { createHttpHandler } from './handler.ts';
 import { Http1Server, type HttpTimeouts } from './http1-server.ts';
 import { overHttp2 } from './http2-exchange.ts';
+import { JsonApi } from './json-api.ts';
 
-export interface ClientPortOptions {
+export interface ClientPortOptions extends ServicesOptions {
   readonly member: Member;
-  readonly metrics: Metrics;
-  /** Called with unexpected errors. The server logs them and exits. */
-  readonly onBug: (error: unknown) => void;
   /** Reports rejected and throttled clients, at most once a minute. */
   readonly log?: Pick<Logger, 'warn'>;
   /** etcd's --max-concurrent-streams. */
   readonly streamsPerConnection?: number;
   readonly streamBufferBytes?: number;
-  readonly keepAlivesPerStream?: number;
   /** Limit on the total size of partially received JSON bodies. */
   readonly jsonBodiesBytes?: number;
-  /** etcd's --watch-progress-notify-interval. */
-  readonly progressIntervalMs?: number;
   readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
   /** How long a gRPC connection may stay open without an RPC. */
   readonly grpcIdleMs?: number;
@@ -50,18 +44,20 @@ export interface ClientPortOptions {
   /** Whether to serve the web console, which needs the gateway; true by default. */
   readonly console?: boolean;
   readonly guard?: HttpAccessRules;
-  /** Shared by the ports of a member. */
-  readonly logins?: Logins;
-  readonly admission?: Admission;
+  /** Whether the common name of a client certificate authenticates a user. */
   readonly certificatesNameUsers?: boolean;
 }
 
 /** Returns a listener that is not open yet: call `listen(host, port)`, and `close(graceMs)` at the end. */
 export function createClientListener(options: ClientPortOptions): ClientListener {
   options.metrics.clients.log = options.log;
-  const bufferLimits = scaleBufferLimits(options.member.options.maxRequestBytes + receiveSlackBytes);
+  // Partially received requests count against the limits on memory buffered for clients. These are scaled so that two maximum-size
+  // requests can arrive on one connection concurrently.
+  const messageBytesMax = options.member.options.maxRequestBytes + receiveSlackBytes;
+  const scale = Math.max(1, (2 * messageBytesMax) / unreadBytesPerConnectionMax);
   return new ClientListener({
-    ...bufferLimits,
+    unreadBytesPerConnectionMax: scale * unreadBytesPerConnectionMax,
+    unreadBytesMax: scale * unreadBytesMax,
     onRejected: countRejections(options),
     ...options.accept,
     servers: createProtocolServers(options),
@@ -69,38 +65,19 @@ export function createClientListener(options: ClientPortOptions): ClientListener
 }
 
 export function createProtocolServers(options: ClientPortOptions): ListenerOptions['servers'] {
-  const { member, metrics, onBug, progressIntervalMs, keepAlivesPerStream, admission } = options;
-  const logins = options.logins ?? new Logins(member);
-  const table = createServices(member, {
-    metrics,
-    onBug,
-    logins,
-    ...(progressIntervalMs === undefined ? {} : { progressIntervalMs }),
-    ...(keepAlivesPerStream === undefined ? {} : { keepAlivesPerStream }),
-    ...(admission === undefined ? {} : { admission }),
-  });
+  const { member, metrics, onBug, guard, gateway = true, logins = new Logins(member) } = options;
+  const table = createServices(member, { ...options, logins });
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
-  const streamBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
-  const { jsonBodiesBytes: bodiesBytesMax } = options;
-  const limits = { messageBytesMax, streamBufferBytesMax: streamBytesMax };
-  const onBodyRejected = (host: string): void => metrics.clients.rejected('json_bytes', host);
-  const api = {
-    table,
-    onBodyRejected,
-    ...limits,
-    ...(bodiesBytesMax === undefined ? {} : { bodiesBytesMax }),
-  };
-  const features = {
-    ...(options.gateway === false ? {} : { api }),
-    console: options.console !== false && options.gateway !== false,
-    ...(options.guard === undefined ? {} : { guard: options.guard }),
-  };
-  const handler = createHttpHandler({ member, metrics, onBug, logins, ...features });
+  const streamBufferBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
+  const limits = { messageBytesMax, streamBufferBytesMax, bodiesBytesMax: options.jsonBodiesBytes };
+  const api = gateway ? new JsonApi({ table, metrics, onBug, ...limits }) : undefined;
+  const hasConsole = gateway && options.console !== false;
+  const handler = createHttpHandler({ member, metrics, onBug, logins, guard, api, hasConsole });
   if (options.only === 'http') return createHttpServers(handler, options);
   const grpc = {
     ...http2Options(options),
     receiveBytesMax: messageBytesMax,
-    streamBufferBytesMax: streamBytesMax,
+    streamBufferBytesMax,
     certificatesNameUsers: options.certificatesNameUsers === true,
   };
   if (options.only === 'grpc') return { http1: unsupportedProtocol, http2: new GrpcServer(table, grpc) };
@@ -110,13 +87,8 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   };
 }
 
-function http2Options({
-  streamsPerConnection,
-  ping,
-  grpcIdleMs,
-  metrics,
-  onBug,
-}: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
+function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'receiveBytesMax' | 'streamBufferBytesMax'> {
+  const { streamsPerConnection, ping, grpcIdleMs, metrics, onBug } = options;
   return {
     streamsPerConnectionMax: streamsPerConnection ?? streamsPerConnectionMax,
     ...(ping === undefined ? {} : { ping }),
@@ -137,20 +109,6 @@ function createHttpServers(handler: HttpHandler, options: ClientPortOptions): Li
       drain: () => http2.drain(),
       close: () => http2.close(),
     },
-  };
-}
-
-/**
- * Partially received requests count against `SendBudget` (transport/grpc/listener/send-budget.ts), the limit on memory buffered for
- * clients. This scales its limits so that two maximum-size requests can arrive on one connection concurrently.
- */
-function scaleBufferLimits(
-  messageBytesMax: number,
-): Pick<ListenerOptions, 'unreadBytesPerConnectionMax' | 'unreadBytesMax'> {
-  const factor = Math.max(1, (2 * messageBytesMax) / unreadBytesPerConnectionMax);
-  return {
-    unreadBytesPerConnectionMax: factor * unreadBytesPerConnectionMax,
-    unreadBytesMax: factor * unreadBytesMax,
   };
 }
 

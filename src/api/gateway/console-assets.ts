@@ -4,6 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { packageUrl } from '../../platform/package-files.ts';
+import type { Page } from './exchange.ts';
 
 const folder = packageUrl('dist/console/');
 
@@ -62,15 +63,7 @@ function readCached(file: ConsoleFile): Promise<Uint8Array> {
 export async function serveConsoleAsset(
   path: string | undefined,
   clientUrls: readonly string[],
-): Promise<
-  | {
-      readonly status: 200;
-      readonly type: string;
-      readonly body: Uint8Array;
-      readonly headers: Readonly<Record<string, string>>;
-    }
-  | undefined
-> {
+): Promise<Page | undefined> {
   const file = files.get(path);
   if (file === undefined) return undefined;
   const all = { ...headers, 'Content-Security-Policy': buildCsp(clientUrls) };

@@ -48,11 +48,7 @@ export function streamErrorJson(error: RpcError): string {
 
 /** Errors raised by the gateway itself. The texts match etcd's gateway and gRPC. */
 export const gatewayErrors = {
-  badJson: (reason: string): RpcError => new RpcError('InvalidArgument', reason),
-  /** etcd's gateway gives this error no code on a stream. */
-  badStreamJson: (reason: string): RpcError => new RpcError('Unknown', reason),
   badTimeout: (value: string): RpcError => new RpcError('InvalidArgument', `invalid grpc-timeout: ${value}`),
-  deadline: (): RpcError => new RpcError('DeadlineExceeded', 'context deadline exceeded'),
   tooLong: (bytes: number, bytesMax: number): RpcError =>
     new RpcError('ResourceExhausted', `grpc: received message larger than max (${bytes} vs. ${bytesMax})`),
   /** For a body that was not read to its end. */

@@ -49,3 +49,15 @@ export interface HttpConnections {
 
 /** A handler that reads the body must add its listeners before it returns. */
 export type HttpHandler = (request: HttpRequest, response: HttpResponse, connections: HttpConnections) => void;
+
+/** A complete response to a request that is not an RPC. */
+export interface Page {
+  readonly status: number;
+  readonly type: string;
+  readonly body: string | Uint8Array;
+  readonly encoding?: 'gzip';
+  /** Value of the `Allow` header. */
+  readonly allow?: string;
+  /** Replaces the CORS headers. */
+  readonly headers?: OutgoingHttpHeaders;
+}

@@ -2,10 +2,10 @@
  * Routes HTTP requests on the client port: /console, /health, /livez, /readyz, /version, /metrics, /debug/vars, /state (the applied index
  * and a hash of the state, for comparing members), and etcd's JSON gateway under /v3/ (`JsonApi`).
  */
-import type { OutgoingHttpHeaders } from 'node:http';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
+import { openFilesMax } from '../../ops/open-files.ts';
 import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/version.ts';
 import type { Logins } from '../auth/logins.ts';
 import { authenticate } from '../interceptors/auth.ts';
@@ -13,33 +13,20 @@ import type { Member } from '../member.ts';
 import { RpcError, rpcError } from '../wire/errors.ts';
 import { checkAccess, type HttpAccessRules } from './access-control.ts';
 import { serveConsoleAsset } from './console-assets.ts';
-import { debugVars } from './debug-vars.ts';
 import { errorJson, httpStatus } from './errors.ts';
-import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse } from './exchange.ts';
-import { type CheckName, checksByPath, health, runChecks } from './health.ts';
+import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse, Page } from './exchange.ts';
+import { checkHealth, checksByPath, runChecks } from './health.ts';
 import { corsHeaders } from './http-call.ts';
-import { JsonApi, type JsonApiOptions } from './json-api.ts';
+import type { JsonApi } from './json-api.ts';
 
 export interface GatewayOptions {
   readonly member: Member;
   readonly metrics: Metrics;
   readonly onBug: (error: unknown) => void;
   readonly logins: Logins;
-  /** Enables the JSON gateway. */
-  readonly api?: Omit<JsonApiOptions, 'onBug'>;
-  readonly console?: boolean;
-  readonly guard?: HttpAccessRules;
-}
-
-interface Page {
-  readonly status: number;
-  readonly type: string;
-  readonly body: string | Uint8Array;
-  readonly encoding?: 'gzip';
-  /** Value of the `Allow` header. */
-  readonly allow?: string;
-  /** Replaces the CORS headers. */
-  readonly headers?: OutgoingHttpHeaders;
+  readonly api?: JsonApi | undefined;
+  readonly hasConsole?: boolean;
+  readonly guard?: HttpAccessRules | undefined;
 }
 
 const neverAborted = new AbortController().signal;
@@ -49,10 +36,9 @@ const jsonType = 'application/json';
 /** One handler serves HTTP/1.1 and HTTP/2, so both have the same routes, restrictions and limit on buffered request bodies. */
 export function createHttpHandler(options: GatewayOptions): HttpHandler {
   const { onBug, guard } = options;
-  const api = options.api === undefined ? undefined : new JsonApi({ ...options.api, onBug });
   return (request, response, connections) => {
     if (guard !== undefined && !checkAccess(guard, request, response)) return;
-    handleRequest(request, response, connections, options, api).catch((error: unknown) => {
+    handleRequest(request, response, connections, options).catch((error: unknown) => {
       onBug(error);
       response.destroy();
     });
@@ -64,8 +50,8 @@ async function handleRequest(
   response: HttpResponse,
   connections: HttpConnections,
   options: GatewayOptions,
-  api: JsonApi | undefined,
 ): Promise<void> {
+  const { api } = options;
   const url = parseUrl(request);
   const route = url === undefined ? undefined : api?.find(decodePath(url), request.method);
   if (api !== undefined && typeof route === 'object' && request.method !== 'OPTIONS') {
@@ -109,39 +95,48 @@ function decodePath({ pathname }: URL): string {
   }
 }
 
-async function renderPage(
-  request: HttpRequest,
-  url: URL | undefined,
-  { member, metrics, logins, console }: GatewayOptions,
-): Promise<Page> {
+async function renderPage(request: HttpRequest, url: URL | undefined, options: GatewayOptions): Promise<Page> {
+  const { member, metrics, logins, hasConsole } = options;
   const [, section = '', subpath, ...rest] = (url?.pathname ?? '').split('/');
   if (url === undefined || rest.length > 0) return notFound;
+  const isGet = request.method === 'GET';
+  const isRead = isGet || request.method === 'HEAD';
   if (section === 'livez' || section === 'readyz')
-    return checkPage(member, request.method, section, subpath, url.searchParams);
-  if (section === 'debug' && subpath === 'vars')
-    return isRead(request.method) ? { status: 200, type: jsonType, body: debugVars(member) } : notAllowed;
-  if (section === 'console' && console === true) {
+    return isGet ? checkPage(member, section, subpath, url.searchParams) : notAllowed;
+  if (section === 'console' && hasConsole === true) {
     const urls = member.members().flatMap(({ clientUrls }) => clientUrls);
-    return isRead(request.method) ? ((await serveConsoleAsset(subpath, urls)) ?? notFound) : notAllowed;
+    return isRead ? ((await serveConsoleAsset(subpath, urls)) ?? notFound) : notAllowed;
   }
-  if (subpath !== undefined) return notFound;
-  switch (section) {
+  switch (subpath === undefined ? section : `${section}/${subpath}`) {
     case 'health':
-      return request.method === 'GET' ? healthPage(member, metrics, url.searchParams) : notAllowed;
-    case 'version': {
-      if (!isRead(request.method)) return notAllowed;
-      const [etcdserver, etcdcluster, leasehold] = [etcdVersion, etcdClusterVersion, leaseholdVersion];
-      const body = JSON.stringify({ etcdserver, etcdcluster, storage: etcdcluster, leasehold });
-      return { status: 200, type: jsonType, body };
-    }
+      return isGet ? healthPage(member, metrics, url.searchParams) : notAllowed;
+    case 'version':
+      return isRead ? versionPage : notAllowed;
     case 'state':
-      if (!isRead(request.method)) return notAllowed;
-      return statePage(request, member, logins);
+      return isRead ? statePage(request, member, logins) : notAllowed;
     case 'metrics':
-      return isRead(request.method) ? metricsPage(metrics, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
+      return isRead ? metricsPage(metrics, acceptsGzip(request) ? 'gzip' : 'identity') : notAllowed;
+    case 'debug/vars':
+      return isRead ? debugVarsPage(member) : notAllowed;
     default:
       return notFound;
   }
+}
+
+const versionPage = jsonPage({
+  etcdserver: etcdVersion,
+  etcdcluster: etcdClusterVersion,
+  storage: etcdClusterVersion,
+  leasehold: leaseholdVersion,
+});
+
+/** The subset of etcd's /debug/vars that tools read: the Raft status and the file descriptor limit. */
+function debugVarsPage(member: Member): Page {
+  const { leader, isLeader, isLearner, term, commitIndex: commit, appliedIndex: applied } = member.status();
+  const raftState = isLeader ? 'StateLeader' : isLearner ? 'StateLearner' : 'StateFollower';
+  const id = member.header().memberId.toString(16);
+  const status = { id, term, lead: leader.toString(16), raftState, commit, applied };
+  return jsonPage({ file_descriptor_limit: openFilesMax(), 'raft.status': status });
 }
 
 type Encoding = 'gzip' | 'identity';
@@ -169,31 +164,25 @@ async function statePage({ headers }: HttpRequest, member: Member, logins: Login
   const authError = authenticate(member, logins, ctx, true);
   if (authError !== undefined) return errorPage(rpcError(authError));
   await member.whenFullyApplied();
-  return { status: 200, type: jsonType, body: JSON.stringify(member.digest()) };
+  return jsonPage(member.digest());
 }
 
 async function healthPage(member: Member, metrics: Metrics, query: URLSearchParams): Promise<Page> {
-  const result = await health(member, {
-    serializable: query.get('serializable') === 'true',
-    exclude: new Set(query.getAll('exclude')),
-  });
-  metrics.etcd.healthChecked(result.health === 'true');
-  return { status: result.health === 'true' ? 200 : 503, type: jsonType, body: JSON.stringify(result) };
+  const reason = await checkHealth(member, query.get('serializable') === 'true', query.getAll('exclude'));
+  const isHealthy = reason === '';
+  metrics.etcd.healthChecked(isHealthy);
+  return jsonPage({ health: String(isHealthy), reason }, isHealthy ? 200 : 503);
 }
 
 /** All checks, or one by its own path (`/readyz/linearizable_read`). */
 async function checkPage(
   member: Member,
-  method: string | undefined,
   path: 'livez' | 'readyz',
   only: string | undefined,
   query: URLSearchParams,
 ): Promise<Page> {
-  if (method !== 'GET') return notAllowed;
   const excluded = new Set(query.getAll('exclude'));
-  const names = checksByPath[path].filter((name: CheckName) =>
-    only === undefined ? !excluded.has(name) : name === only,
-  );
+  const names = checksByPath[path].filter((name) => (only === undefined ? !excluded.has(name) : name === only));
   if (only !== undefined && names.length === 0) return notFound;
   const report = await runChecks(member, names);
   if (!report.ok) return { status: 503, type: textType, body: report.lines };
@@ -206,8 +195,8 @@ function acceptsGzip({ headers }: HttpRequest): boolean {
   return offers.some((offer) => /^\s*gzip\s*(;\s*q=(?!0(\.0*)?\s*$).*)?$/i.test(offer));
 }
 
-function isRead(method: string | undefined): boolean {
-  return method === 'GET' || method === 'HEAD';
+function jsonPage(value: object, status = 200): Page {
+  return { status, type: jsonType, body: JSON.stringify(value) };
 }
 
 const notFound: Page = { status: 404, type: textType, body: '404 page not found\n' };

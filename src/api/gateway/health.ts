@@ -14,8 +14,6 @@ const checkTimeoutMs = 5_000;
 /** Resolves to the reason for a failure, or to undefined on success. */
 type Check = (member: Member) => Promise<string | undefined>;
 
-const serializableRead: Check = async (member) => (member.state.revision >= 0 ? undefined : 'no state');
-
 const linearizableRead: Check = async (member) => {
   if (member.isCutOff) return rpcError('noLeader').message;
   try {
@@ -28,18 +26,14 @@ const linearizableRead: Check = async (member) => {
   }
 };
 
-const nonLearner: Check = async (member) => (member.status().isLearner ? 'local member is learner' : undefined);
-
-/** The text matches etcd's. */
-const dataCorruption: Check = async (member) =>
-  member.status().alarms.some(({ kind }) => alarmNames[kind] === 'CORRUPT') ? 'alarm activated: CORRUPT' : undefined;
-
+/** The names and texts match etcd's. */
 const checks = {
-  data_corruption: dataCorruption,
-  serializable_read: serializableRead,
+  data_corruption: async (member) =>
+    member.status().alarms.some(({ kind }) => kind === 'corrupt') ? 'alarm activated: CORRUPT' : undefined,
+  serializable_read: async (member) => (member.state.revision >= 0 ? undefined : 'no state'),
   linearizable_read: linearizableRead,
-  non_learner: nonLearner,
-};
+  non_learner: async (member) => (member.status().isLearner ? 'local member is learner' : undefined),
+} satisfies Record<string, Check>;
 export type CheckName = keyof typeof checks;
 
 /** The checks behind each path, in etcd's order. */
@@ -63,20 +57,16 @@ export async function runChecks(member: Member, names: readonly CheckName[]): Pr
   return { ok: failures.every((failure) => failure === undefined), lines: lines.join('') };
 }
 
-/** etcd's /health: `reason` is empty when healthy. `exclude` names alarms to ignore. */
-export async function health(
-  member: Member,
-  options: { readonly serializable: boolean; readonly exclude: ReadonlySet<string> },
-): Promise<{ readonly health: 'true' | 'false'; readonly reason: string }> {
+/** etcd's /health: returns why the member is unhealthy, or an empty string. `exclude` names alarms to ignore. */
+export async function checkHealth(member: Member, serializable: boolean, exclude: readonly string[]): Promise<string> {
   const status = member.status();
-  const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !options.exclude.has(name));
-  if (alarm !== undefined) return { health: 'false', reason: `ALARM ${alarm}` };
-  if (options.serializable) return { health: 'true', reason: '' };
+  const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !exclude.includes(name));
+  if (alarm !== undefined) return `ALARM ${alarm}`;
+  if (serializable) return '';
   // Disk damage must not fail the `serializable` check above. Liveness probes use that one and would restart the member, whose memory may
   // hold the only intact copy of its data.
-  if (status.diskDamage !== undefined && !options.exclude.has('DISK_DAMAGED'))
-    return { health: 'false', reason: 'DISK_DAMAGED' };
-  if (status.leader === NO_MEMBER) return { health: 'false', reason: 'RAFT NO LEADER' };
+  if (status.diskDamage !== undefined && !exclude.includes('DISK_DAMAGED')) return 'DISK_DAMAGED';
+  if (status.leader === NO_MEMBER) return 'RAFT NO LEADER';
   const failure = await linearizableRead(member);
-  return failure === undefined ? { health: 'true', reason: '' } : { health: 'false', reason: `RANGE ERROR:${failure}` };
+  return failure === undefined ? '' : `RANGE ERROR:${failure}`;
 }

@@ -22,54 +22,46 @@ export const corsHeaders = {
 } as const;
 
 const jsonHeaders = { ...corsHeaders, 'Content-Type': 'application/json' } as const;
-const grpcType = 'application/grpc';
+const successHeaders = { 'Grpc-Metadata-Content-Type': 'application/grpc' } as const;
 const timerMsMax = 2 ** 31 - 1;
 /** Units of a Grpc-Timeout header, in milliseconds. */
-const unitMs: ReadonlyMap<string, number> = new Map([
-  ['H', 3_600_000],
-  ['M', 60_000],
-  ['S', 1_000],
-  ['m', 1],
-  ['u', 1e-3],
-  ['n', 1e-6],
-]);
-
-export interface HttpCallOptions {
-  /** Unsent bytes of a stream at which `write` returns false. */
-  readonly bufferBytesMax: number;
-  readonly connections: HttpConnections;
-}
+const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
 export class HttpCall implements CallContext, Outgoing {
   readonly route: Route;
   readonly request: HttpRequest;
+  readonly connections: HttpConnections;
   timeoutMs: number | undefined;
   readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();
-  readonly #options: HttpCallOptions;
+  /** Unsent bytes of a stream at which `write` returns false. */
+  readonly #bufferBytesMax: number;
   #timer: NodeJS.Timeout | undefined;
   #pendingBytes = 0;
   #drainThreshold = 0;
-  #waiters: (() => void)[] = [];
+  readonly #waiters: (() => void)[] = [];
   #finished = false;
   /** A message is only partly written. */
   #isMidMessage = false;
 
-  constructor(route: Route, request: HttpRequest, response: HttpResponse, options: HttpCallOptions) {
+  constructor(
+    route: Route,
+    request: HttpRequest,
+    response: HttpResponse,
+    connections: HttpConnections,
+    bufferBytesMax: number,
+  ) {
     this.route = route;
     this.request = request;
     this.#response = response;
-    this.#options = options;
+    this.connections = connections;
+    this.#bufferBytesMax = bufferBytesMax;
     response.on('close', () => this.#finish());
-    options.connections.onConnectionClose(request, () => this.#finish());
+    connections.onConnectionClose(request, () => this.#finish());
     // A broken connection also closes. Without a listener its error would end the process.
     response.on('error', () => this.#finish());
     this.timeoutMs = this.#readTimeout();
-  }
-
-  get connections(): HttpConnections {
-    return this.#options.connections;
   }
 
   get peer(): string {
@@ -104,15 +96,15 @@ export class HttpCall implements CallContext, Outgoing {
       this.reject(json);
       return;
     }
-    this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType, 'Content-Length': Buffer.byteLength(json) });
+    this.#writeHeaders(200, { ...successHeaders, 'Content-Length': Buffer.byteLength(json) });
     this.#endResponse(json);
   }
 
   /** Sends a large response incrementally. It is aborted if the client reads nothing for the request timeout. */
-  async respondInParts(message: LargeResponse): Promise<void> {
+  async respondLarge(message: LargeResponse): Promise<void> {
     if (this.#finished) return;
     this.connections.beginLargeResponse(this.request);
-    this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    this.#writeHeaders(200, successHeaders);
     await this.#writeParts(message);
     if (!this.#finished) this.#endResponse();
   }
@@ -120,7 +112,7 @@ export class HttpCall implements CallContext, Outgoing {
   /** Writes one long message of a stream, as one line. */
   async writeLarge(message: LargeResponse): Promise<void> {
     if (this.#finished) return;
-    if (!this.#response.headersSent) this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    if (!this.#response.headersSent) this.#writeHeaders(200, successHeaders);
     this.#push('{"result":');
     await this.#writeParts(message);
     if (!this.#finished) this.#push('}\n');
@@ -140,6 +132,7 @@ export class HttpCall implements CallContext, Outgoing {
     this.#isMidMessage = false;
   }
 
+  /** Fails a unary call, or a stream that has not begun. `fail` uses the error format of streams instead. */
   reject(error: RpcError): void {
     if (this.#finished) return;
     const json = errorJson(error);
@@ -156,7 +149,7 @@ export class HttpCall implements CallContext, Outgoing {
       this.fail(json);
       return true;
     }
-    if (!this.#response.headersSent) this.#writeHeaders(200, { 'Grpc-Metadata-Content-Type': grpcType });
+    if (!this.#response.headersSent) this.#writeHeaders(200, successHeaders);
     return this.#push(`{"result":${json}}\n`);
   }
 
@@ -167,7 +160,7 @@ export class HttpCall implements CallContext, Outgoing {
       this.#pendingBytes -= bytes.length;
       if (this.#pendingBytes <= this.#drainThreshold) this.#wakeWaiters();
     });
-    return this.#pendingBytes < this.#options.bufferBytesMax;
+    return this.#pendingBytes < this.#bufferBytesMax;
   }
 
   /**
@@ -183,7 +176,7 @@ export class HttpCall implements CallContext, Outgoing {
     this.#response.write(chunk, written);
   }
 
-  whenWritable(pendingBytesMax = this.#options.bufferBytesMax / 2): Promise<void> {
+  whenWritable(pendingBytesMax = this.#bufferBytesMax / 2): Promise<void> {
     this.#drainThreshold = pendingBytesMax;
     if (this.#finished || this.#pendingBytes <= pendingBytesMax) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
@@ -214,8 +207,7 @@ export class HttpCall implements CallContext, Outgoing {
   #toJson(message: Uint8Array): string | RpcError {
     try {
       const json = protobufToJson(this.route.response, message);
-      const { connections } = this.#options;
-      return connections.tryReserve(this.request, json.length) ? json : rpcError('tooManyRequests');
+      return this.connections.tryReserve(this.request, json.length) ? json : rpcError('tooManyRequests');
     } catch (error) {
       if (error instanceof RpcError) return error;
       throw error;
@@ -240,9 +232,7 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   #wakeWaiters(): void {
-    const waiters = this.#waiters;
-    this.#waiters = [];
-    for (const wake of waiters) wake();
+    for (const wake of this.#waiters.splice(0)) wake();
   }
 
   /** `Grpc-Metadata-Token: x` is gRPC's `token: x`. `Authorization` keeps its name. */
@@ -262,14 +252,14 @@ export class HttpCall implements CallContext, Outgoing {
       this.reject(gatewayErrors.badTimeout(text));
       return undefined;
     }
-    const ms = Number(count) * (unitMs.get(unit ?? '') ?? 0);
+    const ms = Number(count) * (unitMs[unit ?? ''] ?? 0);
     if (ms < 1) this.#onDeadline();
     else if (ms <= timerMsMax) this.#timer = setTimeout(() => this.#onDeadline(), ms);
     return Math.max(0, ms);
   }
 
   #onDeadline(): void {
-    if (this.#response.headersSent) this.fail(gatewayErrors.deadline());
-    else this.reject(gatewayErrors.deadline());
+    if (this.#response.headersSent) this.fail(rpcError('deadlineExceeded'));
+    else this.reject(rpcError('deadlineExceeded'));
   }
 }

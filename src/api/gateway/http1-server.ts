@@ -33,9 +33,7 @@ interface ConnectionState {
 
 export class Http1Server implements ProtocolServer, HttpConnections {
   readonly #server: Server;
-  readonly #idleMs: number;
-  readonly #requestMs: number;
-  readonly #halfClosedMs: number;
+  readonly #timeouts: Required<HttpTimeouts>;
   readonly #connections = new Map<Socket, ConnectionState>();
   #draining = false;
 
@@ -43,9 +41,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     handler: HttpHandler,
     { idleMs = httpIdleMsMax, requestMs = httpRequestMsMax, halfClosedMs = httpHalfClosedMsMax }: HttpTimeouts = {},
   ) {
-    this.#idleMs = idleMs;
-    this.#requestMs = requestMs;
-    this.#halfClosedMs = halfClosedMs;
+    this.#timeouts = { idleMs, requestMs, halfClosedMs };
     // It never listens: `serve` passes connections to it.
     this.#server = createServer(
       { maxHeaderSize: httpHeaderBytesMax, keepAliveTimeout: httpIdleMsMax, requestTimeout: 0, headersTimeout: 0 },
@@ -76,7 +72,6 @@ export class Http1Server implements ProtocolServer, HttpConnections {
 
   serve(connection: AcceptedConnection): void {
     const { socket } = connection;
-    const onTimeout = (): void => this.#onTimeout(state);
     const state: ConnectionState = {
       connection,
       open: new Set(),
@@ -84,14 +79,14 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       endCallbacks: new Map(),
       closeCallbacks: new Map(),
       halfClosed: false,
-      onTimeout,
+      onTimeout: () => this.#onTimeout(state),
     };
     this.#connections.set(socket, state);
     socket.once('end', () => {
       // Node's server ends the connection after the last response.
       state.halfClosed = true;
       for (const callback of state.endCallbacks.values()) callback();
-      connection.setTimeout(this.#halfClosedMs);
+      connection.setTimeout(this.#timeouts.halfClosedMs);
     });
     socket.once('close', () => {
       this.#connections.delete(socket);
@@ -123,7 +118,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
   }
 
   beginLargeResponse({ socket }: HttpRequest): void {
-    socket.setTimeout(this.#requestMs);
+    socket.setTimeout(this.#timeouts.requestMs);
   }
 
   tryReserve(request: HttpRequest, bytes: number): boolean {
@@ -152,7 +147,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     if (halfClosed) return;
     connection.onTimeout(onTimeout);
     if (waiting.size > 0) connection.setTimeout(Number.POSITIVE_INFINITY);
-    else connection.setTimeout(open.size > 0 ? this.#requestMs : this.#idleMs);
+    else connection.setTimeout(open.size > 0 ? this.#timeouts.requestMs : this.#timeouts.idleMs);
   }
 
   /** While a response is being sent, the client times out only if it reads nothing, which the socket's own timeout detects. */
@@ -165,6 +160,6 @@ export class Http1Server implements ProtocolServer, HttpConnections {
       return;
     }
     connection.setTimeout(Number.POSITIVE_INFINITY);
-    socket.setTimeout(this.#requestMs);
+    socket.setTimeout(this.#timeouts.requestMs);
   }
 }

@@ -6,9 +6,12 @@
 import type { Socket } from 'node:net';
 import { jsonBodiesBytesMax, jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
 import { type Account, SharedLimit } from '../../base/shared-limit.ts';
+import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { remoteHost } from '../../transport/socket/remote-host.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
+import type { CodeName } from '../wire/errors.ts';
 import { RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import type { Sink } from '../wire/transport.ts';
 import { type BidiStream, callUnary, type Method, type ServiceTable } from '../wire/transport.ts';
 import { gatewayErrors } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
@@ -24,8 +27,8 @@ export interface JsonApiOptions {
   /** Unsent bytes of one stream at which `write` returns false. */
   readonly streamBufferBytesMax: number;
   /** Limit on the total size of partially received bodies. */
-  readonly bodiesBytesMax?: number;
-  readonly onBodyRejected?: (host: string) => void;
+  readonly bodiesBytesMax: number | undefined;
+  readonly metrics: Metrics;
   readonly onBug: (error: unknown) => void;
 }
 
@@ -45,10 +48,8 @@ export class JsonApi {
     this.#routes = buildRoutes(options.table);
     const oneBodyBytesMax = options.messageBytesMax * jsonBytesPerMessageByteMax;
     // `SharedLimit` reserves its last fifth for clients that use little. A maximum-size body must fit into the rest.
-    this.#budget = new SharedLimit(
-      options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax),
-      options.onBodyRejected,
-    );
+    const capacity = options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax);
+    this.#budget = new SharedLimit(capacity, (host) => options.metrics.clients.rejected('json_bytes', host));
   }
 
   /** Undefined if the path is not the gateway's. `path` is decoded; etcd 3.4 still serves its old name /v3beta. */
@@ -60,12 +61,9 @@ export class JsonApi {
   }
 
   serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
-    const { streamBufferBytesMax } = this.#options;
-    const call = new HttpCall(route, request, response, { bufferBytesMax: streamBufferBytesMax, connections });
-    const body = new JsonBody(
-      this.#getAccount(request.socket),
-      this.#options.messageBytesMax * jsonBytesPerMessageByteMax,
-    );
+    const { messageBytesMax, streamBufferBytesMax } = this.#options;
+    const call = new HttpCall(route, request, response, connections, streamBufferBytesMax);
+    const body = new JsonBody(this.#getAccount(request.socket), messageBytesMax * jsonBytesPerMessageByteMax);
     call.signal.addEventListener('abort', () => {
       body.close();
       // Reads and drops what the client still sends, or its connection would stall.
@@ -92,10 +90,11 @@ export class JsonApi {
       called = true;
       body.close();
       call.connections.setWaiting(call.request, true);
-      const fail = (error: RpcError): void => call.reject(error);
-      this.#runGuarded(call, fail, () =>
-        this.#invoke(method, call, this.#toProtobuf(call.route, next, gatewayErrors.badJson)),
-      );
+      try {
+        this.#invoke(method, call, this.#toProtobuf(call.route, next, 'InvalidArgument'));
+      } catch (error) {
+        call.reject(toRpcError(error, this.#options.onBug));
+      }
     };
     call.request.on('data', (chunk: Buffer) => {
       body.push(chunk);
@@ -116,10 +115,10 @@ export class JsonApi {
       callUnary(method.call, message, call)
         .then(
           (response) => {
-            if (!(response instanceof Uint8Array)) return call.respondInParts(response);
+            if (!(response instanceof Uint8Array)) return call.respondLarge(response);
             return response.length <= responsePartBytes
               ? call.respond(response)
-              : call.respondInParts(new LargeResponse([response]));
+              : call.respondLarge(new LargeResponse([response]));
           },
           (error: unknown) => call.reject(toRpcError(error, onBug)),
         )
@@ -130,7 +129,7 @@ export class JsonApi {
   /** Reads values and writes lines at the same time. Calls the method with the first value, or at the end of an empty body. */
   #serveBidi(method: BidiStream, call: HttpCall, body: JsonBody): void {
     const { request } = call;
-    let sink: { message(bytes: Uint8Array): void; end(): void } | undefined;
+    let sink: Sink | undefined;
     let paused = false;
     let halfClosed = false;
     let ended = false;
@@ -145,8 +144,8 @@ export class JsonApi {
       sink?.end();
     };
     const handleValue = (next: Exclude<NextValue, { type: 'more' }>): void => {
-      const message =
-        next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, gatewayErrors.badStreamJson);
+      // On a stream, etcd's gateway reports invalid JSON with the code Unknown.
+      const message = next.type === 'empty' ? undefined : this.#toProtobuf(call.route, next, 'Unknown');
       if (message instanceof RpcError) {
         // As in etcd, a bad value only ends the input of a stream that has begun.
         if (sink === undefined) call.reject(message);
@@ -158,41 +157,41 @@ export class JsonApi {
       if (message === undefined) close();
       else sink?.message(message);
     };
-    const pump = (): void =>
-      this.#runGuarded(
-        call,
-        (error) => call.fail(error),
-        () => {
-          while (!paused && !halfClosed && !call.hasEnded) {
-            const next = body.next(ended);
-            if (next.type === 'more') break;
-            handleValue(next);
-          }
-          // More input is read only when no value is pending.
-          if (paused && !halfClosed) request.pause();
-          else request.resume();
-        },
-      );
+    const deliverValues = (): void => {
+      if (call.hasEnded) return;
+      try {
+        while (!paused && !halfClosed && !call.hasEnded) {
+          const next = body.next(ended);
+          if (next.type === 'more') break;
+          handleValue(next);
+        }
+        // More input is read only when no value is pending.
+        if (paused && !halfClosed) request.pause();
+        else request.resume();
+      } catch (error) {
+        call.fail(toRpcError(error, this.#options.onBug));
+      }
+    };
     const resume = (): void => {
       if (!paused) return;
       paused = false;
       // Pending values are delivered asynchronously, so that the caller of `resume` is not re-entered.
-      setImmediate(pump);
+      setImmediate(deliverValues);
     };
     request.on('data', (chunk: Buffer) => {
       body.push(chunk);
-      pump();
+      deliverValues();
     });
     request.on('end', () => {
       ended = true;
-      pump();
+      deliverValues();
     });
   }
 
-  #toProtobuf(route: Route, next: NextValue, badJson: (reason: string) => RpcError): Uint8Array | RpcError {
+  #toProtobuf(route: Route, next: NextValue, badJsonCode: CodeName): Uint8Array | RpcError {
     switch (next.type) {
       case 'bad':
-        return badJson(next.reason);
+        return new RpcError(badJsonCode, next.reason);
       case 'rejected':
         return next.cause === 'tooLong' ? gatewayErrors.tooLongToRead() : rpcError('tooManyRequests');
       case 'empty':
@@ -202,19 +201,10 @@ export class JsonApi {
         try {
           return jsonToProtobuf(route.request, next.json);
         } catch (error) {
-          if (error instanceof JsonError) return badJson(error.message);
+          if (error instanceof JsonError) return new RpcError(badJsonCode, error.message);
           if (error instanceof RpcError) return error;
           throw error;
         }
-    }
-  }
-
-  /** An exception in `action` fails the call instead of the process. */
-  #runGuarded(call: HttpCall, fail: (error: RpcError) => void, action: () => void): void {
-    try {
-      if (!call.hasEnded) action();
-    } catch (error) {
-      fail(toRpcError(error, this.#options.onBug));
     }
   }
 }

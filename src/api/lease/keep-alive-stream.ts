@@ -163,6 +163,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     this.#endIfDone();
   }
 
+  /** Called when a queued request has waited too long for admission. */
   timedOut(): void {
     this.#outgoing.fail(unavailableError('timedOut'));
   }

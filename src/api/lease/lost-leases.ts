@@ -127,10 +127,8 @@ export class LostLeases {
   #getBySequence(sequence: number): LostLease | undefined {
     if (sequence < 0 || sequence >= this.#nextUnexamined) return undefined;
     const revocation = this.#leaseHistory.revocationAt(sequence);
-    const [renewal, probe] = [
-      this.#renewals[sequence % revocationsMax],
-      this.#probesByRevocation[sequence % revocationsMax],
-    ];
+    const renewal = this.#renewals[sequence % revocationsMax];
+    const probe = this.#probesByRevocation[sequence % revocationsMax];
     if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
     return {
       revocation,

@@ -7,7 +7,7 @@ import { append } from '../../base/collections/append.ts';
 import type { ClientLeaseQuery, LeaseQueryBatch } from '../../node/requests/lease-query.ts';
 import type { Member, RequestContext } from '../member.ts';
 
-/** Batches are limited because the node processes each in a single turn. */
+/** Batches are limited because the node processes each in a single iteration. */
 const batchSizeMax = 256;
 
 const resolved = Promise.resolve();
@@ -38,7 +38,7 @@ export class RenewalBatcher {
     batch.add(query);
   }
 
-  /** Flushes the stream in a microtask. Safe to call inside a turn of the node. */
+  /** Flushes the stream in a microtask. Safe to call from the Raft loop. */
   flushSoon(stream: Flushable): void {
     if (append(this.#toFlush, stream) === 1) void resolved.then(this.#flushAll);
   }

@@ -21,7 +21,7 @@ export function watchService(
   const method = (withCauses: boolean): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {
-      // Keeps streams from all sending progress at once.
+      // Keeps the streams from sending their progress notifications at the same time.
       const jitterMs = member.clock.random() * progressIntervalMs * 0.1;
       const fail = (error: unknown): void => outgoing.fail(toRpcError(error, onBug));
       const source = isCatchingUp(member) ? bufferUntil(waitForCatchUp(member, ctx), incoming, fail) : incoming;

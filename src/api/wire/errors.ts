@@ -5,7 +5,6 @@
  * We differ from etcd on purpose: overload is ResourceExhausted (etcd: Unknown), and a member that cannot renew is Unavailable (etcd:
  * Unknown "not a primary lessor"), so that clients retry.
  */
-import { unreachable } from '../../base/assert.ts';
 import type { UnavailableReason } from '../../node/requests/response.ts';
 import type { Denial } from '../../state/auth/caller.ts';
 import type { RejectionReason } from '../../state/commands/outcome.ts';
@@ -150,8 +149,10 @@ const errorsByName = {
     'FailedPrecondition',
     'leasehold: a member runs a release that cannot read this change; upgrade it first',
   ],
+  // The shortcut is granting a lease within the txn that uses it.
   noShortcut: ['Unimplemented', 'leasehold: no shortcut in this data format or for this TTL; grant the lease first'],
   noDowngrade: ['Unimplemented', 'leasehold: a downgrade needs no preparation; start the earlier release'],
+  // "Image" in this released text means the backend.
   backendUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
   catchingUp: ['Unavailable', 'leasehold: this member is still applying its log; try again, or ask another member'],
   internal: ['Internal', 'leasehold: internal error'],
@@ -175,7 +176,7 @@ export function goErrorText(name: ErrorName): string {
   return `rpc error: code = ${code} desc = ${text}`;
 }
 
-/** Returns all errors, for tests that compare the texts. */
+/** Returns all errors, for the generated documentation. */
 export function errorTable(): ReadonlyMap<ErrorName, readonly [CodeName, string]> {
   return new Map(Object.entries(errorsByName) as [ErrorName, readonly [CodeName, string]][]);
 }
@@ -190,23 +191,8 @@ export function rejectionError(rejection: RejectionReason): RpcError {
 
 /** Returns the error for a request without an outcome. If the request may have taken effect, this is Unavailable with "timed out". */
 export function unavailableError(reason: UnavailableReason): RpcError {
-  switch (reason) {
-    case 'noLeader':
-      return rpcError('noLeader');
-    case 'overloaded':
-      return rpcError('tooManyRequests');
-    case 'noSpace':
-      return rpcError('noSpace');
-    case 'corrupt':
-      return rpcError('corrupt');
-    case 'timedOut':
-    case 'unknown':
-      return rpcError('timedOut');
-    case 'stopped':
-      return rpcError('stopped');
-    default:
-      return unreachable(reason);
-  }
+  if (reason === 'overloaded') return rpcError('tooManyRequests');
+  return rpcError(reason === 'unknown' ? 'timedOut' : reason);
 }
 
 /** Changes the code to Unknown. etcd's lock and election servers pass on the text of an inner error, but not its code. */

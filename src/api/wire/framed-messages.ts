@@ -37,7 +37,7 @@ export class FramedMessages {
     this.offset = end + grpcPrefixBytes;
   }
 
-  /** Sends all messages. Returns false as `Outgoing.write` does. */
+  /** Sends all messages. Returns false if the send buffer is now full. */
   send(outgoing: Outgoing): boolean {
     const end = this.offset - grpcPrefixBytes;
     if (this.#pieces === undefined && end === this.bytes.length) return sendFramed(outgoing, [this.bytes], this.count);

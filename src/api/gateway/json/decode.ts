@@ -7,7 +7,6 @@
 import { messageDepthMax } from '../../../base/limits.ts';
 import { rpcError } from '../../wire/errors.ts';
 import { toInt64 } from '../../wire/int64.ts';
-import { decodeBase64 } from './base64.ts';
 import type { JsonField, JsonMessage } from './schema.ts';
 import { JsonText } from './text.ts';
 
@@ -44,12 +43,8 @@ function readMessage(message: JsonMessage, text: JsonText, offset: number, depth
 
 function readList(field: JsonField, text: JsonText, offset: number, depth: number): unknown[] {
   if (text.kind(offset) !== 'array') throw unexpectedTokenError(text, offset);
-  const list: unknown[] = [];
-  for (const item of text.items(offset)) {
-    const value = readValue(field, text, item, depth);
-    if (value !== undefined) list.push(value);
-  }
-  return list;
+  const values = Array.from(text.items(offset), (item) => readValue(field, text, item, depth));
+  return values.filter((value) => value !== undefined);
 }
 
 /** Undefined for an unknown name of an enum value. */
@@ -85,6 +80,16 @@ function readBytes(field: JsonField, text: JsonText, offset: number): Uint8Array
   const bytes = text.kind(offset) === 'string' ? decodeBase64(text.string(offset)) : undefined;
   if (bytes === undefined) throw invalidValueError(field, text, offset);
   return bytes;
+}
+
+const base64Pattern = /^[A-Za-z0-9+/_-]*={0,2}$/;
+
+/** Accepts both alphabets, with or without padding, and ignores line ends. Returns undefined if the text is invalid. */
+export function decodeBase64(text: string): Buffer | undefined {
+  // `includes` is ten times faster than a regular expression that finds nothing.
+  const plain = text.includes('\n') || text.includes('\r') ? text.replace(/[\r\n]/g, '') : text;
+  const hasValidLength = plain.endsWith('=') ? plain.length % 4 === 0 : plain.length % 4 !== 1;
+  return hasValidLength && base64Pattern.test(plain) ? Buffer.from(plain, 'base64') : undefined;
 }
 
 /** Reads a number, with or without quotes. */

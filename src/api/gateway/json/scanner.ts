@@ -59,9 +59,9 @@ export class JsonScanner {
     return this.#started;
   }
 
-  /** Continues at `from`. Must not be called after `bad`. */
-  scan(bytes: Uint8Array, from = 0): ScanResult {
-    for (let offset = from; offset < bytes.length; offset++) {
+  /** Scans the next bytes of the input. Must not be called after `bad`. */
+  scan(bytes: Uint8Array): ScanResult {
+    for (let offset = 0; offset < bytes.length; offset++) {
       const byte = bytes[offset] ?? 0;
       // Fast path: most bytes of a large body are inside long strings.
       if (this.#state === inString && byte >= 0x20 && byte !== quote && byte !== backslash) continue;
@@ -240,12 +240,9 @@ export class JsonScanner {
         else this.#state = inFraction;
         break;
       case afterE:
-        if (byte === 0x2b || byte === 0x2d) this.#state = afterESign;
-        else if (!digit) this.#fail(byte, 'in exponent of numeric literal');
-        else this.#state = inExponent;
-        break;
       case afterESign:
-        if (!digit) this.#fail(byte, 'in exponent of numeric literal');
+        if (this.#state === afterE && (byte === 0x2b || byte === 0x2d)) this.#state = afterESign;
+        else if (!digit) this.#fail(byte, 'in exponent of numeric literal');
         else this.#state = inExponent;
         break;
       default:
@@ -259,19 +256,6 @@ export class JsonScanner {
   #fail(byte: number, context: string): void {
     this.#reason = `invalid character ${quoteGoByte(byte)} ${context}`;
   }
-}
-
-/** Returns the error of Go's `json.Unmarshal` if the text is not exactly one JSON value. */
-export function findSyntaxError(text: Uint8Array): string | undefined {
-  const scanner = new JsonScanner();
-  let result = scanner.scan(text);
-  if (result.type === 'more') {
-    result = scanner.finish(text.length);
-    return result.type === 'bad' ? result.reason || 'unexpected end of JSON input' : undefined;
-  }
-  if (result.type === 'bad') return result.reason;
-  const trailing = text.subarray(result.end).find((byte) => !isSpace(byte));
-  return trailing === undefined ? undefined : `invalid character ${quoteGoByte(trailing)} after top-level value`;
 }
 
 function isSpace(byte: number): boolean {

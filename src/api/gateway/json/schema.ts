@@ -5,7 +5,8 @@
 import protobuf from 'protobufjs';
 import { lookupType } from '../../wire/codec.ts';
 
-export type FieldKind = 'int32' | 'uint32' | 'int64' | 'uint64' | 'bool' | 'string' | 'bytes' | 'enum' | 'message';
+const scalarKinds = ['int32', 'uint32', 'int64', 'uint64', 'bool', 'string', 'bytes'] as const;
+type FieldKind = (typeof scalarKinds)[number] | 'enum' | 'message';
 
 export interface JsonField {
   /** Property of the decoded message. */
@@ -76,16 +77,7 @@ export class JsonTypes {
 function fieldKind({ resolvedType, type, fullName }: protobuf.Field): FieldKind {
   if (resolvedType instanceof protobuf.Enum) return 'enum';
   if (resolvedType instanceof protobuf.Type) return 'message';
-  switch (type) {
-    case 'int32':
-    case 'uint32':
-    case 'int64':
-    case 'uint64':
-    case 'bool':
-    case 'string':
-    case 'bytes':
-      return type;
-    default:
-      throw new Error(`${fullName}: the gateway has no JSON for ${type}`);
-  }
+  const kind = scalarKinds.find((each) => each === type);
+  if (kind === undefined) throw new Error(`${fullName}: the gateway has no JSON for ${type}`);
+  return kind;
 }

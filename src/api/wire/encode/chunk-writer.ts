@@ -9,7 +9,7 @@ import { putCopy, putHalvesField, putLength } from './fields.ts';
 import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
 import { putVersionFast } from './version-fast-path.ts';
 
-/** Limits the fields per chunk, and so the time to encode it: 30,000 could fit otherwise. */
+/** Limits the pieces per chunk, and so the time to encode it: 30,000 could fit otherwise. */
 export const piecesPerChunkMax = 1_024;
 const smallMessageBytesMax = 2_048;
 /** Maximum size of a KeyValue field without its key and value. */
@@ -35,6 +35,7 @@ export class ChunkWriter {
   buffer: Buffer;
   view: DataView;
   offset = 0;
+  /** The number of pieces (groups of protobuf fields) in the current chunk. The caller counts them. */
   pieces = 0;
 
   /** Pass `bytes` to write a response of that size into a single buffer. */
@@ -47,10 +48,12 @@ export class ChunkWriter {
     return this.buffer.length - this.offset;
   }
 
+  /** Whether a message is small and fits into the current chunk, so that it can be written without yielding. */
   fitsInline(bytes: number): boolean {
     return bytes <= Math.min(this.freeBytes, smallMessageBytesMax) && this.pieces < piecesPerChunkMax;
   }
 
+  /** Returns the current chunk and starts the next. */
   take(): Uint8Array {
     const bytes = this.buffer.subarray(0, this.offset);
     this.offset = 0;
@@ -63,6 +66,7 @@ export class ChunkWriter {
     return bytes;
   }
 
+  /** Writes encoded fields, and yields each chunk that they fill. */
   *bytes(piece: Uint8Array): Generator<Uint8Array> {
     for (let from = 0; from < piece.length; ) {
       if (this.freeBytes === 0) yield this.take();

@@ -59,7 +59,7 @@ export function putHalves(bytes: Uint8Array, start: number, high: number, low: n
   return offset;
 }
 
-export function putTag(bytes: Uint8Array, offset: number, field: number, wireType: number): number {
+function putTag(bytes: Uint8Array, offset: number, field: number, wireType: number): number {
   bytes[offset] = (field << 3) | wireType;
   return offset + 1;
 }
@@ -102,7 +102,7 @@ export function putCopy(bytes: Uint8Array, offset: number, part: Uint8Array): nu
   return offset + length;
 }
 
-export function bytesFieldSize({ length }: Uint8Array): number {
+export function bytesFieldSize(length: number): number {
   return length === 0 ? 0 : lengthFieldSize(length);
 }
 

@@ -16,11 +16,11 @@ import {
 
 export function keyValueSize({ key, createRevision, modRevision, version, value, lease }: KeyValue): number {
   const size =
-    bytesFieldSize(key) +
+    bytesFieldSize(key.length) +
     numberFieldSize(createRevision) +
     numberFieldSize(modRevision) +
     numberFieldSize(version) +
-    bytesFieldSize(value);
+    bytesFieldSize(value.length);
   if (lease === 0n) return size;
   const { hi, lo } = splitInt64(lease);
   return size + halvesFieldSize(hi, lo);

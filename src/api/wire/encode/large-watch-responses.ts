@@ -35,15 +35,15 @@ export function* buildLargeWatchResponses(
   const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
   const frameBytes = frameSize(frame, true);
   const responses: LargeResponse[] = [];
-  let [from, partBytes, allBytes] = [0, 0, frameSize(frame, false)];
+  let [from, fragmentBytes, allBytes] = [0, 0, frameSize(frame, false)];
   for (let index = 0; index < count; index++) {
     const bytes = lengthFieldSize(piecesSize(eventPieces(events, index))) + causeBytes;
-    if (index > from && frameBytes + partBytes + bytes >= bytesMax) {
+    if (index > from && frameBytes + fragmentBytes + bytes >= bytesMax) {
       responses.push(yield* buildResponse(frame, events, from, index, true));
       from = index;
-      partBytes = 0;
+      fragmentBytes = 0;
     }
-    partBytes += bytes;
+    fragmentBytes += bytes;
     allBytes += bytes;
     if (pauses.due()) yield false;
   }

@@ -45,7 +45,7 @@ export interface ListedLease {
   readonly keys: readonly { readonly key: ByteString }[];
 }
 
-/** Encodes a leasehold.v1.ListResponse. */
+/** Encodes a leasehold.v1.ListResponse. `next` is the cursor of the next page. */
 export function* encodeListResponse(
   header: Uint8Array,
   leases: readonly ListedLease[],
@@ -68,12 +68,9 @@ export function* encodeListResponse(
   for (const [index, { id, grantedMs, leftMs, keyCount, keys, withItsKeys }] of leases.entries()) {
     const { hi, lo } = splitInt64(id);
     offset = putHalvesField(bytes, putLength(bytes, offset, 2, sizes[index] as number), 1, hi, lo);
-    offset = putNumberField(
-      bytes,
-      putNumberField(bytes, putNumberField(bytes, offset, 2, grantedMs), 3, leftMs),
-      4,
-      keyCount,
-    );
+    offset = putNumberField(bytes, offset, 2, grantedMs);
+    offset = putNumberField(bytes, offset, 3, leftMs);
+    offset = putNumberField(bytes, offset, 4, keyCount);
     for (const { key } of keys) {
       offset = putLength(bytes, offset, 5, key.length);
       offset += bytes.write(key, offset, 'latin1');

@@ -2,6 +2,9 @@
  * A fast path for measuring and encoding the most common key versions: a key of up to 511 bytes, a value below 64 KiB, and revisions and
  * version from 1 to 2^31 - 1. It directly reads the 32-bit words of the `Block`, the buffer into which the store packs versions
  * (state/mvcc/memory/block.ts), and calls only functions that V8 inlines.
+ *
+ * Word 1 of a version is its mod revision, word 2 has its flags, and word 3 the lengths of its key and value. After the header come the
+ * lease and the counters (create revision and version), each only if its flag is set. The value of each flag is the field's size in words.
  */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import {
@@ -79,12 +82,8 @@ export function putVersionFast(to: OutputBuffer, field: number, block: Block, at
   let end = putSmallField(bytes, first, TAG.key, keyLength);
   // This may copy up to three extra bytes, which is safe: blocks hold whole words, and the next fields overwrite them.
   for (let i = 0; i < keyLength; i += 4) view.setInt32(end + i, from.getInt32(keyStart + i, true), true);
-  end = putSmallField(
-    bytes,
-    end + keyLength,
-    TAG.createRevision,
-    hasCounters ? (words[countersAt] as number) | 0 : modRevision,
-  );
+  const createRevision = hasCounters ? (words[countersAt] as number) | 0 : modRevision;
+  end = putSmallField(bytes, end + keyLength, TAG.createRevision, createRevision);
   end = putSmallField(bytes, end, TAG.modRevision, modRevision);
   end = putSmallField(bytes, end, TAG.version, hasCounters ? (words[countersAt + 2] as number) | 0 : 1);
   if (valueLength > 0)

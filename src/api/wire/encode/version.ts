@@ -6,6 +6,7 @@ import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
 import {
+  bytesFieldSize,
   halvesFieldSize,
   lengthFieldSize,
   numberFieldSize,
@@ -74,17 +75,10 @@ export function encodeSingleKeyResponse(
 
 /** Writes the KeyValue fields of a version, which must already have been read into `fields`. */
 function putFields(bytes: Buffer, start: number, version: KeyVersion, withValue: boolean): number {
-  let offset = putRevisionFields(
-    bytes,
-    version.copyKey(bytes, putBytesPrefix(bytes, start, 1, fields.keyLength)),
-    fields,
-  );
+  let offset = version.copyKey(bytes, putBytesPrefix(bytes, start, 1, fields.keyLength));
+  offset = putRevisionFields(bytes, offset, fields);
   if (withValue) offset = version.copyValue(bytes, putBytesPrefix(bytes, offset, 5, fields.valueLength));
   return putHalvesField(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
-}
-
-function bytesFieldSize(length: number): number {
-  return length === 0 ? 0 : lengthFieldSize(length);
 }
 
 export function putBytesPrefix(bytes: Buffer, offset: number, field: number, length: number): number {

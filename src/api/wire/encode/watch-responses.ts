@@ -7,7 +7,7 @@ import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base
 import { runToCompletion } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
 import type { EventView } from '../../../state/mvcc/events.ts';
-import { FramedMessages } from '../framed-messages.ts';
+import { FramedMessages, totalLength } from '../framed-messages.ts';
 import { grpcPrefixBytes } from '../transport.ts';
 import { halvesFieldSize, putCopy, putHalvesField, putNumberField, splitInt64 } from './fields.ts';
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
@@ -28,9 +28,7 @@ export class EncodedEvents {
   constructor(pieces: readonly Uint8Array[], events: readonly EventView[]) {
     this.pieces = pieces;
     this.events = events;
-    let bytes = 0;
-    for (const { length } of pieces) bytes += length;
-    this.bytes = bytes;
+    this.bytes = totalLength(pieces);
   }
 
   /** Joins the events into one piece when a second watcher gets them, as one piece is copied faster. */
@@ -91,10 +89,8 @@ export class EventCache {
       this.#lastRun.join();
       return this.#lastRun;
     }
-    const run = new EncodedEvents(
-      events.map((event) => this.#encodeEvent(event)),
-      events,
-    );
+    const pieces = events.map((event) => this.#encodeEvent(event));
+    const run = new EncodedEvents(pieces, events);
     const isCacheable = run.bytes <= watchCachedBatchBytesMax;
     this.#lastEvents = isCacheable ? events : undefined;
     this.#lastRun = isCacheable ? run : noEvents;
@@ -181,16 +177,16 @@ export class WatchResponses {
     }
     const frameBytes = frameSize(frame, true);
     let from = 0;
-    let partBytes = 0;
+    let fragmentBytes = 0;
     for (const [index, { length }] of pieces.entries()) {
-      if (index > from && frameBytes + partBytes + length + causeBytes * (index + 1 - from) >= bytesMax) {
-        this.#add(frame, run, from, index, true, partBytes);
+      if (index > from && frameBytes + fragmentBytes + length + causeBytes * (index + 1 - from) >= bytesMax) {
+        this.#add(frame, run, from, index, true, fragmentBytes);
         from = index;
-        partBytes = 0;
+        fragmentBytes = 0;
       }
-      partBytes += length;
+      fragmentBytes += length;
     }
-    this.#add(frame, run, from, pieces.length, false, partBytes);
+    this.#add(frame, run, from, pieces.length, false, fragmentBytes);
   }
 
   /** Encodes and removes the pending responses. Returns undefined if there are none. */

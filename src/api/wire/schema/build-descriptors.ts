@@ -23,28 +23,6 @@ export interface SerializedFile {
   readonly imports: readonly string[];
 }
 
-/** Numbers of google.protobuf.FieldDescriptorProto. */
-const labels = { optional: 1, repeated: 3 } as const;
-const scalarTypes: Readonly<Record<string, number>> = {
-  double: 1,
-  float: 2,
-  int64: 3,
-  uint64: 4,
-  int32: 5,
-  fixed64: 6,
-  fixed32: 7,
-  bool: 8,
-  string: 9,
-  bytes: 12,
-  uint32: 13,
-  sfixed32: 15,
-  sfixed64: 16,
-  sint32: 17,
-  sint64: 18,
-};
-const messageType = 11;
-const enumType = 14;
-
 /** A message of descriptor.proto as protobufjs takes it. */
 type DescriptorObject = Readonly<Record<string, unknown>>;
 
@@ -62,9 +40,9 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
   const symbols = new Map<string, string>();
   const messages = new Set<string>();
   visit(root);
-  const files = [...builders].map(([path, { imports, ...parts }]) => {
+  const files = [...builders].map(([path, { imports, ...declarations }]) => {
     const dependency = [...imports].filter((imported) => imported !== path).sort();
-    const file = { name: path, ...parts, dependency, syntax: 'proto3' };
+    const file = { name: path, ...declarations, dependency, syntax: 'proto3' };
     const encoded = descriptor.FileDescriptorProto.encode(descriptor.FileDescriptorProto.fromObject(file)).finish();
     return { path, encoded: Buffer.from(encoded).toString('base64'), imports: dependency };
   });
@@ -123,12 +101,12 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
     return {
       name,
       number: declared.id,
-      label: declared.repeated ? labels.repeated : labels.optional,
+      label: declared.repeated ? 'LABEL_REPEATED' : 'LABEL_OPTIONAL',
       jsonName: declared.jsonName ?? declared.name,
       ...(resolvedType === null
-        ? { type: scalarTypes[declared.type] }
+        ? { type: `TYPE_${declared.type.toUpperCase()}` }
         : {
-            type: resolvedType instanceof protobuf.Enum ? enumType : messageType,
+            type: resolvedType instanceof protobuf.Enum ? 'TYPE_ENUM' : 'TYPE_MESSAGE',
             typeName: referenceType(resolvedType, filePath(parent)),
           }),
       ...(partOf === null ? {} : { oneofIndex: parent.oneofsArray.indexOf(partOf) }),

@@ -2,12 +2,11 @@
  * Tests the JSON codec against JSON.parse and Go's error texts, by round trips, and with split input. Set SEED and COUNT to vary the run.
  */
 import { describe, expect, test } from 'vitest';
-import { decodeBase64 } from '../../../../src/api/gateway/json/base64.ts';
 import { JsonBody } from '../../../../src/api/gateway/json/body.ts';
-import { JsonError, jsonToProtobuf } from '../../../../src/api/gateway/json/decode.ts';
+import { decodeBase64, JsonError, jsonToProtobuf } from '../../../../src/api/gateway/json/decode.ts';
 import { protobufToJson } from '../../../../src/api/gateway/json/encode.ts';
-import { jsonString } from '../../../../src/api/gateway/json/go-quote.ts';
-import { findSyntaxError } from '../../../../src/api/gateway/json/scanner.ts';
+import { jsonString, quoteGoByte } from '../../../../src/api/gateway/json/go-quote.ts';
+import { JsonScanner } from '../../../../src/api/gateway/json/scanner.ts';
 import { JsonTypes } from '../../../../src/api/gateway/json/schema.ts';
 import { declaredMethods, lookupType, methodTypes } from '../../../../src/api/wire/codec.ts';
 import { RpcError } from '../../../../src/api/wire/errors.ts';
@@ -253,3 +252,16 @@ test('strings are escaped as json.Marshal does', () => {
     '"a\\"\\\\/\\u0008\\u000c\\n\\r\\t\\u0001\x7f\\u003c\\u003e\\u0026\\u2028é\u{1f600}\\ufffd"',
   );
 });
+
+/** Returns the error of Go's `json.Unmarshal` if the text is not exactly one JSON value. */
+function findSyntaxError(text: Uint8Array): string | undefined {
+  const scanner = new JsonScanner();
+  let result = scanner.scan(text);
+  if (result.type === 'more') {
+    result = scanner.finish(text.length);
+    return result.type === 'bad' ? result.reason || 'unexpected end of JSON input' : undefined;
+  }
+  if (result.type === 'bad') return result.reason;
+  const trailing = text.subarray(result.end).find((byte) => !Buffer.from(' \n\r\t').includes(byte));
+  return trailing === undefined ? undefined : `invalid character ${quoteGoByte(trailing)} after top-level value`;
+}
