@@ -5,8 +5,7 @@
 
 import { NO_MEMBER } from '../storage/format/entry.ts';
 import type { ServiceMethods } from './access-levels.ts';
-import type { Api } from './method.ts';
-import { unary } from './method.ts';
+import { type Api, unary } from './method.ts';
 import { rpcError } from './wire/errors.ts';
 import { wire } from './wire/messages.ts';
 import { onCallEnd } from './wire/transport.ts';

@@ -12,12 +12,10 @@ import type { MemberId } from '../../storage/format/entry.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import { statusErrors } from '../maintenance/service.ts';
 import type { Member } from '../member.ts';
-import type { Api } from '../method.ts';
-import { unary } from '../method.ts';
+import { type Api, unary } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { toInt64 } from '../wire/int64.ts';
-import type { Message } from '../wire/messages.ts';
-import { wire } from '../wire/messages.ts';
+import { type Message, wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 
 const cacheTtlMs = 900;

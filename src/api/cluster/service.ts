@@ -3,8 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import type { MemberChange } from '../../storage/format/member-change.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Api } from '../method.ts';
-import { unary } from '../method.ts';
+import { type Api, unary } from '../method.ts';
 import { rejectionError, UnavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
 import type { CallContext } from '../wire/transport.ts';

@@ -13,8 +13,7 @@ import type { ProtocolServer } from '../../transport/grpc/listener/protocol-serv
 import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
 import { Logins } from '../auth/logins.ts';
 import type { Member } from '../member.ts';
-import type { ServicesOptions } from '../services.ts';
-import { createServices } from '../services.ts';
+import { createServices, type ServicesOptions } from '../services.ts';
 import type { HttpAccessRules } from './access-control.ts';
 import type { HttpHandler } from './exchange.ts';
 import { createHttpHandler } from './handler.ts';

@@ -17,8 +17,16 @@ import { largeTxnBytes, precomputeGrowth } from '../../state/quota.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import { toLeaseCaller } from '../lease/callers.ts';
 import type { Member, MemberState } from '../member.ts';
-import type { Api } from '../method.ts';
-import { accountResponse, callbackUnary, encodedUnary, serverStream, unary, write, writeFor } from '../method.ts';
+import {
+  type Api,
+  accountResponse,
+  callbackUnary,
+  encodedUnary,
+  serverStream,
+  unary,
+  write,
+  writeFor,
+} from '../method.ts';
 import { wireType } from '../wire/codec.ts';
 import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange } from '../wire/convert.ts';
 import { buildLargeResponse } from '../wire/encode/large-kv-responses.ts';
@@ -32,8 +40,7 @@ import { type CallContext, hasCallEnded, type UnaryResponse } from '../wire/tran
 import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
 import { type MaybePromise, settle, toPromise } from '../wire/waiter.ts';
 import { streamRange } from './range-stream.ts';
-import type { ResultAtRevision } from './read.ts';
-import { readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
+import { type ResultAtRevision, readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
 /**

@@ -9,8 +9,16 @@
 
 import { freezeMsMax } from '../../lessor/freeze.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { Api } from '../method.ts';
-import { accountResponse, callbackUnary, encodedUnary, unary, type WriteResult, write, writeFor } from '../method.ts';
+import {
+  type Api,
+  accountResponse,
+  callbackUnary,
+  encodedUnary,
+  unary,
+  type WriteResult,
+  write,
+  writeFor,
+} from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import {
   halvesFieldSize,

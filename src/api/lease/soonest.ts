@@ -4,14 +4,12 @@ import type { LeaseId } from '../../state/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import { candidatesMax, fetchPeerReport, soonestMax } from '../cluster/look.ts';
 import type { Member } from '../member.ts';
-import type { Api } from '../method.ts';
-import { unary } from '../method.ts';
+import { type Api, unary } from '../method.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext } from '../wire/transport.ts';
-import type { LeaseTtl } from './time-to-live.ts';
-import { unwrapTtl } from './time-to-live.ts';
+import { type LeaseTtl, unwrapTtl } from './time-to-live.ts';
 
 const keysMax = 5;
 const keyBytesMax = 256;

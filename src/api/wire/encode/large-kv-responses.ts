@@ -6,8 +6,7 @@ import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.t
 import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../state/commands/outcome.ts';
 import { lengthFieldSize, numberField, putCopy, putLength } from './fields.ts';
 import { LargeResponse, type NestedMessage, type Piece } from './large-response.ts';
-import type { OpResult } from './responses.ts';
-import { encodeOpResponse, encodeRevisionHeader, InnerHeaders, opFields } from './responses.ts';
+import { encodeOpResponse, encodeRevisionHeader, InnerHeaders, type OpResult, opFields } from './responses.ts';
 
 /** The number of a txn's inner responses that are built before yielding to other work (one step). */
 const responsesPerStep = 512;

@@ -4,8 +4,7 @@
  * on every access, so each is read only once.
  */
 
-import type { TxnOpResult } from '../../../state/commands/outcome.ts';
-import { isPlainPut, type KeyValue, type TxnResult } from '../../../state/commands/outcome.ts';
+import { isPlainPut, type KeyValue, type TxnOpResult, type TxnResult } from '../../../state/commands/outcome.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import {
   halvesFieldSize,
