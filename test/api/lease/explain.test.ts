@@ -9,6 +9,7 @@ import { LeaseHistory, revocationsMax } from '../../../src/node/lease-history.ts
 import { internalCaller } from '../../../src/state/auth/caller.ts';
 import { authChange } from '../../../src/state/auth/change.ts';
 import { put } from '../../state/support/commands.ts';
+import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 import { Fixture, text, type WireClient } from '../wire-client.ts';
 
@@ -87,7 +88,7 @@ test('with authentication, omits other clients’ identities and keys that the c
   for (const user of ['root', 'ann']) change('addUser', { user });
   change('grantRole', { user: 'root', role: 'root' });
   change('enable', { secret: Buffer.from('key') });
-  const { call } = (await import('../../../src/api/lease/explain.ts')).explainService(member)[
+  const { call } = (await import('../../../src/api/lease/explain.ts')).explainService(fakeApi(member))[
     '/leasehold.v1.Lease/Explain'
   ] as { call: Unary };
   const explainAs = async (user: string) => {
