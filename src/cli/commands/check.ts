@@ -3,11 +3,12 @@
  * the same as in etcdctl.
  */
 import type { Client } from '../../client/client.ts';
-import { parseEndpoint } from '../../client/transport/endpoint.ts';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import type { Command, Context } from '../context.ts';
+import { fetchPage } from '../doctor/fetch-page.ts';
 import { Exit, exitCodes } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
+import { loadTlsOptions } from '../tls.ts';
 
 const loads = {
   s: { perSecond: 150, concurrency: 50, keys: 10_000 },
@@ -82,7 +83,7 @@ const datascale: Command = {
   async run(context) {
     const { keys, concurrency } = parseLoad(context);
     const [endpoint = ''] = await context.endpoints();
-    const before = await fetchResidentBytes(endpoint);
+    const before = await fetchResidentBytes(context, endpoint);
     context.sink.out(
       `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${concurrency} concurrent clients].\n`,
     );
@@ -91,7 +92,7 @@ const datascale: Command = {
       context,
       { keyBytes: 512, valueBytes: 512, concurrency, calls: keys },
       async () => {
-        after = await fetchResidentBytes(endpoint);
+        after = await fetchResidentBytes(context, endpoint);
       },
     );
     context.sink.out(errorLines(report).join(''));
@@ -171,18 +172,14 @@ function errorLines({ errors }: LoadReport): readonly string[] {
 }
 
 /** Reads the resident memory size from the member's metrics. */
-async function fetchResidentBytes(endpoint: string): Promise<number> {
-  const url = `http://${parseEndpoint(endpoint, false).target}/metrics`;
+async function fetchResidentBytes({ values }: Context, endpoint: string): Promise<number> {
   const failure = (reason: string): Exit =>
-    new Exit(exitCodes.error, `cannot read the memory use of ${endpoint}: ${url}: ${reason}`);
-  let text: string;
-  try {
-    text = await (await fetch(url, { signal: AbortSignal.timeout(5_000) })).text();
-  } catch (error) {
-    throw failure(String((error as Error).message));
-  }
+    new Exit(exitCodes.error, `cannot read the memory use of ${endpoint}: ${reason}`);
+  const { text } = await fetchPage(endpoint, '/metrics', loadTlsOptions(values), 5_000).catch((error: Error) => {
+    throw failure(error.message);
+  });
   const found = /^process_resident_memory_bytes ([\d.e+]+)/m.exec(text)?.[1];
-  if (found === undefined) throw failure('no process_resident_memory_bytes');
+  if (found === undefined) throw failure('/metrics has no process_resident_memory_bytes');
   return Number(found);
 }
 
