@@ -51,10 +51,8 @@ export function mergeEvents({ members }: ClusterStatus, observed: readonly Clust
     const existing = latest.get(key);
     // A member that connects later logs the same election later.
     const isLateReport = line.text === 'elected leader' && existing?.by.has(by) === false;
-    if (
-      existing === undefined ||
-      (atMs - existing.atMs > (isChange ? changeWindowMs : repeatWindowMs) && !isLateReport)
-    ) {
+    const windowMs = isChange ? changeWindowMs : repeatWindowMs;
+    if (existing === undefined || (atMs - existing.atMs > windowMs && !isLateReport)) {
       const merged = { atMs, level: line.level ?? '', text, details, by: new Map([[by, 1]]) };
       latest.set(key, merged);
       all.push(merged);
@@ -103,21 +101,16 @@ function formatLine(
     const leaderName = leader === undefined ? 'The leader' : formatValue(leader);
     return { text: `${leaderName} lost leadership${cause}`, details: inTerm };
   }
+  // `boot` counts the starts of the member.
   if (text === 'started')
     return { text: `${formatValue(rest['name'])} started`, details: `boot ${formatValue(rest['boot'])}` };
   if (text === 'request stats')
     return { text: `Slow: ${formatValue(rest['response type'])}`, details: `took ${formatValue(rest['time spent'])}` };
   // Drop the member's own repeat count, because the page counts repeats itself.
-  const { times: _times, ...otherFields } = rest;
-  const details = Object.entries({ leader, term, after, why, ...otherFields }).filter(
-    ([, value]) => value !== undefined,
-  );
-  return {
-    text: text.charAt(0).toUpperCase() + text.slice(1),
-    details: details
-      .map(([name, value]) =>
-        name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${formatValue(value)}`,
-      )
-      .join(', '),
-  };
+  const details = Object.entries({ leader, term, after, why, ...rest })
+    .filter(([name, value]) => name !== 'times' && value !== undefined)
+    .map(([name, value]) =>
+      name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${formatValue(value)}`,
+    );
+  return { text: text.charAt(0).toUpperCase() + text.slice(1), details: details.join(', ') };
 }

@@ -12,22 +12,17 @@ let isProbing = false;
 /** The origin of the selected member, or an empty string for the member that served the page. */
 export const currentOrigin = (): string => origin;
 
-/** Switches to whichever of these members first reports that it is ready. Returns false if none does. */
-export async function failOver(urls: readonly string[]): Promise<boolean> {
-  const found = await Promise.any(urls.map((url) => probe(new URL(url).origin, failoverTimeoutMs))).catch(
-    () => undefined,
-  );
-  if (found !== undefined) origin = found;
-  return found !== undefined;
+/** Switches to whichever of these members first reports that it is ready, if any does. */
+export async function failOver(urls: readonly string[]): Promise<void> {
+  origin = await Promise.any(urls.map((url) => probe(new URL(url).origin, failoverTimeoutMs))).catch(() => origin);
 }
 
 /** Switches back to the member that served the page, if it is ready. Call this periodically. */
 export async function failBack(): Promise<void> {
   if (origin === '' || isProbing) return;
   isProbing = true;
-  const own = await probe('', failbackTimeoutMs).catch(() => undefined);
+  origin = await probe('', failbackTimeoutMs).catch(() => origin);
   isProbing = false;
-  if (own !== undefined) origin = own;
 }
 
 /** Rejects unless a member is ready at this origin. */

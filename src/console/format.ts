@@ -39,9 +39,17 @@ export function memberName({ id, name = '' }: { readonly id: string; readonly na
   return name === '' ? formatId(id) : name;
 }
 
+export function formatError(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+export function decodeBase64(base64 = ''): Uint8Array {
+  return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+}
+
 /** Decodes a base64 key. Unprintable bytes are escaped, as in `\x00`. */
 export function formatKey(base64: string): string {
-  const raw = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
+  const raw = decodeBase64(base64);
   const escapeControls = (text: string): string =>
     // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the characters to escape
     text.replace(/[\0-\x1f\x7f]/g, (letter) => `\\x${letter.charCodeAt(0).toString(16).padStart(2, '0')}`);

@@ -12,8 +12,9 @@ import {
   signOut,
 } from './api.ts';
 import { byId, element, setText } from './dom.ts';
+import type { Cause } from './events.ts';
 import { currentOrigin, failBack, failOver } from './failover.ts';
-import { formatDuration, memberName } from './format.ts';
+import { formatDuration, formatError, memberName } from './format.ts';
 import { RateHistory } from './rates.ts';
 import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
@@ -26,7 +27,7 @@ import { fetchCause } from './why.ts';
 const pollIntervalMs = 1_000;
 const countdownIntervalMs = 100;
 const leasesMax = 25;
-/** The maximum number of removed leases that are looked up per poll. */
+/** The maximum number of leases that are looked up per poll after they have left the table. */
 const checkedMax = 10;
 
 const summary = byId('summary');
@@ -70,7 +71,7 @@ async function poll(): Promise<void> {
     pendingExpiries = pendingExpiries.slice(rates.expired);
     showCharts(history.rates);
     showEvents(lastStatus);
-    show(view);
+    showPanel(view);
     showFailover(lastStatus);
     showFreeze(lastStatus);
   } catch (error) {
@@ -89,11 +90,8 @@ async function refreshLeases(): Promise<readonly RemovedLease[]> {
     const ended = await Promise.all(removed.map(({ id }) => hasEnded(id)));
     const endedLeases = removed.filter((_lease, index) => ended[index]);
     const causes = await Promise.all(endedLeases.map(({ id }) => fetchCause(id)));
-    for (const cause of ['revoked', 'deleted'] as const)
-      recordReleases(
-        cause,
-        endedLeases.filter((_lease, index) => causes[index] === cause),
-      );
+    const endedBy = (cause: Cause): RemovedLease[] => endedLeases.filter((_lease, index) => causes[index] === cause);
+    for (const cause of ['revoked', 'deleted'] as const) recordReleases(cause, endedBy(cause));
     return endedLeases.filter(({ isDue }, index) =>
       causes[index] === undefined ? isDue : causes[index] === 'expired',
     );
@@ -117,7 +115,7 @@ function showSignIn(): void {
   setText(summary, 'Sign in to see more');
   errorBanner.hidden = true;
   if (form.hidden) {
-    show(form);
+    showPanel(form);
     form.querySelector('input')?.focus();
   }
 }
@@ -142,7 +140,6 @@ function showFreeze({ members }: ClusterStatus): void {
 
 /** Shows the error, with links to the consoles of the other members. */
 function showError(error: unknown): void {
-  const message = error instanceof Error ? error.message : String(error);
   setText(summary, lastPollTime === undefined ? '' : `As of ${lastPollTime}`);
   const links = otherMembers().flatMap(({ member, url }) => {
     const link = element('a', '', memberName(member));
@@ -151,7 +148,7 @@ function showError(error: unknown): void {
   });
   const isUnreachable = error instanceof ApiError && error.status === 0;
   errorBanner.replaceChildren(
-    isUnreachable ? `${ownName()} is not responding.` : `${ownName()} returned an error: ${message}.`,
+    isUnreachable ? `${ownName()} is not responding.` : `${ownName()} returned an error: ${formatError(error)}.`,
     ...(links.length > 0 ? [' Try'] : []),
     ...links,
   );
@@ -171,7 +168,7 @@ function otherMembers(): readonly { readonly member: MemberStatus; readonly url:
   });
 }
 
-function show(panel: HTMLElement): void {
+function showPanel(panel: HTMLElement): void {
   for (const each of [view, form]) each.hidden = each !== panel;
   signOutButton.hidden = !isSignedIn();
 }
@@ -185,7 +182,7 @@ form.addEventListener('submit', (event) => {
       form.reset();
       return poll();
     })
-    .catch((error: unknown) => setText(signInError, error instanceof Error ? error.message : String(error)));
+    .catch((error: unknown) => setText(signInError, formatError(error)));
 });
 byId('why-form').addEventListener('submit', (event) => {
   event.preventDefault();

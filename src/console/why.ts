@@ -8,7 +8,7 @@ import type { MemberReport } from '../cli/why/timeline.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';
-import { memberName } from './format.ts';
+import { decodeBase64, memberName } from './format.ts';
 
 /** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
 type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
@@ -60,7 +60,6 @@ const causes: Readonly<Record<string, Cause>> = {
 const causeTimeoutMs = 500;
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
-const decodeBase64 = (base64 = ''): Uint8Array => Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
 const encodeBase64 = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
 
 /** Returns the rows that explain a lease, key or lock. */
@@ -72,12 +71,12 @@ export async function fetchExplanation(name: string, { header, members }: Cluste
 
 /** Returns why a lease ended, or undefined if the member does not report it promptly. */
 export async function fetchCause(id: string): Promise<Cause | undefined> {
-  const response = await callUnary<JsonExplainResponse>(
-    '/v1/lease/explain',
-    { id },
-    { timeoutMs: causeTimeoutMs },
-  ).catch(() => undefined);
+  const response = await callExplain(id, { timeoutMs: causeTimeoutMs }).catch(() => undefined);
   return causes[response?.end?.cause ?? ''];
+}
+
+function callExplain(id: string, options: { origin?: string; timeoutMs?: number }): Promise<JsonExplainResponse> {
+  return callUnary('/v1/lease/explain', { id }, options);
 }
 
 async function fetchReport(member: MemberStatus, isCurrent: boolean, lease: bigint): Promise<MemberReport> {
@@ -90,11 +89,7 @@ async function fetchReport(member: MemberStatus, isCurrent: boolean, lease: bigi
   const origin = isCurrent ? currentOrigin() : url && new URL(url).origin;
   if (origin === undefined) return unreachable;
   try {
-    const response = await callUnary<JsonExplainResponse>(
-      '/v1/lease/explain',
-      { id: String(BigInt.asIntN(64, lease)) },
-      { origin },
-    );
+    const response = await callExplain(String(BigInt.asIntN(64, lease)), { origin });
     // From the browser's network, the advertised address may lead to a different member.
     return response.header.member_id === member.id
       ? { ...identity, response: parseExplainResponse(response), receivedAtMs: Date.now() }
@@ -105,13 +100,8 @@ async function fetchReport(member: MemberStatus, isCurrent: boolean, lease: bigi
   }
 }
 
-function parseExplainResponse({
-  remembers_ms,
-  life,
-  end,
-  renewals,
-  incidents = [],
-}: JsonExplainResponse): ExplainResponse {
+function parseExplainResponse(json: JsonExplainResponse): ExplainResponse {
+  const { remembers_ms, life, end, renewals, incidents = [] } = json;
   return {
     remembersMs: toBigInt(remembers_ms),
     life: life && {
@@ -163,10 +153,8 @@ async function readHolderHistory(name: string, pastMax: number): Promise<HolderH
 
 /** Replays history up to the current revision and returns 0. If the start was compacted, returns the compaction revision. */
 async function replay(create_request: object, tracker: HolderTracker): Promise<bigint> {
-  for await (const response of callStream<JsonWatchResponse>('/v1/watch', [
-    { create_request },
-    { progress_request: {} },
-  ])) {
+  const requests = [{ create_request }, { progress_request: {} }];
+  for await (const response of callStream<JsonWatchResponse>('/v1/watch', requests)) {
     if (response.compact_revision !== undefined) return toBigInt(response.compact_revision);
     if (response.canceled === true) throw new Error(response.cancel_reason);
     if (response.created === true) continue;

@@ -13,16 +13,10 @@ export function showClients({ members }: ClusterStatus): void {
       report: { heaviestClients: member.report?.heaviest_clients?.map(parseLoad) ?? [] },
     })),
   );
-  const items = clients
-    .slice(0, clientsShown)
-    .map(({ client, member, load, isThrottled }) =>
-      element(
-        'li',
-        isThrottled ? 'throttled' : '',
-        element('span', '', `${client} at ${member}`),
-        element('span', '', isThrottled ? `Throttled: ${load}` : load),
-      ),
-    );
+  const items = clients.slice(0, clientsShown).map(({ client, member, load, isThrottled }) => {
+    const texts = [`${client} at ${member}`, isThrottled ? `Throttled: ${load}` : load];
+    return element('li', isThrottled ? 'throttled' : '', ...texts.map((text) => element('span', '', text)));
+  });
   byId('clients').hidden = items.length === 0;
   byId('client-list').replaceChildren(...items);
 }

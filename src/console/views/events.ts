@@ -10,8 +10,10 @@ import { findLeader } from './members.ts';
 
 const list = byId('events');
 const observedMax = 40;
+/** Expiries and leader changes that this page detected itself. */
 const observed: ClusterEvent[] = [];
 const releasesMax = 10;
+/** Leases that clients ended, by revoking them or by deleting their last key. */
 const releases: ClusterEvent[] = [];
 let renderedState = '';
 let leader: string | undefined;
@@ -23,17 +25,18 @@ export function recordExpiries({ expired, lagMs }: Rates, listed: readonly Remov
   const keys = listed.flatMap((lease) => (lease.keys === 'none' ? [] : [lease.keys])).join(', ');
   const [only] = listed;
   const isSingle = expired === 1 && only !== undefined;
-  const since = isSingle ? `for ${only.ttl}` : 'in time';
+  const period = isSingle ? `for ${only.ttl}` : 'in time';
   const leases = isSingle
     ? `lease ${formatId(only.id)}`
     : `${formatCount(expired)} ${expired === 1 ? 'lease' : 'leases'}`;
-  const text = keys === '' ? `No renewal of ${leases} ${since}` : `Deleted ${keys}. The lease was not renewed ${since}`;
+  const text =
+    keys === '' ? `No renewal of ${leases} ${period}` : `Deleted ${keys}. The lease was not renewed ${period}`;
   const details = keys === '' ? `expired ${late}` : `${leases}, expired ${late}`;
   observed.unshift({ atMs: Date.now(), level: 'info', text, details, cause: 'expired' });
   observed.length = Math.min(observed.length, observedMax);
 }
 
-/** Records listed leases that clients released. This is routine, so only the last few are kept. */
+/** Records leases from the lease table that clients released. This is routine, so only the last few are kept. */
 export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly RemovedLease[]): void {
   const [first] = listed;
   if (first === undefined) return;

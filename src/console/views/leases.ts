@@ -37,26 +37,15 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
   table.hidden = leases.length === 0;
   const selection = exact ? 'the next to expire' : 'those with the shortest TTLs; only the leader has the exact order';
   if (total === 0) setText(note, 'No leases. Create one with: leasectl lease grant 60');
-  else
-    setText(
-      note,
-      total > leases.length
-        ? `${formatCount(leases.length)} of ${formatCount(total)}: ${selection}`
-        : `${formatCount(total)} in total`,
-    );
+  else if (total > leases.length) setText(note, `${formatCount(leases.length)} of ${formatCount(total)}: ${selection}`);
+  else setText(note, `${formatCount(total)} in total`);
   const nowMs = performance.now();
   const ids = new Set(leases.map(({ id }) => id));
   const removed: RemovedLease[] = [];
   for (const [id, { row, expiresAtMs }] of rowsById) {
     if (ids.has(id)) continue;
-    const [, , keys, ttl] = Array.from(row.cells, (cell) => cell.textContent);
-    removed.push({
-      id,
-      isDue: expiresAtMs - nowMs < dueWithinMs,
-      ttl: ttl ?? '',
-      keys: keys ?? '',
-      removedAtMs: nowMs,
-    });
+    const [, , keys = '', ttl = ''] = Array.from(row.cells, (cell) => cell.textContent ?? '');
+    removed.push({ id, isDue: expiresAtMs - nowMs < dueWithinMs, ttl, keys, removedAtMs: nowMs });
     row.remove();
     rowsById.delete(id);
   }
@@ -86,13 +75,8 @@ function newRow({ id, granted_ttl_ms }: ExpiringLease): Row {
   const remaining = element('span');
   const bar = element('progress');
   bar.setAttribute('aria-hidden', 'true');
-  const row = element(
-    'tr',
-    '',
-    element('td', 'left', remaining, bar),
-    element('td', 'id', formatId(id)),
-    element('td', 'keys'),
-  );
+  const row = element('tr');
+  row.append(element('td', 'left', remaining, bar), element('td', 'id', formatId(id)), element('td', 'keys'));
   row.append(element('td', 'ttl', formatDuration(Number(granted_ttl_ms)).replace('.0', '')));
   return { row, remaining, bar, expiresAtMs: 0 };
 }

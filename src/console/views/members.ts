@@ -1,8 +1,8 @@
 /** Shows one card per member, with its role, health and log position. */
 
 import { describeProblems, type ReportingMember } from '../../cli/why/health.ts';
-import type { ClusterStatus, MemberStatus } from '../api.ts';
-import { byId, element, setText } from '../dom.ts';
+import type { ClusterStatus, MemberStatus, Report } from '../api.ts';
+import { byId, element } from '../dom.ts';
 import { formatBytes, formatCount, formatDuration, memberName } from '../format.ts';
 
 const list = byId('members');
@@ -19,14 +19,10 @@ export function findLeader({ members }: ClusterStatus): MemberStatus | undefined
 /** Every member reports the alarms of all members, in this format. */
 const alarmPattern = /^memberID:(\d+) alarm:(\w+)/;
 
-/** Kinds of alarms by the id of the member that raised them. */
-function collectAlarms({ members }: ClusterStatus): ReadonlyMap<string, ReadonlySet<string>> {
-  const alarms = new Map<string, Set<string>>();
-  for (const error of members.flatMap(({ report }) => report?.errors ?? [])) {
-    const [, id = '', kind = ''] = alarmPattern.exec(error) ?? [];
-    if (id !== '') alarms.set(id, (alarms.get(id) ?? new Set()).add(kind));
-  }
-  return alarms;
+/** Describes the alarms that the member `id` has raised. */
+function describeAlarms({ members }: ClusterStatus, id: string): ReadonlySet<string> {
+  const matches = members.flatMap(({ report }) => report?.errors ?? []).map((error) => alarmPattern.exec(error));
+  return new Set(matches.flatMap((match) => (match?.[1] === id ? [`Alarm: ${match[2]}`] : [])));
 }
 
 function toHealthReport(member: MemberStatus): ReportingMember<string> {
@@ -36,9 +32,6 @@ function toHealthReport(member: MemberStatus): ReportingMember<string> {
 
 export function showMembers(status: ClusterStatus): void {
   const leader = findLeader(status);
-  const queried = status.members.find(({ id }) => id === status.header.member_id);
-  const commitIndex = Math.max(...status.members.map(({ report }) => Number(report?.commit_index ?? 0)));
-  const alarms = collectAlarms(status);
   const problems = describeProblems(status.members.map(toHealthReport));
   const byName = [...status.members].sort((a, b) =>
     memberName(a).localeCompare(memberName(b), 'en', { numeric: true }),
@@ -46,46 +39,30 @@ export function showMembers(status: ClusterStatus): void {
   const cards = byName.map((member) => {
     const { report } = member;
     const role = member === leader ? 'leader' : member.is_learner === true ? 'learner' : 'follower';
-    const title = element(
-      'h3',
-      '',
-      memberName(member),
-      element('span', `role ${report === undefined ? 'unreachable' : role}`),
-    );
-    const card = element('li', '', title);
-    setText(title.lastChild as Node, report === undefined ? 'unreachable' : role);
+    const badge = report === undefined ? 'unreachable' : role;
+    const card = element('li', '', element('h3', '', memberName(member), element('span', `role ${badge}`, badge)));
     card.append(element('p', 'address', member.client_urls?.join(', ') ?? ''));
-    for (const alarm of alarms.get(member.id) ?? []) card.append(element('p', 'error', `Alarm: ${alarm}`));
+    for (const alarm of describeAlarms(status, member.id)) card.append(element('p', 'error', alarm));
     for (const problem of problems) if (problem.member === member.id) card.append(element('p', 'error', problem.text));
     if (report === undefined) return card;
-    const behind = commitIndex - Number(report.applied_index ?? 0);
-    const roundTripUs = queried?.report?.round_trips?.find((each) => each.member === member.id)?.microseconds;
-    const facts: [string, string][] = [
-      [
-        'Log',
-        `${formatCount(Number(report.applied_index ?? 0))}${behind > 0 ? `, ${formatCount(behind)} behind` : ''}`,
-      ],
-      [
-        'Round trip',
-        member === queried
-          ? 'this member'
-          : roundTripUs === undefined
-            ? '–'
-            : `${(Number(roundTripUs) / 1000).toFixed(1)} ms`,
-      ],
-      ['DB size', formatBytes(Number(report.size_bytes ?? 0))],
-      ['Version', report.release ?? '–'],
-      ['Uptime', formatDuration(Number(report.up_ms ?? 0))],
-    ];
-    card.append(
-      element(
-        'dl',
-        '',
-        ...facts.map(([label, value]) => element('div', '', element('dt', '', label), element('dd', '', value))),
-      ),
-    );
+    card.append(element('dl', '', ...detailRows(status, member.id, report)));
     for (const error of report.errors ?? []) if (!alarmPattern.test(error)) card.append(element('p', 'error', error));
     return card;
   });
   list.replaceChildren(...cards);
+}
+
+function detailRows({ header, members }: ClusterStatus, id: string, report: Report): readonly HTMLElement[] {
+  const applied = Number(report.applied_index ?? 0);
+  const behind = Math.max(...members.map((member) => Number(member.report?.commit_index ?? 0))) - applied;
+  const queried = members.find((member) => member.id === header.member_id);
+  const roundTripUs = queried?.report?.round_trips?.find(({ member }) => member === id)?.microseconds;
+  const roundTrip = roundTripUs === undefined ? '–' : `${(Number(roundTripUs) / 1000).toFixed(1)} ms`;
+  return Object.entries({
+    Log: `${formatCount(applied)}${behind > 0 ? `, ${formatCount(behind)} behind` : ''}`,
+    'Round trip': id === header.member_id ? 'this member' : roundTrip,
+    'DB size': formatBytes(Number(report.size_bytes ?? 0)),
+    Version: report.release ?? '–',
+    Uptime: formatDuration(Number(report.up_ms ?? 0)),
+  }).map(([label, value]) => element('div', '', element('dt', '', label), element('dd', '', value)));
 }

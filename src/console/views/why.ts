@@ -2,6 +2,7 @@
 
 import { fetchStatus } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
+import { formatError } from '../format.ts';
 import { fetchExplanation } from '../why.ts';
 
 const field = byId<HTMLInputElement>('why-name');
@@ -29,7 +30,6 @@ export async function showWhy(): Promise<void> {
       lines.append(element('dt', label.startsWith(' ') ? 'below' : '', label.trim()), element('dd', '', text));
     setText(note, `As of ${new Date().toLocaleTimeString('en-GB')}`);
   } catch (error) {
-    if (search === latestSearch)
-      setText(note, `Search failed: ${error instanceof Error ? error.message : String(error)}`);
+    if (search === latestSearch) setText(note, `Search failed: ${formatError(error)}`);
   }
 }
