@@ -17,8 +17,9 @@ const headerBytes = 8;
 export function compileWithCache(file: string): Script {
   const source = readFileSync(file);
   const path = cachePath(file);
+  // The build emits a CommonJS module in ASCII, which V8 stores in one byte per character.
   const compile = (code?: { readonly cachedData: Buffer }): Script =>
-    new Script(wrapSource(source), { filename: scriptName(file), ...code });
+    new Script(wrap(source.toString('latin1')), { filename: scriptName(file), ...code });
   const cachedData = readCache(path, source);
   if (cachedData !== undefined) {
     const script = compile({ cachedData });
@@ -46,11 +47,6 @@ function compileEagerly(compile: () => Script): Script {
 /** The script name is embedded in the cache, so it must not depend on the directory. */
 export function scriptName(file: string): string {
   return basename(file);
-}
-
-/** Wraps the source as a CommonJS module. The build emits ASCII, which V8 stores in one byte per character. */
-function wrapSource(source: Buffer): string {
-  return wrap(source.toString('latin1'));
 }
 
 /** V8's tag alone is not enough: two builds of Node can share it and still crash on each other's code. */

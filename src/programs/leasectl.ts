@@ -27,12 +27,7 @@ async function main(): Promise<void> {
     trapStopSignals,
     terminals: { out: isatty(1), err: isatty(2) },
     ...(isatty(1) ? { columns: process.stdout.columns, screenSize } : {}),
-    input: async () => {
-      if (isInteractive) return new Uint8Array(0);
-      const chunks: Uint8Array[] = [];
-      for await (const chunk of process.stdin) chunks.push(chunk);
-      return Buffer.concat(chunks);
-    },
+    input: async () => (isInteractive ? new Uint8Array(0) : Buffer.concat(await process.stdin.toArray())),
     lines,
     ...(isInteractive ? { promptSecret } : {}),
   });

@@ -25,34 +25,31 @@ async function main(): Promise<void> {
     return;
   }
   const result = readConfig(process.argv.slice(2), process.env);
-  switch (result.type) {
-    case 'print':
-      process.stdout.write(result.text);
-      break;
-    case 'error':
-      process.stderr.write(`${result.line}\n`);
-      process.exitCode = result.exitCode;
-      break;
-    case 'run': {
-      // Install the handler before logging anything, because a launcher may react to the first line. Further signals are ignored.
-      const stop = new AbortController();
-      onShutdownRequest(() => stop.abort());
-      const config = { ...result.config, dataDir: resolveDataDir(result.config) };
-      const log = checkDataDir(config.dataDir) ?? openLogger(config);
-      if (typeof log !== 'string') {
-        for (const warning of [...config.warnings, openFilesWarning()]) if (warning !== undefined) log.warn(warning);
-        const notify = createNotifier(process.env, log);
-        stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
-        const code = await runMember(config, log, stop.signal, () => notify('READY=1'));
-        log.flush();
-        // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
-        exitProcess(code);
-      } else {
-        process.stderr.write(`${log}\n`);
-        process.exitCode = 1;
-      }
-    }
-  }
+  if (result.type === 'print') process.stdout.write(result.text);
+  else if (result.type === 'error') fail(result.line, result.exitCode);
+  else await serve(result.config);
+}
+
+async function serve(given: MemberConfig): Promise<void> {
+  // Install the handler before logging anything, because a launcher may react to the first line. Further signals are ignored.
+  const stop = new AbortController();
+  onShutdownRequest(() => stop.abort());
+  const config = { ...given, dataDir: resolveDataDir(given) };
+  // Each of these returns an error message if it fails.
+  const log = checkDataDir(config.dataDir) ?? openLogger(config);
+  if (typeof log === 'string') return fail(log, 1);
+  for (const warning of [...config.warnings, openFilesWarning()]) if (warning !== undefined) log.warn(warning);
+  const notify = createNotifier(process.env, log);
+  stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
+  const code = await runMember(config, log, stop.signal, () => notify('READY=1'));
+  log.flush();
+  // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
+  exitProcess(code);
+}
+
+function fail(message: string, exitCode: number): void {
+  process.stderr.write(`${message}\n`);
+  process.exitCode = exitCode;
 }
 
 /** Returns the logger, or an error message if a destination cannot be opened. */
