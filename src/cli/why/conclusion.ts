@@ -1,6 +1,6 @@
 /**
  * Infers from a lease's timeline why it ended, and states the conclusion in words. timeline.ts describes the input. Fields named `agoMs`
- * count back from now, so a larger value is earlier.
+ * count back from now, so a larger value is earlier. `missing` lists the members whose records are unavailable.
  */
 import { type Interval, type LeaseEnd, type LeaseTimeline, type Renewal, rewindLeaseClock } from './timeline.ts';
 
@@ -16,7 +16,6 @@ const leaderlessTtlFraction = 0.6;
 const expiryTtlsMax = 1.2;
 /** A lease with a shorter TTL may not survive a leader change. */
 const safeTtlMsMin = 2_000;
-const proxyCaveat = 'A paused proxy would look the same';
 
 export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): string {
   const { end } = timeline;
@@ -51,13 +50,8 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
       `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; ` +
       'another member would have renewed it'
     );
-  if (
-    failedLeader !== undefined &&
-    isShort &&
-    couldBeCause(failedLeader.agoMs) &&
-    !renewal.isGrant &&
-    renewal.client === 'responsive'
-  )
+  const wasAbandoned = !renewal.isGrant && renewal.client === 'responsive';
+  if (failedLeader !== undefined && isShort && couldBeCause(failedLeader.agoMs) && wasAbandoned)
     return `${leaderFailure}. The client was reachable, but ${tooShort}`;
   return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
 }
@@ -94,7 +88,7 @@ function describeClient(
     case 'stopped':
       return (
         `the client was paused: its host acknowledged a ping from ${member}, ` +
-        `but the process did not respond${reappearance}. ${proxyCaveat}`
+        `but the process did not respond${reappearance}. A paused proxy would look the same`
       );
     case 'cut':
       return `the client was cut off: packets from ${member} did not reach its host, or the host was down${reappearance}`;
@@ -107,11 +101,10 @@ function describeClient(
   }
 }
 
+type FailedLeader = LeaseTimeline['missing'][number] & { readonly agoMs: number };
+
 /** Finds the last member that lost leadership and is now unreachable or has restarted. */
-function findFailedLeader({
-  leaderChanges,
-  missing,
-}: LeaseTimeline): (LeaseTimeline['missing'][number] & { agoMs: number }) | undefined {
+function findFailedLeader({ leaderChanges, missing }: LeaseTimeline): FailedLeader | undefined {
   const failed = leaderChanges.flatMap(({ leader }, index) => {
     const lost = missing.find(({ name }) => name === leader);
     const next = leaderChanges[index + 1];

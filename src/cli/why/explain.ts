@@ -15,44 +15,41 @@ const waitersMax = 10;
 const leaseIdPattern = /^(?:0x)?([0-9a-f]{1,16})$/i;
 
 /** Implemented over gRPC in cli/commands/why.ts, and over the JSON API in console/why.ts. */
-export interface Sources<W extends MemberReport> {
+export interface Sources<R extends MemberReport> {
   /** Returns one report per member. */
-  fetchReports(lease: bigint): Promise<readonly W[]>;
+  fetchReports(lease: bigint): Promise<readonly R[]>;
   readHolderHistory(name: string, pastMax: number): Promise<HolderHistory>;
 }
 
-export interface LeaseExplanation<W extends MemberReport> {
+export interface LeaseExplanation<R extends MemberReport> {
   readonly lease: bigint;
-  readonly reports: readonly W[];
+  readonly reports: readonly R[];
   readonly timeline: LeaseTimeline;
   readonly conclusion: string;
   readonly rows: readonly Row[];
 }
 
-type ExplainResult<W extends MemberReport> = { readonly rows: readonly Row[] } & (
-  | { readonly type: 'lease'; readonly explanation: LeaseExplanation<W> }
+type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } & (
+  | { readonly type: 'lease'; readonly explanation: LeaseExplanation<R> }
   | {
       readonly type: 'key';
-      readonly holders: readonly { readonly holder: Holder; readonly explanation: LeaseExplanation<W> | undefined }[];
+      readonly holders: readonly { readonly holder: Holder; readonly explanation: LeaseExplanation<R> | undefined }[];
       readonly waiting: readonly string[];
     }
   | { readonly type: 'nothing' }
 );
 
-export async function explain<W extends MemberReport>(name: string, sources: Sources<W>): Promise<ExplainResult<W>> {
+export async function explain<R extends MemberReport>(name: string, sources: Sources<R>): Promise<ExplainResult<R>> {
   const digits = leaseIdPattern.exec(name)?.[1];
   const lease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
   if (lease !== undefined && (lease.timeline.live ?? lease.timeline.end) !== undefined)
     return { type: 'lease', explanation: lease, rows: lease.rows };
   const { past, pastCount, present, waiting } = await sources.readHolderHistory(name, pastMax);
   const holders = await Promise.all(
-    [...past, ...present].map(async (holder, index) => ({
-      holder,
-      explanation:
-        holder.lease === 0n || index >= past.length + explainedMax
-          ? undefined
-          : await explainLease(sources, holder.lease),
-    })),
+    [...past, ...present].map(async (holder, index) => {
+      const isExplained = holder.lease !== 0n && index < past.length + explainedMax;
+      return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
+    }),
   );
   if (holders.length === 0) {
     // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
@@ -83,7 +80,7 @@ function waiterRows(waiting: readonly string[]): readonly Row[] {
     .map((key, index) => (index === 0 ? ['  waiting', `${waiting.length}, next ${key}`] : ['  then', key]));
 }
 
-async function explainLease<W extends MemberReport>(sources: Sources<W>, lease: bigint): Promise<LeaseExplanation<W>> {
+async function explainLease<R extends MemberReport>(sources: Sources<R>, lease: bigint): Promise<LeaseExplanation<R>> {
   const reports = await sources.fetchReports(lease);
   const nowMs = Date.now();
   const formatTime: TimeFormatter = (agoMs) => formatTimestamp(nowMs - agoMs, nowMs);

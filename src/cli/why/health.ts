@@ -1,7 +1,8 @@
 /** Describes members' problems and heaviest clients, in the same words for `leasectl doctor`, `leasectl top` and the console. */
 
 /** The parts of a member's report that concern its health. */
-export interface HealthReport<Id> {
+interface HealthReport<Id> {
+  /** The problems that this member observes, in itself or in another `member`. */
   readonly problems: readonly { readonly member: Id; readonly kind: string }[];
   /** The longest pause of the member's process in the last ten minutes. */
   readonly longestPauseMs: bigint;
@@ -44,6 +45,7 @@ function observes<Id>({ report }: ReportingMember<Id>, subject: Id, ...kinds: re
 }
 
 function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: ReportingMember<Id>): DescribedProblem<Id> {
+  // A member reports `cut_off` when it cannot serve clients, because of either its disk or its peer links.
   const isDisk = kind === 'cut_off' ? observes(subject, subject.id, ...diskKinds) : diskKinds.includes(kind);
   const topic = isDisk ? 'disks' : 'peer links';
   const about = ({ id, name }: ReportingMember<Id>, text: string): DescribedProblem<Id> => ({
@@ -51,23 +53,16 @@ function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: Repo
     topic,
     text: `${name} ${text}`,
   });
-  switch (kind) {
-    case 'slow_disk':
-      return about(subject, 'has a slow disk');
-    case 'hung_disk':
-      return about(subject, 'has a hung disk: a write has not finished');
-    case 'one_way_link':
-      return about(observer, `has a one-way link: its messages do not reach ${subject.name}`);
-    case 'unreachable':
-      return about(subject, `is unreachable: ${observer.name} receives nothing from it`);
-    case 'slow_link':
-      return about(subject, `has slow round trips to ${observer.name}`);
-    case 'cut_off':
-      return about(subject, 'is cut off and sends clients to other members');
-    default:
-      // A later release may report other kinds.
-      return about(subject, `has the problem ${kind}`);
-  }
+  if (kind === 'one_way_link') return about(observer, `has a one-way link: its messages do not reach ${subject.name}`);
+  const texts = new Map([
+    ['slow_disk', 'has a slow disk'],
+    ['hung_disk', 'has a hung disk: a write has not finished'],
+    ['unreachable', `is unreachable: ${observer.name} receives nothing from it`],
+    ['slow_link', `has slow round trips to ${observer.name}`],
+    ['cut_off', 'is cut off and sends clients to other members'],
+  ]);
+  // A later release may report other kinds.
+  return about(subject, texts.get(kind) ?? `has the problem ${kind}`);
 }
 
 function longPause<Id>({ id, name, report }: ReportingMember<Id>): DescribedProblem<Id>[] {
@@ -83,6 +78,11 @@ function longPause<Id>({ id, name, report }: ReportingMember<Id>): DescribedProb
 export interface ClientLoad extends Readonly<Record<(typeof measures)[number][0], bigint>> {
   readonly user: string;
   readonly address: string;
+}
+
+interface MemberClients {
+  readonly name: string;
+  readonly report: { readonly heaviestClients: readonly ClientLoad[] } | null | undefined;
 }
 
 export interface DescribedClient {
@@ -109,12 +109,7 @@ const measures = [
 const throttledDelayMs = 1_000n;
 
 /** Throttled clients first, then by their position in their member's list, then by request rate. Nearly idle clients are omitted. */
-export function describeClients(
-  members: readonly {
-    readonly name: string;
-    readonly report: { readonly heaviestClients: readonly ClientLoad[] } | null | undefined;
-  }[],
-): DescribedClient[] {
+export function describeClients(members: readonly MemberClients[]): DescribedClient[] {
   return members
     .flatMap(({ name, report }) =>
       (report?.heaviestClients ?? []).map((load, rank) => ({ member: name, rank, ...load })),

@@ -5,18 +5,12 @@
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
+type KeyVersion = { readonly key: Uint8Array } & Readonly<Record<'lease' | 'createRevision' | 'modRevision', bigint>>;
+
 export interface KeyEvent {
   /** 0 for a put, 1 for a deletion. */
   readonly type: number;
-  readonly kv?:
-    | {
-        readonly key: Uint8Array;
-        readonly lease: bigint;
-        readonly createRevision: bigint;
-        readonly modRevision: bigint;
-      }
-    | null
-    | undefined;
+  readonly kv?: KeyVersion | null | undefined;
   readonly cause?: DeletionCause | undefined;
 }
 
@@ -46,14 +40,14 @@ export interface HolderHistory {
 interface QueueEntry {
   readonly lease: bigint;
   readonly createRevision: bigint;
-  /** Undefined while it waits. */
+  /** The revision at which the key acquired the lock; undefined while it waits. */
   from: bigint | undefined;
 }
 
 export class HolderTracker {
   readonly #name: string;
   readonly #pastMax: number;
-  #past: Holder[] = [];
+  readonly #past: Holder[] = [];
   #pastCount = 0;
   /** Existing keys, in order of creation. */
   readonly #live = new Map<string, QueueEntry>();
@@ -92,18 +86,17 @@ export class HolderTracker {
   }
 
   get history(): HolderHistory {
-    const live = [...this.#live].map(([key, each]) => ({ key, ...each }));
-    const present = live.flatMap(({ key, lease, from }) =>
+    const present = [...this.#live].flatMap(([key, { lease, from }]) =>
       from === undefined ? [] : [{ key, lease, from, to: undefined }],
     );
     const waiting = [...this.#waiters.keys()];
-    return { past: this.#past.slice(-this.#pastMax), pastCount: this.#pastCount, present, waiting };
+    return { past: [...this.#past], pastCount: this.#pastCount, present, waiting };
   }
 
   #recordRelease(holder: Holder): void {
     this.#pastCount++;
     this.#past.push(holder);
-    if (this.#past.length > 2 * this.#pastMax) this.#past = this.#past.slice(-this.#pastMax);
+    if (this.#past.length > this.#pastMax) this.#past.shift();
   }
 
   /** Updates the holders. The key `name` itself has no queue and always counts as held. Waiters follow in order while the mode allows. */

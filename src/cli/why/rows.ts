@@ -1,8 +1,8 @@
-/** Formats lease timelines and lock holders as the rows that `leasectl why` prints. */
+/** Formats lease timelines and lock holders as the rows that `leasectl why` prints. `agoMs` fields count back from now. */
 
 import type { TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
-import type { Interval, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
+import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
 
 /** A label and its text. */
 export type Row = readonly [string, string];
@@ -32,36 +32,26 @@ export function timelineRows(
   formatTime: TimeFormatter,
 ): readonly Row[] {
   const { live, end, renewal, leaderChanges, freezes, missing } = timeline;
-  const rows: Row[] = [];
-  if (live !== undefined && live.leftMs === 0)
-    rows.push([`lease ${hex16(id)}`, `active, remaining TTL unknown (no leader)${formatKeys(live)}`]);
-  else if (live !== undefined)
-    rows.push([
-      `lease ${hex16(id)}`,
-      `active: ${formatDuration(live.leftMs)} left of ${formatDuration(live.grantedMs)}${formatKeys(live)}`,
-    ]);
-  else if (end !== undefined) rows.push([`lease ${hex16(id)}`, formatEnd(end, formatTime)]);
-  else if (timeline.recordedMs === 0) rows.push([`lease ${hex16(id)}`, 'unknown: no member provided records']);
-  else
-    rows.push([
-      `lease ${hex16(id)}`,
-      `unknown: the members' records cover the last ${formatDuration(timeline.recordedMs)}`,
-    ]);
+  const rows: Row[] = [[`lease ${hex16(id)}`, formatState(timeline, formatTime)]];
   if (renewal !== undefined)
     rows.push([renewal.isGrant ? '  granted' : '  last renewed', formatRenewal(renewal, formatTime)]);
   else if (live !== undefined) rows.push(['  last renewed', 'not through any responding member']);
-  if (leaderChanges.length > 1)
-    rows.push([
-      '  meanwhile',
-      leaderChanges
-        .slice(1)
-        .map(({ leader, agoMs }) => `${formatTime(agoMs)} ${leader === undefined ? 'no leader' : `${leader} elected`}`)
-        .join(', '),
-    ]);
+  const formatChange = ({ leader, agoMs }: LeaderChange): string =>
+    `${formatTime(agoMs)} ${leader === undefined ? 'no leader' : `${leader} elected`}`;
+  if (leaderChanges.length > 1) rows.push(['  meanwhile', leaderChanges.slice(1).map(formatChange).join(', ')]);
   for (const freeze of freezes) rows.push(['  frozen', formatFreeze(freeze, formatTime)]);
   for (const { name, reason } of missing) rows.push([`  ${name}`, reason]);
   if (conclusion !== '' && end !== undefined) rows.push(['  cause', conclusion]);
   return rows;
+}
+
+function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeFormatter): string {
+  if (live?.leftMs === 0) return `active, remaining TTL unknown (no leader)${formatKeys(live)}`;
+  if (live)
+    return `active: ${formatDuration(live.leftMs)} left of ${formatDuration(live.grantedMs)}${formatKeys(live)}`;
+  if (end) return formatEnd(end, formatTime);
+  if (recordedMs === 0) return 'unknown: no member provided records';
+  return `unknown: the members' records cover the last ${formatDuration(recordedMs)}`;
 }
 
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */

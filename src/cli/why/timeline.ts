@@ -8,6 +8,7 @@ import { ageResponse, type ExplainResponse } from './explain-response.ts';
 export interface MemberReport {
   readonly id?: bigint;
   readonly name: string;
+  /** Its `remembersMs` is the member's uptime, and its `life` is set if the lease still exists. */
   readonly response?: ExplainResponse;
   /** When the response arrived, according to `Date.now`. */
   readonly receivedAtMs?: number;
@@ -81,7 +82,7 @@ export interface LeaseTimeline {
   readonly renewal: Renewal | undefined;
   /** When the client responded to a ping again, or tried to renew, after the lease had ended; 0 if it has done neither. */
   readonly reappearedAgoMs: number;
-  /** Oldest first. */
+  /** The leaders in the period before the lease ended, oldest first. */
   readonly leaderChanges: readonly LeaderChange[];
   /** The longest period without a leader before the lease ended. */
   readonly leaderless: Interval | undefined;
@@ -115,30 +116,28 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const memberName = (id: bigint): string => reports.find((each) => each.id === id)?.name ?? id.toString(16);
   const { agoMs: toAgoMs = 0, grantedMs = 0 } = end ?? {};
   const freezes = findFreezes(received);
-  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalTtlsMax * grantedMs + failoverMs, freezes);
+  const survivalMsMax = survivalTtlsMax * grantedMs + failoverMs;
+  // The earliest possible time of the last renewal.
+  const earliestAgoMs = rewindLeaseClock(toAgoMs, survivalMsMax, freezes);
   const renewal = findLastRenewal(received, end === undefined ? Number.POSITIVE_INFINITY : earliestAgoMs);
   // One TTL before the lease ended, or before now if it still exists. Without a leader change, an expired lease was last renewed then.
   const lastTtlAgoMs = rewindLeaseClock(toAgoMs, end?.grantedMs ?? Number(life?.grantedMs ?? 0n), freezes);
   // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did not cause the expiry.
-  const fromAgoMs = Math.min(
-    earliestAgoMs,
-    (renewal?.agoMs ?? earliestAgoMs) + survivalTtlsMax * grantedMs + failoverMs,
-  );
+  const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + survivalMsMax);
   const views = (end === undefined ? [] : received).map((each) => {
     const leaderChanges = findLeaderChanges(each, memberName, fromAgoMs, toAgoMs);
     return {
       name: each.name,
       leaderChanges,
-      gap: longest(findLeaderlessPeriods(leaderChanges, toAgoMs)),
+      outage: findLongestOutage(leaderChanges, toAgoMs),
       mayHaveMissedEvents: mayHaveMissedEvents(each.response, { fromAgoMs, toAgoMs }, lastTtlAgoMs),
     };
   });
   // Prefer the shortest outage, because an isolated member sees no leader even when there is one.
-  const outageMs = ({ gap }: (typeof views)[number]): number => (gap === undefined ? 0 : gap.fromAgoMs - gap.toAgoMs);
   const [best] = [...views].sort(
     (a, b) =>
       Number(a.mayHaveMissedEvents) - Number(b.mayHaveMissedEvents) ||
-      outageMs(a) - outageMs(b) ||
+      lengthMs(a.outage) - lengthMs(b.outage) ||
       b.leaderChanges.length - a.leaderChanges.length,
   );
   const unreachable = reports.flatMap(({ name, failure }) =>
@@ -166,8 +165,8 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     renewal,
     reappearedAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges,
-    leaderless: best?.gap,
-    isolation: views.find(({ name }) => name === renewal?.member)?.gap,
+    leaderless: best?.outage,
+    isolation: views.find(({ name }) => name === renewal?.member)?.outage,
     freezes:
       (life ?? end) === undefined
         ? []
@@ -202,10 +201,8 @@ function mergeEnds(responses: readonly ExplainResponse[]): LeaseEnd | undefined 
 /** Uses the records of the longest-running member. A restarted member replays old freezes from its log, and so gives them wrong times. */
 function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] {
   const [longestRunning] = [...reports].sort((a, b) => Number(b.response.remembersMs - a.response.remembersMs));
-  const changes =
-    longestRunning?.response.incidents.filter(
-      ({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed,
-    ) ?? [];
+  const incidents = longestRunning?.response.incidents ?? [];
+  const changes = incidents.filter(({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed);
   return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
     if (kind === incidentKinds.thawed)
       return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
@@ -234,15 +231,16 @@ function findLastRenewal(received: readonly SuccessfulReport[], earliestAgoMs: n
   return (last?.agoMs ?? 0) <= earliestAgoMs ? last : undefined;
 }
 
-/** Returns the periods without a leader, up to `toAgoMs`. */
-function findLeaderlessPeriods(leaderChanges: readonly LeaderChange[], toAgoMs: number): readonly Interval[] {
-  return leaderChanges.flatMap(({ leader, agoMs }, index) =>
+/** Returns the longest period without a leader, up to `toAgoMs`. */
+function findLongestOutage(leaderChanges: readonly LeaderChange[], toAgoMs: number): Interval | undefined {
+  const outages = leaderChanges.flatMap(({ leader, agoMs }, index) =>
     leader === undefined ? [{ fromAgoMs: agoMs, toAgoMs: leaderChanges[index + 1]?.agoMs ?? toAgoMs }] : [],
   );
+  return outages.sort((a, b) => lengthMs(b) - lengthMs(a))[0];
 }
 
-export function longest(gaps: readonly Interval[]): Interval | undefined {
-  return [...gaps].sort((a, b) => b.fromAgoMs - b.toAgoMs - (a.fromAgoMs - a.toAgoMs))[0];
+function lengthMs(interval: Interval | undefined): number {
+  return interval === undefined ? 0 : interval.fromAgoMs - interval.toAgoMs;
 }
 
 /** Whether the member was paused during the interval, or was not yet running one TTL plus `failoverMs` before the lease ended. */
