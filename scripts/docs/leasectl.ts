@@ -29,7 +29,7 @@ export function leasectlSections(): Sections {
   };
 }
 
-function describeCommand({ name, usage, summary, about = '', examples = [], flags }: Command): string {
+function describeCommand({ name, usage = '', summary, about = '', examples = [], flags = [] }: Command): string {
   return paragraphs(
     `### ${name}`,
     code(`leasectl ${name} ${usage}`.trimEnd()),

@@ -1,5 +1,5 @@
 /** Runs a user's program with leasectl's standard streams, for `lock` and `watch`. */
-import { type SpawnOptions, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { onAbort } from '../client/abort.ts';
 
 /** A program's failure, with the message that Go would print and the matching exit code. */
@@ -20,7 +20,7 @@ const signalNames: Readonly<Record<string, string>> = {
   SIGTERM: 'terminated',
 };
 
-interface Child {
+export interface Child {
   /** Undefined if the program could not be started. */
   readonly pid: number | undefined;
   /** Resolves to undefined if the program exits with 0. Never rejects. */
@@ -28,9 +28,9 @@ interface Child {
   terminate(): void;
 }
 
-export function startChild([program = '', ...args]: readonly string[], options: SpawnOptions): Child {
+export function startChild([program = '', ...args]: readonly string[], env: NodeJS.ProcessEnv): Child {
   try {
-    const child = spawn(program, args, { ...options, stdio: 'inherit' });
+    const child = spawn(program, args, { env, stdio: 'inherit' });
     const ended = new Promise<ChildFailure | undefined>((resolve) => {
       child.on('error', (error) => resolve(startFailure(program, error)));
       child.on('exit', (code, signal) => resolve(exitFailure(code, signal)));
@@ -44,7 +44,7 @@ export function startChild([program = '', ...args]: readonly string[], options: 
 
 /** Runs a program until it exits. `stop` sends it SIGTERM. */
 export function runChild(program: readonly string[], env: NodeJS.ProcessEnv, stop: AbortSignal): Child['ended'] {
-  const { ended, terminate } = startChild(program, { env });
+  const { ended, terminate } = startChild(program, env);
   return ended.finally(onAbort(stop, terminate));
 }
 

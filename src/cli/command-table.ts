@@ -1,65 +1,60 @@
 /** Lists all commands in the order of the help page, and resolves a command line to one of them. */
 import { nearestName } from '../base/argv.ts';
 import { authCommands } from './commands/auth.ts';
-import { benchCommands } from './commands/bench.ts';
-import { certCommands } from './commands/cert.ts';
+import { bench } from './commands/bench.ts';
+import { cert } from './commands/cert.ts';
 import { checkCommands } from './commands/check.ts';
-import { doctorCommands } from './commands/doctor.ts';
+import { doctor } from './commands/doctor.ts';
 import { endpointCommands } from './commands/endpoint.ts';
-import { freezeCommands } from './commands/freeze.ts';
 import { keyCommands } from './commands/kv.ts';
 import { leaseCommands } from './commands/lease.ts';
 import { lockCommands } from './commands/lock.ts';
-import { logCommands } from './commands/log.ts';
+import { log } from './commands/log.ts';
 import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
-import { mirrorCommands } from './commands/mirror.ts';
+import { makeMirror } from './commands/mirror.ts';
 import { roleCommands } from './commands/role.ts';
 import { snapshotCommands } from './commands/snapshot.ts';
 import { toolCommands } from './commands/tool.ts';
-import { topCommands } from './commands/top.ts';
-import { txnCommands } from './commands/txn.ts';
-import { watchCommands } from './commands/watch.ts';
-import { whyCommands } from './commands/why.ts';
+import { top } from './commands/top.ts';
+import { txn } from './commands/txn.ts';
+import { watch } from './commands/watch.ts';
+import { why } from './commands/why.ts';
 import type { Command, CommandGroup } from './context.ts';
-import { badUsage, type Exit } from './exit.ts';
+import { type Exit, generalError } from './exit.ts';
 
 export const groups: readonly CommandGroup[] = [
-  { title: 'Keys', commands: [...keyCommands, ...txnCommands, ...watchCommands] },
-  { title: 'Leases', commands: [...leaseCommands, ...freezeCommands, ...whyCommands] },
+  { title: 'Keys', commands: [...keyCommands, txn, watch] },
+  { title: 'Leases', commands: [...leaseCommands, why] },
   { title: 'Locks and elections', commands: lockCommands },
   {
     title: 'The cluster',
     commands: [
-      ...topCommands,
-      ...doctorCommands,
-      ...benchCommands,
+      top,
+      doctor,
+      bench,
       ...endpointCommands,
       ...memberCommands,
       ...maintenanceCommands,
       ...snapshotCommands,
-      ...logCommands,
+      log,
     ],
   },
   { title: 'Users and roles', commands: [...authCommands, ...roleCommands] },
-  { title: 'More', commands: [...certCommands, ...checkCommands, ...mirrorCommands, ...toolCommands] },
+  { title: 'More', commands: [cert, ...checkCommands, makeMirror, ...toolCommands] },
 ];
 
 export const allCommands: readonly Command[] = groups.flatMap(({ commands }) => commands);
 
-/** A command, or a family of commands with the same first word. */
+/** A command and the number of words in its name, or a family of commands with the same first word. */
 export type CommandMatch = { readonly command: Command; readonly words: number } | { readonly family: string };
 
 /** Finds a command by its words or by unambiguous prefixes of them. Throws an `Exit` if there is no match. */
 export function resolveCommand([first = '', second]: readonly string[]): CommandMatch {
   const firstWords = [...new Set(allCommands.map(({ name }) => name.split(' ')[0] ?? ''))];
   const exactOnly = allCommands.flatMap(({ name, noAbbreviation }) => (noAbbreviation ? [name] : []));
-  const word = exactOnly.includes(first)
-    ? first
-    : matchPrefix(
-        first,
-        firstWords.filter((each) => !exactOnly.includes(each)),
-      );
+  const abbreviable = firstWords.filter((each) => !exactOnly.includes(each));
+  const word = exactOnly.includes(first) ? first : matchPrefix(first, abbreviable);
   const family = allCommands.filter(({ name }) => name.split(' ')[0] === word);
   const [only] = family;
   if (word === undefined || only === undefined) throw unknownCommandError(first, firstWords, first);
@@ -85,5 +80,5 @@ function unknownCommandError(word: string, words: readonly string[], typed: stri
   const suggestion = near === undefined ? '' : `${typed.slice(0, typed.length - word.length)}${near}`;
   const hint =
     matches.length > 1 ? ` (${matches.join(' or ')}?)` : near === undefined ? '' : ` (did you mean "${suggestion}"?)`;
-  return badUsage(`unknown command "${typed}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
+  return generalError(`unknown command "${typed}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
 }

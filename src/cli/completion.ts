@@ -30,27 +30,27 @@ compdef _leasectl leasectl
 `,
 };
 
-type Candidate = readonly [string, string];
+type Candidate = readonly [word: string, description: string];
 
-/** Returns the commands, flags or flag values that complete the last word, with descriptions. */
-export function findCompletions(typed: readonly string[], commands: readonly Command[]): readonly Candidate[] {
+/** The output of `leasectl __complete`: the completions of the last word, one per line, each with a tab and its description. */
+export function formatCompletions(typed: readonly string[], commands: readonly Command[]): string {
+  return findCandidates(typed, commands)
+    .filter(([word]) => word.startsWith(typed.at(-1) ?? ''))
+    .map(([word, description]) => (description === '' ? `${word}\n` : `${word}\t${description}\n`))
+    .join('');
+}
+
+/** Returns the commands, flags or flag values that are valid in the position of the last word. */
+function findCandidates(typed: readonly string[], commands: readonly Command[]): readonly Candidate[] {
   const last = typed.at(-1) ?? '';
   const before = typed.slice(0, -1).filter((word) => !word.startsWith('-'));
   const command = commands.find(({ name }) => `${before.join(' ')} `.startsWith(`${name} `));
   const flags = [...(command?.flags ?? []), ...globalFlags];
-  const values = valuesAfter(typed.at(-2), flags);
-  if (values !== undefined) return filterByPrefix(values, last);
-  const [, flag = '', value] = /^(--?[\w-]+)=(.*)$/s.exec(last) ?? [];
-  if (value !== undefined)
-    return filterByPrefix(valuesAfter(flag, flags) ?? [], value).map(([word, description]) => [
-      `${flag}=${word}`,
-      description,
-    ]);
-  if (last.startsWith('-'))
-    return filterByPrefix(
-      flags.map(({ name, summary }) => [`--${name}`, summary]),
-      last,
-    );
+  const choices = findChoices(typed.at(-2), flags);
+  if (choices !== undefined) return choices.map((choice) => [choice, '']);
+  const flag = /^(--?[\w-]+)=/.exec(last)?.[1];
+  if (flag !== undefined) return findChoices(flag, flags)?.map((choice) => [`${flag}=${choice}`, '']) ?? [];
+  if (last.startsWith('-')) return flags.map(({ name, summary }) => [`--${name}`, summary]);
   if (command !== undefined) return [];
   const next = commands.flatMap(({ name, summary }): readonly Candidate[] => {
     const words = name.split(' ');
@@ -58,15 +58,11 @@ export function findCompletions(typed: readonly string[], commands: readonly Com
     const word = words[before.length];
     return word === undefined ? [] : [[word, words.length > before.length + 1 ? '' : summary]];
   });
-  return filterByPrefix([...new Map(next)], last);
+  return [...new Map(next)];
 }
 
-/** Returns the choices of the flag before the cursor, or undefined if it has no fixed set. */
-function valuesAfter(word: string | undefined, flags: readonly Flag[]): readonly Candidate[] | undefined {
-  const flag = flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`));
-  return flag?.choices?.map((choice): Candidate => [choice, '']);
-}
-
-function filterByPrefix(all: readonly Candidate[], prefix: string): readonly Candidate[] {
-  return all.filter(([word]) => word.startsWith(prefix));
+/** Returns undefined unless `word` is a flag with a fixed set of values. */
+function findChoices(word: string | undefined, flags: readonly Flag[]): Flag['choices'] {
+  return flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`))
+    ?.choices;
 }

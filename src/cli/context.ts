@@ -8,7 +8,7 @@ import { badArgs } from './exit.ts';
 import type { Flag } from './flags.ts';
 import type { Environment, FlagValues } from './global-flags.ts';
 import { parseInt64 } from './output/go-format.ts';
-import type { Output, Sink } from './output/output.ts';
+import type { Output, OutputKind, Sink } from './output/output.ts';
 import type { Style } from './output/style.ts';
 
 /** Everything that a command may use. `createContext` in leasectl.ts implements it. */
@@ -16,6 +16,7 @@ export interface Context {
   readonly args: readonly string[];
   /** The part of `args` after `--`. */
   readonly program: readonly string[];
+  /** The values of the command's flags and of the global flags. */
   readonly values: FlagValues;
   readonly sink: Sink;
   /** Prints in the chosen format. The first access throws if the command cannot print in it. */
@@ -31,12 +32,14 @@ export interface Context {
     plan: RetryPlan,
     settings?: CallSettings,
   ): Promise<ResponseOf<N>>;
+  /** Sends a `localRead` request to one endpoint. */
+  readFrom<N extends CallName>(endpoint: string, name: N, request: RequestOf<N>): Promise<ResponseOf<N>>;
   /** The endpoints as given; with `--cluster`, those that the members report. */
   endpoints(): Promise<readonly string[]>;
   /** All of standard input; empty on a terminal. */
   input(): Promise<Uint8Array>;
   /** Lines of standard input, as they arrive. */
-  lines(): AsyncIterator<string>;
+  lines(): AsyncIterableIterator<string>;
   /** Prompts for a secret without echoing it. */
   promptSecret(prompt: string): Promise<string>;
   /** Fires when the user interrupts the command. Its reason is the name of the signal. */
@@ -47,7 +50,7 @@ export interface Context {
   readonly isTerminal: boolean;
   /** Returns the current size of the terminal. Undefined if stdout is not a terminal. */
   readonly screenSize: (() => { readonly columns: number; readonly rows: number }) | undefined;
-  /** Style of help on stdout. */
+  /** Colours and line width of stdout. */
   readonly style: Style;
   readonly env: Environment;
 }
@@ -61,20 +64,21 @@ export interface CommandGroup {
 /** When a request may be retried: `read` and `repeatable` always, `once` only if it cannot have been applied. See `CallPlan`. */
 export type RetryPlan = CallPlan['kind'] | CallPlan;
 
-type OutputKind = 'responses' | 'rows' | 'anything';
+/** A read that a member serves from its own state, even if it has no leader. */
+export const localRead: CallPlan = { kind: 'read', withoutLeader: true };
 
 export interface Command {
   /** The full name, such as `lease grant`. */
   readonly name: string;
   /** Arguments, as help shows them. */
-  readonly usage: string;
+  readonly usage?: string;
   readonly summary: string;
   /** A longer description for the command's help page. */
   readonly about?: string;
   /** Example command lines without `leasectl`, each with a description after a `#`. */
   readonly examples?: readonly string[];
-  readonly flags: readonly Flag[];
-  /** The kind of output. `responses`, the default, rules out `-w table`, and `rows` rules out `-w protobuf`. */
+  readonly flags?: readonly Flag[];
+  /** Determines the supported output formats. The default is `responses`. */
   readonly prints?: OutputKind | ((values: FlagValues) => OutputKind);
   /** The name cannot be abbreviated, so that abbreviations of etcdctl's commands stay unambiguous. */
   readonly noAbbreviation?: true;
@@ -94,4 +98,8 @@ export function requireOneArgument({ args }: Context, message: string): string {
   const [text] = args;
   if (text === undefined || args.length !== 1) throw badArgs(message);
   return text;
+}
+
+export function requireNoArguments({ args }: Context, message: string): void {
+  if (args.length > 0) throw badArgs(message);
 }

@@ -1,21 +1,21 @@
 /** Derives a command's endpoints, credentials and client options from its flags. */
+
+import type { SrvRecord } from 'node:dns';
 import type { ClientOptions } from '../client/options.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
 import type { TlsOptions } from '../client/transport/grpc-channel.ts';
+import { grpcConnect } from '../client/transport/grpc-channel.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
-import { badArgs, Exit, exitCodes } from './exit.ts';
+import { badArgs, Exit, exitCodes, generalError } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
+import type { Sink } from './output/output.ts';
+import { printReason } from './tls.ts';
 
 /** etcd closes connections that ping more often than every 5 s. Go clients enforce a minimum interval too. */
 const pingMsMin = 6_000;
 
-/** A server from a DNS SRV record. */
-interface Server {
-  readonly name: string;
-  readonly port: number;
-}
-
-export type ResolveServers = (name: string) => Promise<readonly Server[]>;
+/** Looks up DNS SRV records. */
+export type ResolveServers = (name: string) => Promise<readonly Pick<SrvRecord, 'name' | 'port'>[]>;
 
 export interface SecurityOptions {
   readonly auth: Credentials | undefined;
@@ -58,20 +58,25 @@ export async function discoverEndpoints(values: FlagValues, resolve: ResolveServ
   const lists = lookups.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
   if (lists.length > 0) return lists.flat();
   const reason = lookups.flatMap((each) => (each.status === 'rejected' ? [(each.reason as Error).message] : [])).at(-1);
-  throw new Exit(exitCodes.error, `no endpoints in DNS: ${reason}; name them with --endpoints`);
+  throw generalError(`no endpoints in DNS: ${reason}; name them with --endpoints`);
 }
 
 export function clientOptions(
   values: FlagValues,
   endpoints: readonly string[],
   { auth, tls }: SecurityOptions,
+  sink: Sink,
 ): ClientOptions {
+  const pingMs = Math.max(pingMsMin, values.ms('keepalive-time'));
+  const pingTimeoutMs = Math.max(1, values.ms('keepalive-timeout'));
   return {
     endpoints,
     timeout: values.ms('command-timeout'),
     connectTimeout: Math.max(1, values.ms('dial-timeout')),
-    ping: Math.max(pingMsMin, values.ms('keepalive-time')),
-    pingTimeout: Math.max(1, values.ms('keepalive-timeout')),
+    ping: pingMs,
+    pingTimeout: pingTimeoutMs,
+    // Print certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a timeout.
+    connect: grpcConnect({ tls, pingMs, pingTimeoutMs, onCertificateError: (message) => printReason(sink, message) }),
     ...(auth === undefined ? {} : { auth }),
     ...(tls === undefined ? {} : { tls }),
   };

@@ -1,4 +1,5 @@
-/** etcdctl's exit codes, and the exception that ends a command with one of them. */
+/** How a command fails: etcdctl's exit codes, the exception that carries one, and etcdctl's texts for failed requests. */
+import type { LeaseError } from '../client/errors.ts';
 
 export const exitCodes = {
   ok: 0,
@@ -26,7 +27,34 @@ export function badArgs(message: string): Exit {
   return new Exit(exitCodes.badArgs, message);
 }
 
-/** For a command line that cannot be parsed. As in etcdctl, this exits with 1, whereas arguments that a command rejects exit with 128. */
-export function badUsage(message: string): Exit {
+export function badInput(message: string): Exit {
+  return new Exit(exitCodes.badInput, message);
+}
+
+export function badFeature(message: string): Exit {
+  return new Exit(exitCodes.badFeature, message);
+}
+
+/** Any other failure. As in etcdctl, that includes a command line that cannot be parsed; `badArgs` is for a command's own checks. */
+export function generalError(message = ''): Exit {
   return new Exit(exitCodes.error, message);
+}
+
+/** Scripts match on this Go error message. */
+export const deadlineExceeded = 'context deadline exceeded';
+
+/** Returns the text to print after `Error: `: the server's message if it responded, or Go's message for a timeout. */
+export function formatError(error: LeaseError): string {
+  return isClientTimeout(error) ? deadlineExceeded : error.message;
+}
+
+/** Returns the reason why no response arrived, if known. It supplements `deadlineExceeded`. */
+export function timeoutReason(error: LeaseError): string | undefined {
+  if (error.code !== 'unavailable' || !isClientTimeout(error)) return undefined;
+  return error.message.split('; ').slice(1).join('; ') || undefined;
+}
+
+function isClientTimeout({ code, message, cause }: LeaseError): boolean {
+  if (message.startsWith('etcdserver:')) return false;
+  return code === 'timeout' || (code === 'unavailable' && cause === undefined);
 }

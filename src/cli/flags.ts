@@ -3,7 +3,7 @@
  * repeated list flags, and `--` before arguments that are not flags. Also validates flag values from the environment.
  */
 import { nearestName, parseBool, parseDurationMs } from '../base/argv.ts';
-import { badUsage } from './exit.ts';
+import { generalError } from './exit.ts';
 import { parseInt64, quoteGo } from './output/go-format.ts';
 
 /** `seconds` accepts a whole number, as in etcdctl, or a duration. */
@@ -14,6 +14,7 @@ export interface Flag {
   readonly short?: string;
   readonly kind: FlagKind;
   readonly defaultValue: string;
+  /** Empty for a hidden flag. */
   readonly summary: string;
   /** Possible values, for completion. */
   readonly choices?: readonly string[];
@@ -63,7 +64,7 @@ export function parseCommandLine(argv: readonly string[], known: readonly Flag[]
       else if (flag.kind === 'switch') set(flag, 'true');
       else {
         const next = argv[++i];
-        if (next === undefined) throw badUsage(`flag needs an argument: --${flag.name}`);
+        if (next === undefined) throw generalError(`flag needs an argument: --${flag.name}`);
         set(flag, next);
       }
     }
@@ -97,22 +98,20 @@ function rejectFlag(word: string, known: readonly Flag[], args: readonly string[
   const [flag = ''] = word.split('=');
   const [command, lock, ...program] = args;
   if (command === 'lock' && program.length > 0)
-    throw badUsage(
+    throw generalError(
       `unknown flag: ${flag} (put -- before the command: lock ${lock} -- ${program.join(' ')} ${flag} ...)`,
     );
   const name = flag.replace(/^--?/, '');
-  const nearest = nearestName(
-    name,
-    known.filter(({ summary }) => summary !== '').map((each) => each.name),
-  );
-  throw badUsage(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);
+  const visibleNames = known.filter(({ summary }) => summary !== '').map((each) => each.name);
+  const nearest = nearestName(name, visibleNames);
+  throw generalError(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);
 }
 
 /** Throws an `Exit` if the flag does not accept the text. */
 export function checkFlag({ name, kind }: Flag, text: string): void {
   const error = validateValue(kind, text);
   if (error === undefined) return;
-  throw badUsage(`invalid argument ${quoteGo(Buffer.from(text))} for "--${name}" flag: ${error}`);
+  throw generalError(`invalid argument ${quoteGo(text)} for "--${name}" flag: ${error}`);
 }
 
 /** The value of a checked `seconds` flag. A duration is rounded up. */

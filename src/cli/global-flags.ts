@@ -37,7 +37,7 @@ export const globalFlags: readonly Flag[] = [
     ...switchFlag('insecure-discovery', 'False: use only TLS SRV records, and require the domain in certificates'),
     defaultValue: 'true',
   },
-  { ...switchFlag('help', 'Help for a command'), short: 'h' },
+  switchFlag('help', 'Help for a command', 'h'),
 ];
 
 /** Flags that are accepted for compatibility with etcdctl, but have no effect. */
@@ -64,12 +64,8 @@ export class FlagValues {
   }
 
   text(name: string): string {
-    const commandFlag = this.#commandFlags.find((flag) => flag.name === name);
-    const variable = name.toUpperCase().replaceAll('-', '_');
-    const fromEnv =
-      commandFlag !== undefined ? '' : this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || '';
-    const defaultValue = (commandFlag ?? allGlobalFlags.find((flag) => flag.name === name))?.defaultValue ?? '';
-    return this.#given.get(name) ?? (fromEnv === '' ? defaultValue : fromEnv);
+    const flag = [...this.#commandFlags, ...allGlobalFlags].find((each) => each.name === name);
+    return this.#userValue(name) ?? flag?.defaultValue ?? '';
   }
 
   isOn(name: string): boolean {
@@ -86,8 +82,12 @@ export class FlagValues {
 
   /** Whether the user set the flag, on the command line or, for a global flag, in the environment. */
   isGiven(name: string): boolean {
+    return this.#userValue(name) !== undefined;
+  }
+
+  #userValue(name: string): string | undefined {
+    if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.get(name);
     const variable = name.toUpperCase().replaceAll('-', '_');
-    if (this.#given.has(name) || this.#commandFlags.some((flag) => flag.name === name)) return this.#given.has(name);
-    return !!this.#env[`LEASECTL_${variable}`] || !!this.#env[`ETCDCTL_${variable}`];
+    return this.#env[`LEASECTL_${variable}`] || this.#env[`ETCDCTL_${variable}`] || undefined;
   }
 }

@@ -30,7 +30,7 @@ export function overviewHelp(groups: readonly CommandGroup[], style: Style): str
   });
   const flags = globalFlags.filter(({ name }) => overviewFlags.includes(name));
   return [
-    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n\n${usage('<command> [flags]', style)}\n`,
+    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n\n${usageLine('<command> [flags]', style)}\n`,
     ...sections,
     section('Global flags', flags.map(flagRow), style),
     section('Examples', overviewExamples.map(exampleRow), style),
@@ -43,13 +43,16 @@ export function familyHelp(family: string, commands: readonly Command[], style: 
   const subcommands = commands.filter(({ name }) => name.startsWith(`${family} `));
   const rows = subcommands.map(({ name, summary }): Row => [name, summary]);
   const footer = `${style.name(`leasectl ${family} <command> --help`)} shows examples and flags.\n`;
-  return [`${usage(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), footer].join('\n');
+  return [`${usageLine(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), footer].join('\n');
 }
 
-export function commandHelp({ name, summary, about, examples = [], flags, ...command }: Command, style: Style): string {
-  const words = [name, command.usage, '[flags]'].filter((word) => word !== '').join(' ');
+export function commandHelp(
+  { name, summary, about, examples = [], flags = [], usage = '' }: Command,
+  style: Style,
+): string {
+  const words = [name, usage, '[flags]'].filter((word) => word !== '').join(' ');
   return [
-    `${summary}.\n\n${usage(words, style)}\n`,
+    `${summary}.\n\n${usageLine(words, style)}\n`,
     ...(about === undefined ? [] : [`${about}\n`]),
     ...(examples.length === 0 ? [] : [section('Examples', examples.map(exampleRow), style)]),
     ...(flags.length === 0 ? [] : [section('Flags', flags.map(flagRow), style)]),
@@ -66,7 +69,7 @@ export function optionsHelp(style: Style): string {
 
 type Row = readonly [string, string];
 
-function usage(words: string, style: Style): string {
+function usageLine(words: string, style: Style): string {
   return `${style.title('Usage')}  leasectl ${words}`;
 }
 
@@ -94,7 +97,7 @@ function exampleRow(example: string): Row {
   return [`leasectl ${line}`, comment ?? ''];
 }
 
-const words: Readonly<Record<Flag['kind'], string>> = {
+const placeholders: Readonly<Record<Flag['kind'], string>> = {
   switch: '',
   text: ' TEXT',
   number: ' N',
@@ -105,6 +108,6 @@ const words: Readonly<Record<Flag['kind'], string>> = {
 
 function flagRow({ name, short, kind, defaultValue, summary }: Flag): Row {
   const hasZeroDefault = ['', '0', 'false'].includes(defaultValue);
-  const left = `${short === undefined ? '    ' : `-${short}, `}--${name}${words[kind]}`;
+  const left = `${short === undefined ? '    ' : `-${short}, `}--${name}${placeholders[kind]}`;
   return [left, hasZeroDefault ? summary : `${summary} (${defaultValue})`];
 }

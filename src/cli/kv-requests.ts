@@ -1,7 +1,7 @@
 /** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
 import type { RequestOf } from '../client/wire/codec.ts';
 import { parseLeaseId } from './context.ts';
-import { badArgs, Exit, exitCodes } from './exit.ts';
+import { badArgs, badFeature } from './exit.ts';
 import { type Flag, switchFlag, valueFlag } from './flags.ts';
 import type { FlagValues } from './global-flags.ts';
 
@@ -42,9 +42,18 @@ const sortOrders: readonly string[] = ['', 'ASCEND', 'DESCEND'];
 /** Indexed by etcd's enum values. */
 const sortTargets: readonly string[] = ['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE'];
 
-export const getFlags: readonly Flag[] = [
+export const rangeFlags: readonly Flag[] = [
   switchFlag('prefix', 'All keys that begin with <key>'),
   switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+];
+
+export const consistencyFlag: Flag = {
+  ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
+  choices: ['l', 's'],
+};
+
+export const getFlags: readonly Flag[] = [
+  ...rangeFlags,
   valueFlag('limit', '0', 'Maximum number of keys; 0 for no limit', 'number'),
   { ...valueFlag('order', '', 'Sort order: ASCEND or DESCEND'), choices: sortOrders.slice(1) },
   { ...valueFlag('sort-by', '', 'Sort field: CREATE, KEY, MODIFY, VALUE or VERSION'), choices: sortTargets },
@@ -52,10 +61,7 @@ export const getFlags: readonly Flag[] = [
   switchFlag('count-only', 'Print only the number of keys (json and fields formats)'),
   switchFlag('print-value-only', 'Print only the values (simple format)'),
   valueFlag('rev', '0', 'Read at this revision; 0 for the latest', 'number'),
-  {
-    ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
-    choices: ['l', 's'],
-  },
+  consistencyFlag,
   valueFlag('min-create-rev', '0', 'Minimum create revision', 'number'),
   valueFlag('max-create-rev', '0', 'Maximum create revision', 'number'),
   valueFlag('min-mod-rev', '0', 'Minimum modification revision', 'number'),
@@ -101,8 +107,7 @@ export function isSerializable(values: FlagValues): boolean {
 }
 
 export const deleteFlags: readonly Flag[] = [
-  switchFlag('prefix', 'All keys that begin with <key>'),
-  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
+  ...rangeFlags,
   switchFlag('prev-kv', 'Print the deleted keys and values'),
   switchFlag('range', 'Accepted for compatibility with etcdctl; ranges are always deleted without delay'),
 ];
@@ -137,17 +142,7 @@ export function openRange(key: string, prefix: boolean): KeyRange {
 
 /** The first key after those with `prefix`; a single zero byte, which means "no end", if there is none. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  const end = Buffer.from(prefix);
-  for (let i = end.length - 1; i >= 0; i--) {
-    const byte = end[i] ?? 0;
-    if (byte < 0xff) {
-      end[i] = byte + 1;
-      return end.subarray(0, i + 1);
-    }
-  }
-  return Buffer.of(0);
-}
-
-function badFeature(message: string): Exit {
-  return new Exit(exitCodes.badFeature, message);
+  const last = prefix.findLastIndex((byte) => byte < 0xff);
+  if (last < 0) return Buffer.of(0);
+  return Buffer.concat([prefix.subarray(0, last), Buffer.of((prefix[last] ?? 0) + 1)]);
 }

@@ -2,12 +2,15 @@
  * Runs leasectl from command line to exit code. The caller supplies the environment, so this file never uses `process`. A client is created
  * when a command first needs one.
  */
+
+import { onAbort } from '../client/abort.ts';
 import { Client } from '../client/client.ts';
 import { LeaseError } from '../client/errors.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
 import { allCommands, groups, resolveCommand } from './command-table.ts';
-import { formatCompletions } from './commands/tool.ts';
+import { formatCompletions } from './completion.ts';
 import type { Command, Context } from './context.ts';
+import { localRead } from './context.ts';
 import {
   clientOptions,
   discoverEndpoints,
@@ -16,35 +19,23 @@ import {
   resolveCredentials,
   type SecurityOptions,
 } from './endpoints.ts';
-import { formatError, timeoutReason } from './errors.ts';
-import { Exit, exitCodes } from './exit.ts';
+import { badArgs, Exit, exitCodes, formatError, timeoutReason } from './exit.ts';
 import { type CommandLine, parseCommandLine } from './flags.ts';
-import { allGlobalFlags, type Environment, FlagValues } from './global-flags.ts';
+import { allGlobalFlags, FlagValues } from './global-flags.ts';
 import { commandHelp, familyHelp, overviewHelp } from './help.ts';
-import { Output, type Sink } from './output/output.ts';
+import { Output } from './output/output.ts';
 import { createStyle, type Style } from './output/style.ts';
-import { loadTlsOptions, printReason, withCertificateErrors } from './tls.ts';
+import { loadTlsOptions, printReason } from './tls.ts';
 
-/** The process environment in which leasectl runs. programs/leasectl.ts supplies the real one, and tests supply their own. */
-export interface Host {
-  readonly env: Environment;
-  readonly sink: Sink;
-  readonly interrupted: AbortSignal;
-  /** As in `Context`. */
-  trapStopSignals?(): void;
-  /** All of standard input. */
-  input(): Promise<Uint8Array>;
-  /** Lines of standard input, as they arrive; by default taken from `input`. */
-  lines?(): AsyncIterator<string>;
-  /** Prompts for a secret on the terminal, without echoing it. */
-  promptSecret?(prompt: string): Promise<string>;
+/** The part of a command's context that comes from the process. programs/leasectl.ts supplies the real one, and tests their own. */
+export interface Host
+  extends Pick<Context, 'env' | 'sink' | 'interrupted' | 'input'>,
+    Partial<Pick<Context, 'lines' | 'promptSecret' | 'trapStopSignals' | 'screenSize'>> {
   readonly resolveServers?: ResolveServers;
   /** Whether stdout and stderr are terminals. */
   readonly terminals?: { readonly out: boolean; readonly err: boolean };
   /** Width of the terminal, if there is one. */
   readonly columns?: number;
-  /** As in `Context`. */
-  readonly screenSize?: Context['screenSize'];
 }
 
 /** Runs one command line and returns its exit code. Usage errors and server errors are printed, not thrown. */
@@ -52,19 +43,9 @@ export async function leasectl(argv: readonly string[], host: Host): Promise<num
   const { sink } = host;
   const clients: Client[] = [];
   try {
-    if (argv[0] === '__complete') {
-      sink.out(formatCompletions(argv.slice(1), allCommands));
-      return exitCodes.ok;
-    }
-    const invocation = parseInvocation(argv, createStyle(isColoured(host), host.columns));
-    if (typeof invocation === 'string') {
-      sink.out(invocation);
-      return exitCodes.ok;
-    }
-    const running = invocation.command.run(createContext(invocation, host, clients));
-    await (invocation.command.handlesInterrupt
-      ? running
-      : Promise.race([running, rejectOnInterrupt(host.interrupted)]));
+    const invocation = parseInvocation(argv, styleOf(host));
+    if (typeof invocation === 'string') sink.out(invocation);
+    else await runCommand(invocation.command, createContext(invocation, host, clients));
     return exitCodes.ok;
   } catch (error) {
     if (!(error instanceof Exit || error instanceof LeaseError)) throw error;
@@ -80,26 +61,29 @@ export async function leasectl(argv: readonly string[], host: Host): Promise<num
   }
 }
 
-/** Rejects when the user interrupts, whatever the command waits for. */
-function rejectOnInterrupt(interrupted: AbortSignal): Promise<never> {
-  return new Promise((_, reject) => {
-    const end = (): void => reject(new Exit(exitCodes.interrupted, ''));
-    if (interrupted.aborted) end();
-    interrupted.addEventListener('abort', end);
+/** Rejects as soon as the user interrupts, unless the command handles that itself. */
+function runCommand(command: Command, context: Context): Promise<void> {
+  const running = command.run(context);
+  if (command.handlesInterrupt) return running;
+  const interruption = new Promise<never>((_, reject) => {
+    onAbort(context.interrupted, () => reject(new Exit(exitCodes.interrupted, '')));
   });
+  return Promise.race([running, interruption]);
 }
 
-function isColoured({ env, terminals }: Host): boolean {
-  return terminals?.out === true && !env['NO_COLOR'] && env['TERM'] !== 'dumb';
+function styleOf({ env, terminals, columns }: Host): Style {
+  return createStyle(terminals?.out === true && !env['NO_COLOR'] && env['TERM'] !== 'dumb', columns);
 }
 
 interface Invocation extends CommandLine {
   readonly command: Command;
 }
 
-/** Finds the command and reads its flags, or returns the requested help. */
+/** Finds the command and reads its flags, or returns the requested help or completions. */
 function parseInvocation(argv: readonly string[], style: Style): Invocation | string {
-  const first = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags }) => flags)]);
+  if (argv[0] === '__complete') return formatCompletions(argv.slice(1), allCommands);
+  // The command is not known yet, so this first pass accepts the flags of all commands.
+  const first = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags = [] }) => flags)]);
   const wantsHelp = first.flags.get('help') === 'true' || first.args[0] === 'help';
   const words = first.args[0] === 'help' ? first.args.slice(1) : first.args;
   if (words.length === 0) return overviewHelp(groups, style);
@@ -107,13 +91,13 @@ function parseInvocation(argv: readonly string[], style: Style): Invocation | st
   if ('family' in match) return familyHelp(match.family, allCommands, style);
   const { command } = match;
   if (wantsHelp) return commandHelp(command, style);
-  const { flags, args, argsAfterDashes } = parseCommandLine(argv, [...command.flags, ...allGlobalFlags]);
+  const { flags, args, argsAfterDashes } = parseCommandLine(argv, [...(command.flags ?? []), ...allGlobalFlags]);
   const commandArgs = args.slice(match.words);
   return { command, flags, args: commandArgs, argsAfterDashes: Math.min(commandArgs.length, argsAfterDashes) };
 }
 
 function createContext({ command, flags, args, argsAfterDashes }: Invocation, host: Host, clients: Client[]): Context {
-  const values = new FlagValues(command.flags, flags, host.env);
+  const values = new FlagValues(command.flags ?? [], flags, host.env);
   const { sink, env, interrupted } = host;
   let output: Output | undefined;
   let defaultClient: Promise<Client> | undefined;
@@ -121,7 +105,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
   let configuredEndpoints: Promise<readonly string[]> | undefined;
   const promptSecret = (prompt: string): Promise<string> => {
     if (host.promptSecret !== undefined) return host.promptSecret(prompt);
-    throw new Exit(exitCodes.badArgs, `${prompt.trim()} cannot prompt without a terminal; pass it with a flag`);
+    throw badArgs(`${prompt.trim()} cannot prompt without a terminal; pass it with a flag`);
   };
   const getCredentials = (): Promise<Credentials | undefined> => {
     const [user, password, token] = [values.text('user'), values.text('password'), values.text('auth-jwt-token')];
@@ -136,12 +120,8 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
   const openClient = async (endpoints: readonly string[], security?: SecurityOptions): Promise<Client> => {
     // This getter throws for an unsupported output format, which must happen before any request is sent.
     void context.output;
-    const options = clientOptions(
-      values,
-      endpoints,
-      security ?? { auth: await getCredentials(), tls: loadTlsOptions(values) },
-    );
-    const client = new Client(withCertificateErrors(options, sink));
+    security ??= { auth: await getCredentials(), tls: loadTlsOptions(values) };
+    const client = new Client(clientOptions(values, endpoints, security, sink));
     clients.push(client);
     return client;
   };
@@ -166,11 +146,13 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
       const { core } = await context.client();
       return await core.calls.call(name, request, typeof plan === 'string' ? { kind: plan } : plan, settings);
     },
+    readFrom: async (endpoint, name, request) =>
+      (await openClient([endpoint])).core.calls.call(name, request, localRead),
     endpoints: async () => {
       configuredEndpoints ??= resolveEndpoints();
-      if (!command.flags.some(({ name }) => name === 'cluster') || !values.isOn('cluster'))
+      if (!command.flags?.some(({ name }) => name === 'cluster') || !values.isOn('cluster'))
         return await configuredEndpoints;
-      const { members } = await context.call('memberList', {}, { kind: 'read', withoutLeader: true });
+      const { members } = await context.call('memberList', {}, localRead);
       return members.flatMap(({ clientURLs }) => clientURLs);
     },
     input: () => host.input(),
@@ -180,7 +162,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     trapStopSignals: () => host.trapStopSignals?.(),
     isTerminal: host.terminals?.err === true,
     screenSize: host.screenSize,
-    style: createStyle(isColoured(host), host.columns),
+    style: styleOf(host),
     env,
   };
   return context;

@@ -1,6 +1,7 @@
 /** Finds the endpoint of every member, for commands that query each of them. */
 import { LeaseError } from '../client/errors.ts';
 import type { Context } from './context.ts';
+import { localRead } from './context.ts';
 
 export interface MemberEndpoint {
   /** Undefined if the member list is unavailable. */
@@ -14,7 +15,7 @@ export interface MemberEndpoint {
 export async function listMemberEndpoints(context: Context): Promise<readonly MemberEndpoint[]> {
   const configured = await context.endpoints();
   try {
-    const { members } = await context.call('memberList', {}, { kind: 'read', withoutLeader: true });
+    const { members } = await context.call('memberList', {}, localRead);
     return members.map(({ name, clientURLs, ID }) => ({
       id: ID,
       name: name === '' ? ID.toString(16) : name,

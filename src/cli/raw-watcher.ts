@@ -9,7 +9,7 @@ import { retryBackoffMs, type WatchStreamPool } from '../client/watch/stream-poo
 import { getHeader, type RequestOf } from '../client/wire/codec.ts';
 import type { WatchResponse } from '../client/wire/messages.ts';
 
-type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
+export type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
 
 /** With this many unread responses, the watcher leaves the stream. It resumes from its position once they have been read. */
 const queuedMax = 100;
@@ -56,6 +56,8 @@ export class RawWatcher implements Subscriber {
   close(): void {
     this.#finish(undefined);
   }
+
+  // The watch stream calls the following methods of `Subscriber`.
 
   request(): CreateRequest {
     this.#position.discardFragments();

@@ -1,7 +1,5 @@
-/** Loads the TLS files that the flags name, and prints certificate errors. */
+/** Loads the TLS files that the flags name, and prints why connections failed. */
 import { readFileSync } from 'node:fs';
-import type { ClientOptions } from '../client/options.ts';
-import { grpcConnect } from '../client/transport/grpc-channel.ts';
 import type { NamedTlsOptions } from '../client/transport/tls.ts';
 import { badArgs } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';
@@ -42,18 +40,6 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
 /** Node's message lacks the path if the file is a directory. */
 function formatReadError(error: NodeJS.ErrnoException, path: string): string {
   return error.path === undefined ? `${error.message} '${path}'` : error.message;
-}
-
-/** Prints certificate errors as they occur: some commands retry forever, and others report only etcdctl's text for a timeout. */
-export function withCertificateErrors(options: ClientOptions, sink: Sink): ClientOptions {
-  const connect = grpcConnect({
-    tls: options.tls,
-    // `clientOptions` sets both in milliseconds.
-    pingMs: Number(options.ping),
-    pingTimeoutMs: Number(options.pingTimeout),
-    onCertificateError: (message) => printReason(sink, message),
-  });
-  return { ...options, connect };
 }
 
 const printed = new WeakMap<Sink, string>();

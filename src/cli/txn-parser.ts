@@ -1,7 +1,7 @@
 /** Parses etcdctl's txn language: one comparison per line, such as `mod("key") > "0"`, or one request, such as `put key "a value"`. */
 import type { RequestOf, Sparse } from '../client/wire/codec.ts';
 import type { RequestOp } from '../client/wire/messages.ts';
-import { Exit, exitCodes } from './exit.ts';
+import { badInput, type Exit } from './exit.ts';
 import { type Flag, parseCommandLine } from './flags.ts';
 import { FlagValues } from './global-flags.ts';
 import { deleteFlags, deleteRequest, getFlags, getRequest, putFlags, putRequest } from './kv-requests.ts';
@@ -9,13 +9,8 @@ import { parseInt64 } from './output/go-format.ts';
 
 type Compare = NonNullable<RequestOf<'txn'>['compare']>[number];
 
-/** Values of etcd's CompareResult enum. */
-const results: ReadonlyMap<string, number> = new Map([
-  ['=', 0],
-  ['>', 1],
-  ['<', 2],
-  ['!=', 3],
-]);
+/** Indexed by etcd's CompareResult enum. */
+const operators: readonly string[] = ['=', '>', '<', '!='];
 
 /** Maps a target name to its CompareTarget value, its field, and the radix of its operand. */
 const targets: ReadonlyMap<string, readonly [number, keyof Compare, 10 | 16]> = new Map([
@@ -35,8 +30,8 @@ export function parseCompare(line: string): Compare {
   const [, target = '', key, operator = '', value] =
     /^(\w+)\s*\(\s*("(?:[^"\\]|\\.)*"|`[^`]*`)\s*\)\s*([=!<>]+)\s*("(?:[^"\\]|\\.)*"|`[^`]*`)$/.exec(line) ?? [];
   if (key === undefined || value === undefined) throw malformed('expected TARGET("key") OP "value"');
-  const result = results.get(operator);
-  if (result === undefined) throw malformed(`unknown operator ${operator}`);
+  const result = operators.indexOf(operator);
+  if (result < 0) throw malformed(`unknown operator ${operator}`);
   const shared = { result, key: unquote(key, line) };
   if (target === 'val' || target === 'value') return { ...shared, target: 3, value: unquote(value, line) };
   const [number, field, base] = targets.get(target) ?? [];
@@ -50,7 +45,10 @@ export function parseCompare(line: string): Compare {
 export async function parseRequest(line: string): Promise<Sparse<RequestOp>> {
   const [verb = '', ...words] = splitWords(line);
   if (words.length === 0) throw badInput(`invalid txn request: ${line} (missing key)`);
-  const { args, values } = parseArguments(verb, words, line);
+  const flags = flagsByVerb.get(verb);
+  if (flags === undefined) throw badInput(`invalid txn request: ${line} (expected get, put or del)`);
+  const { args, flags: given } = parseCommandLine(words, flags);
+  const values = new FlagValues(flags, given, {});
   if (verb === 'get') return { requestRange: getRequest(args, values) };
   if (verb === 'del') return { requestDeleteRange: deleteRequest(args, values) };
   return { requestPut: await putRequest(args, values, async () => new Uint8Array()) };
@@ -61,17 +59,6 @@ const flagsByVerb: ReadonlyMap<string, readonly Flag[]> = new Map([
   ['put', putFlags],
   ['del', deleteFlags],
 ]);
-
-function parseArguments(
-  verb: string,
-  words: readonly string[],
-  line: string,
-): { readonly args: readonly string[]; readonly values: FlagValues } {
-  const flags = flagsByVerb.get(verb);
-  if (flags === undefined) throw badInput(`invalid txn request: ${line} (expected get, put or del)`);
-  const { args, flags: given } = parseCommandLine(words, flags);
-  return { args, values: new FlagValues(flags, given, {}) };
-}
 
 /** Splits a line into words: plain, single-quoted without escapes, or double-quoted with escapes. */
 export function splitWords(line: string): readonly string[] {
@@ -117,8 +104,4 @@ function unquote(literal: string, line: string): Uint8Array {
       return kind === 'x' ? Buffer.of(code) : Buffer.from(String.fromCodePoint(Math.min(code, 0x10ffff)));
     }),
   );
-}
-
-function badInput(message: string): Exit {
-  return new Exit(exitCodes.badInput, message);
 }

@@ -1,21 +1,13 @@
 /** `leasectl auth …` and `user …`: authentication and users. */
 import { LeaseError } from '../../client/errors.ts';
-import type { ResponseOf } from '../../client/wire/codec.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
-import { confirmationView } from '../output/output.ts';
 import { roleView } from './role.ts';
-
-function requireNoArguments({ args }: Context, message: string): void {
-  if (args.length > 0) throw badArgs(message);
-}
 
 const status: Command = {
   name: 'auth status',
-  usage: '',
   summary: 'Show whether authentication is enabled',
-  flags: [],
   async run(context) {
     requireNoArguments(context, 'auth status command does not accept any arguments');
     const message = await context.call('authStatus', {}, 'read');
@@ -24,16 +16,14 @@ const status: Command = {
       type: 'AuthStatusResponse',
       message,
       simple: () => [`Authentication Status: ${enabled}\nAuthRevision: ${authRevision}\n`],
-      fields: (lines) => lines.header(message.header).plain('Enabled', enabled).plain('AuthRevision', authRevision),
+      fields: (lines) => lines.plain('Enabled', enabled).plain('AuthRevision', authRevision),
     });
   },
 };
 
 const enable: Command = {
   name: 'auth enable',
-  usage: '',
   summary: 'Enable authentication; the user root must exist',
-  flags: [],
   prints: 'anything',
   async run(context) {
     requireNoArguments(context, 'auth enable command does not accept any arguments');
@@ -52,9 +42,7 @@ const enable: Command = {
 
 const disable: Command = {
   name: 'auth disable',
-  usage: '',
   summary: 'Disable authentication',
-  flags: [],
   prints: 'anything',
   async run(context) {
     requireNoArguments(context, 'auth disable command does not accept any arguments');
@@ -102,7 +90,7 @@ const userAdd: Command = {
     let password = colon < 0 ? values.text('new-user-password') : argument.slice(colon + 1);
     if (!noPassword && colon < 0 && password === '') password = await readNewPassword(context, name);
     const request = { name, password: noPassword ? '' : password, options: { noPassword } };
-    context.output.show(confirmationView(await context.call('userAdd', request, 'once'), `User ${name} created`));
+    context.output.confirm(await context.call('userAdd', request, 'once'), `User ${name} created`);
   },
 };
 
@@ -110,10 +98,9 @@ const userDelete: Command = {
   name: 'user delete',
   usage: '<name>',
   summary: 'Delete a user',
-  flags: [],
   async run(context) {
     const name = requireOneArgument(context, 'user delete command requires user name as its argument');
-    context.output.show(confirmationView(await context.call('userDelete', { name }, 'once'), `User ${name} deleted`));
+    context.output.confirm(await context.call('userDelete', { name }, 'once'), `User ${name} deleted`);
   },
 };
 
@@ -138,7 +125,6 @@ const userGet: Command = {
       message,
       simple: () => [`User: ${name}\nRoles:${message.roles.map((role) => ` ${role}`).join('')}\n`],
       fields: (lines) => {
-        lines.header(message.header);
         for (const role of message.roles) lines.quoted('Role', role);
       },
     });
@@ -147,18 +133,15 @@ const userGet: Command = {
 
 const userList: Command = {
   name: 'user list',
-  usage: '',
   summary: 'List all users',
-  flags: [],
   async run(context) {
     requireNoArguments(context, 'user list command requires no arguments');
-    const message: ResponseOf<'userList'> = await context.call('userList', {}, 'read');
+    const message = await context.call('userList', {}, 'read');
     context.output.show({
       type: 'AuthUserListResponse',
       message,
       simple: () => message.users.map((user) => `${user}\n`),
       fields: (lines) => {
-        lines.header(message.header);
         for (const user of message.users) lines.quoted('User', user);
       },
     });
@@ -174,7 +157,7 @@ const userPasswd: Command = {
     const name = requireOneArgument(context, 'user passwd command requires user name as its argument');
     const request = { name, password: await readNewPassword(context, name) };
     const message = await context.call('userChangePassword', request, 'once');
-    context.output.show(confirmationView(message, 'Password updated'));
+    context.output.confirm(message, 'Password updated');
   },
 };
 
@@ -182,13 +165,12 @@ const userGrantRole: Command = {
   name: 'user grant-role',
   usage: '<name> <role>',
   summary: 'Grant a role to a user',
-  flags: [],
   async run(context) {
     const [user, role, ...extraArgs] = context.args;
     if (user === undefined || role === undefined || extraArgs.length > 0)
       throw badArgs('user grant command requires user name and role name as its argument');
     const message = await context.call('userGrantRole', { user, role }, 'once');
-    context.output.show(confirmationView(message, `Role ${role} is granted to user ${user}`));
+    context.output.confirm(message, `Role ${role} is granted to user ${user}`);
   },
 };
 
@@ -196,13 +178,12 @@ const userRevokeRole: Command = {
   name: 'user revoke-role',
   usage: '<name> <role>',
   summary: 'Revoke a role from a user',
-  flags: [],
   async run(context) {
     const [name, role, ...extraArgs] = context.args;
     if (name === undefined || role === undefined || extraArgs.length > 0)
       throw badArgs('user revoke-role requires user name and role name as its argument');
     const message = await context.call('userRevokeRole', { name, role }, 'once');
-    context.output.show(confirmationView(message, `Role ${role} is revoked from user ${name}`));
+    context.output.confirm(message, `Role ${role} is revoked from user ${name}`);
   },
 };
 

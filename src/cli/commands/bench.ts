@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
-import { type Load, runLoad } from '../bench/load.ts';
+import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import {
   evaluate,
   formatRate,
@@ -15,7 +15,7 @@ import {
   type WorkloadResult,
 } from '../bench/results.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { hex16 } from '../output/go-format.ts';
 import { formatCount } from '../output/text.ts';
@@ -28,15 +28,12 @@ const cleanupMs = 60_000;
 const redrawIntervalMs = 100;
 const clearLine = '\r\u001b[K';
 
-interface Workload {
+interface Workload extends Pick<Load, 'call' | 'calls'> {
   readonly name: string;
-  readonly call: (index: number) => Promise<unknown>;
-  readonly calls?: number;
 }
 
-const bench: Command = {
+export const bench: Command = {
   name: 'bench',
-  usage: '',
   summary: 'Measure the throughput and latency of grants, renewals, writes and reads',
   about: `Sends each kind of request as fast as the cluster responds. Use --rate to limit the effect on other clients.
 Revokes its leases, and with them its keys, when it ends or is interrupted. Exits with 1 if requests failed or were slow.`,
@@ -62,13 +59,8 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
       // Connect first, and fail early if any kind of request is rejected.
       for (const { call } of workloads) await call(0);
       if (output.isSimple) sink.out(`${style.name(headerRow)}\n`);
-      for (const { name, call, calls } of workloads) {
-        const limit = calls === undefined ? {} : { calls };
-        const report = await runLoad(
-          { ...load, ...limit, call, signal: interrupted },
-          createProgressPrinter(context, name),
-        );
-        if (context.isTerminal) sink.err(clearLine);
+      for (const { name, ...workload } of workloads) {
+        const report = await runWithProgress(context, name, { ...load, ...workload, signal: interrupted });
         if (interrupted.aborted) break;
         results.push({ name, report });
         if (output.isSimple) sink.out(`${formatResult({ name, report })}\n`);
@@ -80,8 +72,6 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
     printResults(context, results, performance.eventLoopUtilization(before).utilization);
   },
 };
-
-export const benchCommands: readonly Command[] = [bench];
 
 function parseLoad({ values }: Context): Omit<Load, 'call' | 'signal'> & { readonly ms: number } {
   const [concurrency, rate] = [Number(values.number('clients')), Number(values.number('rate'))];
@@ -118,6 +108,7 @@ class Leases {
 
   constructor(client: Client, workloadMs: number) {
     this.client = client;
+    // A lease must outlast all four workloads.
     this.#ttlMs = 4 * workloadMs + cleanupMs;
   }
 
@@ -147,8 +138,7 @@ class Leases {
       revoked++;
     };
     const load = { call, concurrency, calls: this.#grantsStarted, ms: cleanupMs, signal: stop.signal };
-    await runLoad(load, createProgressPrinter(context, 'revoke the leases'));
-    if (context.isTerminal) context.sink.err(clearLine);
+    await runWithProgress(context, 'revoke the leases', load);
     const remaining = this.#grantsStarted - revoked;
     if (remaining > 0)
       context.sink.err(
@@ -157,18 +147,20 @@ class Leases {
   }
 }
 
-/** Returns a callback that periodically redraws the progress line on a terminal. */
-function createProgressPrinter({ isTerminal, sink }: Context, name: string): (fraction: number) => void {
+/** Runs a load, and shows a progress line on a terminal meanwhile. */
+async function runWithProgress({ isTerminal, sink }: Context, name: string, load: Load): Promise<LoadReport> {
   const startMs = performance.now();
   let [calls, drawnMs] = [0, startMs];
-  return (fraction) => {
+  const report = await runLoad(load, (fraction) => {
     calls++;
     const nowMs = performance.now();
     if (!isTerminal || nowMs - drawnMs < redrawIntervalMs) return;
     drawnMs = nowMs;
     const rate = formatRate((calls * 1_000) / (nowMs - startMs));
     sink.err(`${clearLine}${name.padEnd(nameWidth)}${rate.padStart(10)}  ${Math.floor(fraction * 100)} %`);
-  };
+  });
+  if (isTerminal) sink.err(clearLine);
+  return report;
 }
 
 function printResults({ output }: Context, results: readonly WorkloadResult[], utilization: number): void {
@@ -181,15 +173,11 @@ function printResults({ output }: Context, results: readonly WorkloadResult[], u
       for (const { name, ms, errors, ...rates } of results.map(summarize)) {
         lines.quoted('Name', name);
         for (const [metric, value] of Object.entries({ ...rates, ...ms })) lines.plain(metric, value);
-        lines
-          .plain(
-            'errors',
-            Object.values(errors).reduce((sum, count) => sum + count, 0),
-          )
-          .blankLine();
+        const errorCount = Object.values(errors).reduce((sum, count) => sum + count, 0);
+        lines.plain('errors', errorCount).blankLine();
       }
       lines.plain('ok', ok);
     },
   });
-  if (!ok) throw new Exit(exitCodes.error, '');
+  if (!ok) throw generalError();
 }

@@ -10,10 +10,10 @@ import {
 } from '../../transport/tls/certificate-folder.ts';
 import { TlsConfigError } from '../../transport/tls/settings.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 
-const cert: Command = {
+export const cert: Command = {
   name: 'cert',
   usage: '[name=host,…]…',
   summary: 'Create TLS certificates for members and clients',
@@ -34,20 +34,16 @@ Run it again to add members and clients. Certificates are valid for a year, and 
   async run(context) {
     const folder = new CertificateFolder(context.values.text('out'));
     try {
-      const report = prepare(context, folder);
+      const report = issueCertificates(context, folder);
       await folder.verify();
       folder.write();
       for (const warning of folder.warnings) context.sink.err(`Warning: ${warning}\n`);
       context.sink.out(report);
     } catch (error) {
-      throw error instanceof TlsConfigError || error instanceof PemError
-        ? new Exit(exitCodes.error, error.message)
-        : error;
+      throw error instanceof TlsConfigError || error instanceof PemError ? generalError(error.message) : error;
     }
   },
 };
-
-export const certCommands: readonly Command[] = [cert];
 
 interface MemberSpec {
   readonly name: string;
@@ -55,7 +51,7 @@ interface MemberSpec {
 }
 
 /** Issues the certificates in memory. Returns the text to print once they are written. */
-function prepare(context: Context, folder: CertificateFolder): string {
+function issueCertificates(context: Context, folder: CertificateFolder): string {
   const { args, values } = context;
   const members = args.map(parseMember);
   const clientNames = [...new Set(values.text('client').split(','))].filter((name) => name !== '');
@@ -65,11 +61,7 @@ function prepare(context: Context, folder: CertificateFolder): string {
     if (!values.isOn('renew')) throw badArgs('name members, as in n1=10.0.0.1, or a client with --client=NAME');
     if (folder.isEmpty) throw badArgs(`${folder.path} has no certificates to renew; name their folder with --out`);
   }
-  checkNames(
-    folder,
-    members.map(({ name }) => name),
-  );
-  checkNames(folder, clients);
+  for (const names of [members.map(({ name }) => name), clients]) checkNames(folder, names);
   const renewed = values.isOn('renew') ? renew(folder) : '';
   for (const { name, hosts } of members) folder.addMember(name, hosts, values.text('at'));
   for (const name of clients) folder.addClient(name);
@@ -100,7 +92,7 @@ function parseHost(text: string): string {
   throw badArgs(`${JSON.stringify(text)} is not a host name or IP address, such as db.example or 10.0.0.1`);
 }
 
-/** Ignores case, as some file systems do. */
+/** Checks that each name can be used for a new folder. Ignores case, as some file systems do. */
 function checkNames(folder: CertificateFolder, names: readonly string[]): void {
   const seen = new Set<string>();
   for (const name of names) {

@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import type { Command, Context } from '../context.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { badFeature, badInput, Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, switchFlag, valueFlag } from '../flags.ts';
 import { loadTlsOptions } from '../tls.ts';
 
@@ -20,7 +20,7 @@ const longNames: Readonly<Record<string, keyof typeof loads>> = { small: 's', me
 
 const loadFlag = (summary: string): Flag => ({
   ...valueFlag('load', 's', summary),
-  choices: ['s', 'm', 'l', 'xl'],
+  choices: Object.keys(loads),
 });
 const cleanupFlags: readonly Flag[] = [
   switchFlag('auto-compact', 'Compact the history afterwards'),
@@ -30,13 +30,12 @@ const cleanupFlags: readonly Flag[] = [
 function parseLoad({ values }: Context): (typeof loads)[keyof typeof loads] {
   const name = values.text('load');
   const found = Object.entries(loads).find(([short]) => short === (longNames[name] ?? name));
-  if (found === undefined) throw new Exit(exitCodes.badFeature, `unknown load option ${name}`);
+  if (found === undefined) throw badFeature(`unknown load option ${name}`);
   return found[1];
 }
 
 const perf: Command = {
   name: 'check perf',
-  usage: '',
   summary: 'Check that the cluster sustains a write load',
   about:
     'Passes if throughput reaches 90 % of the target, no put takes over 0.5 s, and latency varies little. Deletes its keys.',
@@ -65,13 +64,12 @@ const perf: Command = {
     check(slowestS <= 0.5, `Slowest request took ${slowest}s`, `Slowest request took too long: ${slowest}s`);
     check(stddevS <= 0.1, `Stddev is ${stddev}s`, `Stddev too high: ${stddev}s`);
     context.sink.out([...errorLines(report), ...lines, passed ? 'PASS\n' : 'FAIL\n'].join(''));
-    if (!passed) throw new Exit(exitCodes.error, '');
+    if (!passed) throw generalError();
   },
 };
 
 const datascale: Command = {
   name: 'check datascale',
-  usage: '',
   summary: 'Write many keys and report their memory use',
   about: 'Measures the first endpoint. Deletes its keys.',
   flags: [
@@ -88,15 +86,12 @@ const datascale: Command = {
       `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${concurrency} concurrent clients].\n`,
     );
     let after = before;
-    const report = await measurePuts(
-      context,
-      { keyBytes: 512, valueBytes: 512, concurrency, calls: keys },
-      async () => {
-        after = await fetchResidentBytes(context, endpoint);
-      },
-    );
+    const load = { keyBytes: 512, valueBytes: 512, concurrency, calls: keys };
+    const report = await measurePuts(context, load, async () => {
+      after = await fetchResidentBytes(context, endpoint);
+    });
     context.sink.out(errorLines(report).join(''));
-    if (report.errors.size > 0) throw new Exit(exitCodes.error, '');
+    if (report.errors.size > 0) throw generalError();
     const megabytes = ((after - before) / 1024 ** 2).toFixed(2);
     context.sink.out(`PASS: Approximate system memory used : ${megabytes} MB.\n`);
   },
@@ -121,10 +116,7 @@ async function measurePuts(
   const client = await context.client();
   const prefix = values.text('prefix');
   if ((await client.count({ prefix })) > 0)
-    throw new Exit(
-      exitCodes.badInput,
-      `prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`,
-    );
+    throw badInput(`prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`);
   // Imported lazily, because loading `node:crypto` takes longer than most commands.
   const { randomBytes } = await import('node:crypto');
   const value = Buffer.alloc(valueBytes);
@@ -173,8 +165,7 @@ function errorLines({ errors }: LoadReport): readonly string[] {
 
 /** Reads the resident memory size from the member's metrics. */
 async function fetchResidentBytes({ values }: Context, endpoint: string): Promise<number> {
-  const failure = (reason: string): Exit =>
-    new Exit(exitCodes.error, `cannot read the memory use of ${endpoint}: ${reason}`);
+  const failure = (reason: string): Exit => generalError(`cannot read the memory use of ${endpoint}: ${reason}`);
   const { text } = await fetchPage(endpoint, '/metrics', loadTlsOptions(values), 5_000).catch((error: Error) => {
     throw failure(error.message);
   });

@@ -1,24 +1,21 @@
 /** `leasectl doctor` checks the health of every member and suggests a remedy for each problem. */
 import { getHeader, type Messages } from '../../client/wire/codec.ts';
 import type { Command, Context } from '../context.ts';
-import { diagnose, type Finding, type MemberStatus, type UnreachableMember } from '../doctor/checks.ts';
+import { diagnose, type Finding, healthFindings, type MemberStatus, type UnreachableMember } from '../doctor/checks.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
-import { healthFindings } from '../doctor/health.ts';
 import { ParsedMetrics } from '../doctor/metrics.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
 import { formatTable } from '../output/table.ts';
 import { loadTlsOptions } from '../tls.ts';
 
-const doctor: Command = {
+export const doctor: Command = {
   name: 'doctor',
-  usage: '',
   summary: 'Diagnose the cluster and suggest remedies',
   about: `Queries every member at its advertised client URL. Percentiles are those of the worst member since it started.
 Also names slow or hung disks, broken peer links, pauses of a second or more in the last ten minutes, and the heaviest
 clients (with authentication, only to root). Exits with 1 if it finds a problem.`,
   examples: ['doctor --endpoints 10.0.0.1:2379', 'doctor -w json'],
-  flags: [],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {
@@ -26,10 +23,10 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
     const [results, reports] = await Promise.all([
       Promise.all(endpoints.map((member) => examineMember(context, member, endpoints))),
       Promise.all(
-        endpoints.map(async (member) => ({
-          id: member.id ?? 0n,
-          name: member.name,
-          report: await fetchReport(context, member),
+        endpoints.map(async ({ id = 0n, name, endpoint }) => ({
+          id,
+          name,
+          report: await fetchReport(context, endpoint),
         })),
       ),
     ]);
@@ -51,7 +48,7 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
           lines.quoted('Check', check).plain('Ok', ok).quoted('Says', says).quoted('Fix', fix).blankLine();
       },
     });
-    if (findings.some(({ ok }) => !ok)) throw new Exit(exitCodes.error, '');
+    if (findings.some(({ ok }) => !ok)) throw generalError();
   },
 };
 
@@ -67,14 +64,9 @@ async function examineMember(
 ): Promise<MemberStatus | UnreachableMember> {
   if (endpoint === '') return { name, error: 'it has not started yet' };
   try {
-    const client = await context.clientFor([endpoint]);
-    const status = await client.core.calls.call('status', {}, { kind: 'read', withoutLeader: true });
-    const { text, clockAheadMs } = await fetchPage(
-      endpoint,
-      '/metrics',
-      loadTlsOptions(context.values),
-      context.values.ms('command-timeout'),
-    );
+    const status = await context.readFrom(endpoint, 'status', {});
+    const timeoutMs = context.values.ms('command-timeout');
+    const { text, clockAheadMs } = await fetchPage(endpoint, '/metrics', loadTlsOptions(context.values), timeoutMs);
     const { version, leader, errors } = status;
     const isLeader = leader === getHeader(status).memberId;
     const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
@@ -88,11 +80,10 @@ async function examineMember(
  * Fetches a member's health report with leasehold's `Cluster/Look` RPC. Any member can relay the others' reports, but this queries the
  * member itself, because its peers may be unable to reach it.
  */
-async function fetchReport(context: Context, { endpoint }: MemberEndpoint): Promise<Messages['MemberLook']['report']> {
+async function fetchReport(context: Context, endpoint: string): Promise<Messages['MemberLook']['report']> {
   if (endpoint === '') return undefined;
   try {
-    const client = await context.clientFor([endpoint]);
-    const response = await client.core.calls.call('look', {}, { kind: 'read', withoutLeader: true });
+    const response = await context.readFrom(endpoint, 'look', {});
     return response.members.find(({ id }) => id === getHeader(response).memberId)?.report;
   } catch {
     // etcd lacks this RPC, and `examineMember` already reports an unreachable member.
@@ -105,5 +96,3 @@ function parseAlarm(error: string, endpoints: readonly MemberEndpoint[]): string
   const [, id = '', kind = ''] = /^memberID:(\d+) alarm:(\w+)/.exec(error) ?? [];
   return kind === '' ? undefined : `${kind} of ${endpoints.find((member) => String(member.id) === id)?.name ?? id}`;
 }
-
-export const doctorCommands: readonly Command[] = [doctor];

@@ -1,15 +1,14 @@
 /** `leasectl endpoint …`: the state of each endpoint. Queries all in parallel and shows them in order. */
 import { LeaseError } from '../../client/errors.ts';
-import type { CallPlan } from '../../client/transport/calls.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../../client/wire/codec.ts';
 import type { StatusResponse } from '../../client/wire/messages.ts';
 import type { CallName } from '../../client/wire/schema.ts';
 import type { Command, Context } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { formatBytes, formatDuration } from '../output/go-format.ts';
 import { messageJson, omitEmpty } from '../output/message.ts';
+import { tableView } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 
 const cluster = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
@@ -45,7 +44,6 @@ function statusRow(endpoint: string, status: StatusResponse): readonly string[] 
 
 const status: Command = {
   name: 'endpoint status',
-  usage: '',
   summary: 'Show the role, size and log position of each endpoint',
   about: `The simple format prints these columns: ${statusColumns.join(', ').toLowerCase()}.
 The json and fields formats add the quota, the space in use and the storage version.`,
@@ -53,20 +51,10 @@ The json and fields formats add the quota, the space in use and the storage vers
   flags: [cluster],
   prints: 'rows',
   async run(context) {
-    const { responses, failed } = await callEachEndpoint(
-      context,
-      'status',
-      'status',
-      {},
-      { kind: 'read', withoutLeader: true },
-    );
+    const { responses, failed } = await callEachEndpoint(context, 'status', 'status', {});
+    const rows = responses.map(({ endpoint, response }) => statusRow(endpoint, response));
     context.output.rows({
-      simple: () => responses.map(({ endpoint, response }) => `${statusRow(endpoint, response).join(', ')}\n`),
-      table: () =>
-        formatTable(
-          statusColumns,
-          responses.map(({ endpoint, response }) => statusRow(endpoint, response)),
-        ),
+      ...tableView(statusColumns, rows),
       json: () =>
         responses.map(({ endpoint, response }) => ({
           Endpoint: endpoint,
@@ -93,26 +81,21 @@ The json and fields formats add the quota, the space in use and the storage vers
         }
       },
     });
-    if (failed) throw new Exit(exitCodes.error, '');
+    if (failed) throw generalError();
   },
 };
 
 const hashKv: Command = {
   name: 'endpoint hashkv',
-  usage: '',
   summary: 'Print a hash of the key history, to compare members',
   flags: [cluster, valueFlag('rev', '0', 'Hash up to this revision; 0 for the latest', 'number')],
   prints: 'rows',
   async run(context) {
     const request = { revision: context.values.number('rev') };
-    const { responses, failed } = await callEachEndpoint(context, 'hashKV', 'hash', request, {
-      kind: 'read',
-      withoutLeader: true,
-    });
+    const { responses, failed } = await callEachEndpoint(context, 'hashKV', 'hash', request);
     const rows = responses.map(({ endpoint, response }) => [endpoint, String(response.hash)]);
     context.output.rows({
-      simple: () => rows.map((row) => `${row.join(', ')}\n`),
-      table: () => formatTable(['ENDPOINT', 'HASH'], rows),
+      ...tableView(['ENDPOINT', 'HASH'], rows),
       json: () =>
         responses.map(({ endpoint, response }) => ({
           Endpoint: endpoint,
@@ -128,21 +111,21 @@ const hashKv: Command = {
             .blankLine();
       },
     });
-    if (failed) throw new Exit(exitCodes.error, '');
+    if (failed) throw generalError();
   },
 };
 
+/** The field names are those of etcdctl's JSON output. */
 interface Health {
   readonly endpoint: string;
-  readonly healthy: boolean;
+  readonly health: boolean;
   /** Duration in Go's format. */
   readonly took: string;
   readonly error: string;
 }
 
-const health: Command = {
+const healthCheck: Command = {
   name: 'endpoint health',
-  usage: '',
   summary: 'Check that each endpoint serves linearizable reads and has no alarm',
   examples: ['endpoint health --cluster'],
   flags: [cluster],
@@ -156,32 +139,26 @@ const health: Command = {
       if (output.isSimple && error !== '') sink.err(`${endpoint} is unhealthy: failed to commit proposal: ${error}\n`);
     output.rows({
       simple: () =>
-        results.flatMap(({ endpoint, healthy, took }) =>
-          healthy ? [`${endpoint} is healthy: successfully committed proposal: took = ${took}\n`] : [],
+        results.flatMap(({ endpoint, health, took }) =>
+          health ? [`${endpoint} is healthy: successfully committed proposal: took = ${took}\n`] : [],
         ),
       table: () =>
         formatTable(
           ['ENDPOINT', 'HEALTH', 'TOOK', 'ERROR'],
-          results.map(({ endpoint, healthy, took, error }) => [endpoint, String(healthy), took, error]),
+          results.map(({ endpoint, health, took, error }) => [endpoint, String(health), took, error]),
         ),
-      json: () =>
-        results.map(({ endpoint, healthy, took, error }) => ({
-          endpoint,
-          health: healthy,
-          took,
-          error: omitEmpty(error),
-        })),
+      json: () => results.map((result) => ({ ...result, error: omitEmpty(result.error) })),
       fields: (lines) => {
-        for (const { endpoint, healthy, took, error } of results)
+        for (const { endpoint, health, took, error } of results)
           lines
             .quoted('Endpoint', endpoint)
-            .plain('Health', healthy)
+            .plain('Health', health)
             .plain('Took', took)
             .plain('Error', error)
             .blankLine();
       },
     });
-    if (results.some((one) => !one.healthy)) throw new Exit(exitCodes.error, 'unhealthy cluster');
+    if (results.some((one) => !one.health)) throw generalError('unhealthy cluster');
   },
 };
 
@@ -207,7 +184,7 @@ async function checkHealth(context: Context, endpoint: string): Promise<Health> 
     if (names === undefined) error = 'Unable to fetch the alarm list';
     else if (names.length > 0) error = `Active Alarm(s): ${names.map((name) => `${name} `).join('')}`;
   }
-  return { endpoint, healthy: error === '', took, error };
+  return { endpoint, health: error === '', took, error };
 }
 
 interface EndpointResponse<N extends CallName> {
@@ -221,15 +198,13 @@ async function callEachEndpoint<N extends CallName>(
   name: N,
   subject: string,
   request: RequestOf<N>,
-  plan: CallPlan,
 ): Promise<{ readonly responses: readonly EndpointResponse<N>[]; readonly failed: boolean }> {
   // This getter throws for an unsupported output format.
   void context.output;
   const results = await Promise.all(
     (await context.endpoints()).map(async (endpoint) => {
       try {
-        const client = await context.clientFor([endpoint]);
-        return { endpoint, response: await client.core.calls.call(name, request, plan) };
+        return { endpoint, response: await context.readFrom(endpoint, name, request) };
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
         return { endpoint, error };
@@ -243,4 +218,4 @@ async function callEachEndpoint<N extends CallName>(
   return { responses, failed: responses.length < results.length };
 }
 
-export const endpointCommands: readonly Command[] = [status, health, hashKv];
+export const endpointCommands: readonly Command[] = [status, healthCheck, hashKv];

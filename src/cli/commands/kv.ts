@@ -5,7 +5,7 @@ import { streamResponses } from '../../client/transport/server-stream.ts';
 import type { RequestOf } from '../../client/wire/codec.ts';
 import type { KeyValue, RangeResponse } from '../../client/wire/messages.ts';
 import { type Command, requireOneArgument } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { deleteFlags, deleteRequest, getFlags, getRequest, putFlags, putRequest } from '../kv-requests.ts';
 import { parseInt64 } from '../output/go-format.ts';
@@ -107,7 +107,7 @@ const compaction: Command = {
   prints: 'anything',
   async run(context) {
     const parsed = parseInt64(requireOneArgument(context, 'compaction command needs 1 argument'), 10);
-    if (!parsed.ok) throw new Exit(exitCodes.error, parsed.error);
+    if (!parsed.ok) throw generalError(parsed.error);
     const request = { revision: parsed.value, physical: context.values.isOn('physical') };
     await context.call('compact', request, 'once');
     // The same in every format, as in etcdctl.

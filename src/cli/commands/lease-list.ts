@@ -6,17 +6,15 @@ import type { LeaseInfo } from '../../client/client.ts';
 import type { Command, Context } from '../context.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import type { FlagValues } from '../global-flags.ts';
-import { hex16, quoteGo } from '../output/go-format.ts';
-import { headerJson, leaseView } from '../output/output.ts';
+import { hex16 } from '../output/go-format.ts';
 import { alignColumns, formatTable } from '../output/table.ts';
-import { formatCount } from '../output/text.ts';
+import { formatKeyList, formatRemaining } from '../output/text.ts';
 
 const isWide = (values: FlagValues): boolean =>
   values.isOn('wide') || values.isOn('without-keys') || values.text('prefix') !== '' || values.ms('left-below') > 0;
 
 export const leaseList: Command = {
   name: 'lease list',
-  usage: '',
   summary: 'List all active leases',
   about: 'With --wide or a filter, prints the remaining time, TTL and keys of each lease, sorted by remaining time.',
   examples: ['lease list --wide', 'lease list --prefix=workers/ --left-below=5s', 'lease list --without-keys -w json'],
@@ -31,18 +29,15 @@ export const leaseList: Command = {
     if (isWide(context.values)) return showWide(context);
     const message = await context.call('leaseLeases', {}, 'read');
     const { leases } = message;
-    context.output.show(
-      leaseView<'LeaseLeasesResponse'>({
-        type: 'LeaseLeasesResponse',
-        message,
-        simple: () => [`found ${leases.length} leases\n`, ...leases.map(({ ID }) => `${hex16(ID)}\n`)],
-        fields: (lines) => {
-          lines.header(message.header);
-          for (const { ID } of leases) lines.lease('ID', ID);
-        },
-        json: () => ({ ...headerJson(message), leases: leases.map(({ ID }) => ({ id: ID })) }),
-      }),
-    );
+    context.output.showLease({
+      type: 'LeaseLeasesResponse',
+      message,
+      simple: () => [`found ${leases.length} leases\n`, ...leases.map(({ ID }) => `${hex16(ID)}\n`)],
+      fields: (lines) => {
+        for (const { ID } of leases) lines.lease('ID', ID);
+      },
+      json: () => ({ leases: leases.map(({ ID }) => ({ id: ID })) }),
+    });
   },
 };
 
@@ -74,13 +69,8 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
 }
 
 function leaseCells({ id, ttl, remaining, keyCount, keys, withItsKeys }: LeaseInfo): readonly string[] {
-  const more = keyCount > keys.length ? `and ${formatCount(keyCount - keys.length)} more` : '';
-  return [
-    hex16(id),
-    remaining > 0 ? `${(remaining / 1_000).toFixed(1)} s` : 'due',
-    `${ttl / 1_000} s`,
-    [...keys.map((key) => quoteGo(key).slice(1, -1)), more, withItsKeys ? '(ends with its keys)' : '']
-      .filter(Boolean)
-      .join('  ') || '-',
-  ];
+  const keysText = [formatKeyList(keys, keyCount), withItsKeys ? '(ends with its keys)' : '']
+    .filter(Boolean)
+    .join('  ');
+  return [hex16(id), formatRemaining(remaining), `${ttl / 1_000} s`, keysText || '-'];
 }

@@ -1,12 +1,12 @@
-/** `leasectl lease …`, with the arguments, output and exit codes of etcdctl. */
+/** `leasectl lease …`, with the arguments, output and exit codes of etcdctl. Only leasehold has `freeze` and `thaw`. */
+
+import { parseDurationMs } from '../../base/argv.ts';
 import type { Renewed } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
-import { type Command, type Context, parseLeaseId, requireOneArgument } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
-import { switchFlag } from '../flags.ts';
-import { hex16, parseInt64 } from '../output/go-format.ts';
-import { headerJson, leaseView } from '../output/output.ts';
+import { type Command, type Context, parseLeaseId, requireNoArguments, requireOneArgument } from '../context.ts';
+import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
+import { switchFlag, valueFlag } from '../flags.ts';
+import { formatDuration, hex16, parseInt64 } from '../output/go-format.ts';
 import type { Piece } from '../output/text.ts';
 import { leaseList } from './lease-list.ts';
 
@@ -15,23 +15,17 @@ const grant: Command = {
   usage: '<ttl>',
   summary: 'Create a lease with a TTL in seconds',
   examples: ['lease grant 60'],
-  flags: [],
   async run(context) {
     const ttl = parseInt64(requireOneArgument(context, 'lease grant command needs TTL argument'), 10);
     if (!ttl.ok) throw badArgs(`bad TTL (${ttl.error})`);
-    const message = await withErrorPrefix(
-      context.call('leaseGrant', { TTL: ttl.value }, 'once'),
-      'failed to grant lease',
-    );
-    context.output.show(
-      leaseView<'LeaseGrantResponse'>({
-        type: 'LeaseGrantResponse',
-        message,
-        simple: () => [`lease ${hex16(message.ID)} granted with TTL(${message.TTL}s)\n`],
-        fields: (lines) => lines.header(message.header).lease('ID', message.ID).plain('TTL', message.TTL),
-        json: () => ({ ...headerJson(message), ID: message.ID, TTL: message.TTL, Error: message.error }),
-      }),
-    );
+    const message = await context.call('leaseGrant', { TTL: ttl.value }, 'once').catch(failedTo('grant'));
+    context.output.showLease({
+      type: 'LeaseGrantResponse',
+      message,
+      simple: () => [`lease ${hex16(message.ID)} granted with TTL(${message.TTL}s)\n`],
+      fields: (lines) => lines.lease('ID', message.ID).plain('TTL', message.TTL),
+      json: () => ({ ID: message.ID, TTL: message.TTL, Error: message.error }),
+    });
   },
 };
 
@@ -39,12 +33,10 @@ const revoke: Command = {
   name: 'lease revoke',
   usage: '<leaseID>',
   summary: 'Revoke a lease and delete its keys',
-  flags: [],
   async run(context) {
     const id = parseLeaseId(requireOneArgument(context, 'lease revoke command needs 1 argument'));
-    const message = await withErrorPrefix(context.call('leaseRevoke', { ID: id }, 'once'), 'failed to revoke lease');
-    const simple = (): readonly Piece[] => [`lease ${hex16(id)} revoked\n`];
-    context.output.show({ type: 'LeaseRevokeResponse', message, simple });
+    const message = await context.call('leaseRevoke', { ID: id }, 'once').catch(failedTo('revoke'));
+    context.output.confirm(message, `lease ${hex16(id)} revoked`);
   },
 };
 
@@ -65,21 +57,21 @@ const timeToLive: Command = {
       const listed = message.keys.flatMap((key, i) => (i === 0 ? [key] : [' ', key]));
       return keys ? [`${text}, attached keys([`, ...listed, '])\n'] : [`${text}\n`];
     };
-    context.output.show(
-      leaseView<'LeaseTimeToLiveResponse'>({
-        type: 'LeaseTimeToLiveResponse',
-        message,
-        simple,
-        fields: (lines) => {
-          lines.header(message.header).lease('ID', ID).plain('TTL', TTL).plain('GrantedTTL', grantedTTL);
-          for (const key of message.keys) lines.quoted('Key', key);
-        },
-        json: () => {
-          const list = message.keys.length === 0 ? null : message.keys;
-          return { ...headerJson(message), id: ID, ttl: TTL, 'granted-ttl': grantedTTL, keys: list };
-        },
+    context.output.showLease({
+      type: 'LeaseTimeToLiveResponse',
+      message,
+      simple,
+      fields: (lines) => {
+        lines.lease('ID', ID).plain('TTL', TTL).plain('GrantedTTL', grantedTTL);
+        for (const key of message.keys) lines.quoted('Key', key);
+      },
+      json: () => ({
+        id: ID,
+        ttl: TTL,
+        'granted-ttl': grantedTTL,
+        keys: message.keys.length === 0 ? null : message.keys,
       }),
-    );
+    });
   },
 };
 
@@ -116,25 +108,60 @@ function printLeaseGone({ output, sink }: Context, id: bigint): void {
 async function printRenewal(context: Context, { id, ttlMs }: Renewed): Promise<void> {
   const { header } = context.output.isSimple ? {} : await context.call('leaseTimeToLive', { ID: id }, 'read');
   const message = { header, ID: id, TTL: BigInt(Math.floor(ttlMs / 1_000)) };
-  context.output.show(
-    leaseView<'LeaseKeepAliveResponse'>({
-      type: 'LeaseKeepAliveResponse',
-      message,
-      simple: () => [`lease ${hex16(id)} keepalived with TTL(${message.TTL})\n`],
-      fields: (lines) => lines.header(header).lease('ID', id).plain('TTL', message.TTL),
-      json: () => ({ ...headerJson(message), ID: id, TTL: message.TTL }),
-    }),
-  );
+  context.output.showLease({
+    type: 'LeaseKeepAliveResponse',
+    message,
+    simple: () => [`lease ${hex16(id)} keepalived with TTL(${message.TTL})\n`],
+    fields: (lines) => lines.lease('ID', id).plain('TTL', message.TTL),
+    json: () => ({ ID: id, TTL: message.TTL }),
+  });
 }
 
-/** Wraps an error as `prefix (message)`, as etcdctl does. */
-async function withErrorPrefix<T>(call: Promise<T>, prefix: string): Promise<T> {
+/** Returns a handler that rethrows a request error with etcdctl's text. */
+function failedTo(verb: string): (error: unknown) => never {
+  return (error) => {
+    throw error instanceof LeaseError ? generalError(`failed to ${verb} lease (${formatError(error)})`) : error;
+  };
+}
+
+const freeze: Command = {
+  name: 'lease freeze',
+  usage: '<duration>',
+  summary: 'Suspend lease expiry for up to an hour',
+  about: `Use it before maintenance, so that paused or disconnected clients keep their keys. Renewals, grants and revocations continue.
+When the freeze ends, each lease has the time left that it had before. A holder that crashes meanwhile is not replaced
+unless you revoke its lease. A disconnected client still considers its locks lost after their TTL.`,
+  examples: ['lease freeze 20m --why="new switch"', 'lease thaw'],
+  flags: [valueFlag('why', '', 'Reason to record in the log of every member')],
+  async run(context) {
+    const text = requireOneArgument(context, 'lease freeze command needs a duration such as 20m');
+    const forMs = parseDurationMs(text);
+    if (forMs === undefined || forMs < 1) throw badArgs(`bad duration ${text}: write 20m, 90s or 1h`);
+    const request = { forMs: BigInt(Math.round(forMs)), why: context.values.text('why') };
+    const message = await sendFreeze(context, request);
+    const notice =
+      `lease expiry is suspended for ${formatDuration(forMs)}; failed holders are not replaced until then. ` +
+      '`leasectl lease thaw` resumes it';
+    context.output.confirm(message, notice);
+  },
+};
+
+const thaw: Command = {
+  name: 'lease thaw',
+  summary: 'End a freeze and resume lease expiry',
+  async run(context) {
+    requireNoArguments(context, 'lease thaw command accepts no arguments');
+    context.output.confirm(await sendFreeze(context, { forMs: 0n }), 'lease expiry resumed');
+  },
+};
+
+async function sendFreeze(context: Context, request: { readonly forMs: bigint; readonly why?: string }) {
   try {
-    return await call;
+    return await context.call('freeze', request, 'repeatable');
   } catch (error) {
-    if (error instanceof LeaseError) throw new Exit(exitCodes.error, `${prefix} (${formatError(error)})`);
-    throw error;
+    if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
+    throw generalError('freezing leases requires leasehold 0.2.0 on all members; etcd does not support it');
   }
 }
 
-export const leaseCommands: readonly Command[] = [grant, keepAlive, timeToLive, revoke, leaseList];
+export const leaseCommands: readonly Command[] = [grant, keepAlive, timeToLive, revoke, leaseList, freeze, thaw];

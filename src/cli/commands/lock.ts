@@ -7,7 +7,7 @@ import type { Client, Held, Session } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
 import type { RangeResponse } from '../../client/wire/messages.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, exitCodes, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import { acquire, type LockRequest, parseLockRequest } from '../lock/acquire.ts';
 import { runJob } from '../lock/job.ts';
@@ -49,12 +49,12 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     await withLock(context, parseLockRequest(name, context.values), async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
-      if (ownKey.kvs[0]?.createRevision !== held.token) throw new Exit(exitCodes.error, 'lock lost on init');
+      if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
       if (program.length > 0) return await runJob(context, holder, program);
       context.output.show(rangeView(ownKey));
       if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
       context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
-      throw new Exit(exitCodes.error, 'session expired');
+      throw generalError('session expired');
     });
   },
 };
@@ -71,10 +71,8 @@ async function withLock(
   while (held === undefined)
     await withSession(context, remainingMs(), async (client, session) => {
       try {
-        held = await awaitAcquisition(
-          session,
-          acquire(client, request, { session, signal: context.interrupted }, remainingMs()),
-        );
+        const acquisition = acquire(client, request, { session, signal: context.interrupted }, remainingMs());
+        held = await awaitAcquisition(session, acquisition);
       } catch (error) {
         const { lost } = session.lease;
         if ((lost === 'unreachable' || lost === 'expired') && remainingMs() > 0) return;
@@ -110,10 +108,9 @@ async function campaign(context: Context, name: string, proposal: string): Promi
   await withSession(context, 0, async (client, session) => {
     const terms = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: term } = await awaitAcquisition(session, terms.next());
-    if (term === undefined) throw new Exit(exitCodes.error, 'context canceled');
+    if (term === undefined) throw generalError('context canceled');
     context.output.show(rangeView(await readKey(context, term.key)));
-    if ((await waitUntilInterruptedOrLost(context, term)) === 'lost')
-      throw new Exit(exitCodes.error, 'elect: session expired');
+    if ((await waitUntilInterruptedOrLost(context, term)) === 'lost') throw generalError('elect: session expired');
   });
 }
 
@@ -163,8 +160,8 @@ async function awaitAcquisition<T>(session: Session, acquisition: Promise<T>): P
     return await acquisition;
   } catch (error) {
     if (!(error instanceof LeaseError)) throw error;
-    if (error.code === 'cancelled') throw new Exit(exitCodes.error, 'context canceled');
-    if (!session.held()) throw new Exit(exitCodes.error, 'session expired');
+    if (error.code === 'cancelled') throw generalError('context canceled');
+    if (!session.held()) throw generalError('session expired');
     throw error;
   }
 }

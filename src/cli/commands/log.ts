@@ -1,13 +1,14 @@
 /** `leasectl log` prints the write-ahead log of a stopped member. It contacts no cluster and does not modify the data directory. */
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { requireOneArgument } from '../context.ts';
+import { badArgs, badFeature, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { formatJson } from '../output/go-format.ts';
 
-/** Output is written in pieces of at least this many characters. */
+/** Output is written in chunks of at least this many characters. */
 const chunkLength = 64 * 1024;
 
-const log: Command = {
+export const log: Command = {
   name: 'log',
   usage: '<data-dir>',
   summary: "Print the commands in a stopped member's write-ahead log",
@@ -21,11 +22,9 @@ Old entries are missing, because the log is truncated once the backend has store
   ],
   noAbbreviation: true,
   async run(context) {
-    const [root] = context.args;
-    if (root === undefined || context.args.length !== 1) throw badArgs("log expects a member's data directory");
+    const root = requireOneArgument(context, "log expects a member's data directory");
     const format = context.values.text('write-out');
-    if (format !== 'simple' && format !== 'json')
-      throw new Exit(exitCodes.badFeature, `${format} not supported as output format`);
+    if (format !== 'simple' && format !== 'json') throw badFeature(`${format} not supported as output format`);
     const [from, to, last] = [parseBound(context, 'from'), parseBound(context, 'to'), parseBound(context, 'last')];
     if (last > 0 && from + to > 0) throw badArgs('--last cannot be combined with --from or --to');
     const { openOfflineWal } = await import('../../storage/wal/offline-reader.ts');
@@ -33,7 +32,7 @@ Old entries are missing, because the log is truncated once the backend has store
     const wal = await openOfflineWal(root).catch(rethrowAsExit);
     const first = Math.max(wal.first, last > 0 ? wal.last - last + 1 : from);
     const end = to === 0 ? wal.last : Math.min(to, wal.last);
-    if (first > end && from + to > 0) throw new Exit(exitCodes.error, `${root}: ${describeRange(wal)}`);
+    if (first > end && from + to > 0) throw generalError(`${root}: ${describeRange(wal)}`);
     const hex = context.values.isOn('hex');
     let lines = '';
     let unreadable = 0;
@@ -46,8 +45,8 @@ Old entries are missing, because the log is truncated once the backend has store
       lines = '';
     });
     if (lines !== '') context.sink.out(lines);
-    if (wal.damage !== undefined) throw new Exit(exitCodes.error, wal.damage.message);
-    if (unreadable > 0) throw new Exit(exitCodes.error, `${unreadable} of these entries cannot be read`);
+    if (wal.damage !== undefined) throw generalError(wal.damage.message);
+    if (unreadable > 0) throw generalError(`${unreadable} of these entries cannot be read`);
   },
 };
 
@@ -64,8 +63,6 @@ function describeRange({ first, last }: { readonly first: number; readonly last:
 
 /** Converts a data directory error into a one-line message. */
 function rethrowAsExit(error: unknown): never {
-  if (error instanceof Error && error.name === 'DataDirError') throw new Exit(exitCodes.error, error.message);
+  if (error instanceof Error && error.name === 'DataDirError') throw generalError(error.message);
   throw error;
 }
-
-export const logCommands: readonly Command[] = [log];

@@ -1,11 +1,10 @@
 /** `leasectl alarm …`, `defrag`, `move-leader` and `downgrade …`, with the output and exit codes of etcdctl. */
 import { LeaseError } from '../../client/errors.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { type Command, type Context, localRead, requireNoArguments, requireOneArgument } from '../context.ts';
+import { badArgs, formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
-import { formatDuration, parseUint64 } from '../output/go-format.ts';
+import { formatDuration, parseInt64 } from '../output/go-format.ts';
 
 /** Values of etcd's AlarmAction enum. */
 const [get, deactivate] = [0, 2];
@@ -23,7 +22,6 @@ function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
         return `${member}${alarm === 0 ? '' : `alarm:${alarmName(alarm)} `}\n`;
       }),
     fields: (lines) => {
-      lines.header(message.header);
       for (const { memberID, alarm } of message.alarms)
         lines.id('MemberID', memberID).plain('AlarmType', alarmName(alarm)).blankLine();
     },
@@ -32,22 +30,18 @@ function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
 
 const alarmList: Command = {
   name: 'alarm list',
-  usage: '',
   summary: 'List alarms: NOSPACE, CORRUPT',
-  flags: [],
   async run(context) {
-    if (context.args.length > 0) throw badArgs('alarm list command accepts no arguments');
+    requireNoArguments(context, 'alarm list command accepts no arguments');
     showAlarms(context, await context.call('alarm', { action: get }, 'read'));
   },
 };
 
 const alarmDisarm: Command = {
   name: 'alarm disarm',
-  usage: '',
   summary: 'Clear all alarms and print them',
-  flags: [],
   async run(context) {
-    if (context.args.length > 0) throw badArgs('alarm disarm command accepts no arguments');
+    requireNoArguments(context, 'alarm disarm command accepts no arguments');
     const { alarms } = await context.call('alarm', { action: get }, 'read');
     const disarmed: ResponseOf<'alarm'>['alarms'][number][] = [];
     for (const { memberID, alarm } of alarms) {
@@ -60,7 +54,6 @@ const alarmDisarm: Command = {
 
 const defrag: Command = {
   name: 'defrag',
-  usage: '',
   summary: 'Release the disk space of compacted history, one member at a time',
   examples: ['defrag --cluster --command-timeout=1m'],
   flags: [
@@ -88,7 +81,7 @@ const defrag: Command = {
         context.sink.err(`Failed to defragment etcd member[${endpoint}]. took ${took()}. (${text})\n`);
       }
     }
-    if (failed) throw new Exit(exitCodes.error, '');
+    if (failed) throw generalError();
   },
 };
 
@@ -97,19 +90,17 @@ const moveLeader: Command = {
   usage: '<memberID>',
   summary: 'Transfer leadership to the member with this hexadecimal ID',
   about: '--endpoints must include the current leader.',
-  flags: [],
   async run(context) {
-    const target = parseUint64(requireOneArgument(context, 'move-leader command needs 1 argument'), 16);
+    const target = parseInt64(requireOneArgument(context, 'move-leader command needs 1 argument'), 16, 'Uint');
     if (!target.ok) throw badArgs(target.error);
     const endpoints = await context.endpoints();
     for (const endpoint of endpoints) {
       const { calls } = (await context.clientFor([endpoint])).core;
-      const status = await calls.call('status', {}, { kind: 'read', withoutLeader: true });
+      const status = await calls.call('status', {}, localRead);
       if (getHeader(status).memberId !== status.leader) continue;
       const message = await calls.call('moveLeader', { targetID: target.value }, { kind: 'once' });
       const [from, to] = [status.leader.toString(16), target.value.toString(16)];
-      const simple = (): readonly string[] => [`Leadership transferred from ${from} to ${to}\n`];
-      context.output.show({ type: 'MoveLeaderResponse', message, simple });
+      context.output.confirm(message, `Leadership transferred from ${from} to ${to}`);
       return;
     }
     throw badArgs(`no leader endpoint given at [${endpoints.join(' ')}]`);
@@ -128,7 +119,6 @@ const downgradeCommands = downgrades.map(
     name: `downgrade ${verb}`,
     usage: verb === 'cancel' ? '' : '<version>',
     summary,
-    flags: [],
     async run(context) {
       const [version = '', ...extraArgs] = context.args;
       if (verb !== 'cancel' && version === '') throw badArgs('TARGET_VERSION not provided');

@@ -1,16 +1,14 @@
 /** `leasectl member …`: lists and changes the members of the cluster. */
 import { LeaseError } from '../../client/errors.ts';
-import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { getHeader } from '../../client/wire/codec.ts';
 import type { Member, MemberListResponse } from '../../client/wire/messages.ts';
-import type { MessageName } from '../../client/wire/schema.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { badArgs } from '../exit.ts';
+import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
+import { badArgs, formatError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
-import { isSerializable } from '../kv-requests.ts';
-import { type JsonValue, parseUint64 } from '../output/go-format.ts';
+import { consistencyFlag, isSerializable } from '../kv-requests.ts';
+import { parseInt64 } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
-import { formatTable } from '../output/table.ts';
+import { tableView } from '../output/output.ts';
 
 const columns = ['ID', 'STATUS', 'NAME', 'PEER ADDRS', 'CLIENT ADDRS', 'IS LEARNER'];
 
@@ -22,28 +20,19 @@ function memberRow({ ID, name, peerURLs, clientURLs, isLearner }: Member): reado
 
 const list: Command = {
   name: 'member list',
-  usage: '',
   summary: 'List the members of the cluster',
   about: `The simple format prints these columns: ${columns.join(', ').toLowerCase()}.`,
   examples: ['member list -w table'],
-  flags: [
-    {
-      ...valueFlag('consistency', 'l', 'l for linearizable, or s for serializable (local, possibly stale)'),
-      choices: ['l', 's'],
-    },
-  ],
+  flags: [consistencyFlag],
   prints: 'anything',
   async run(context) {
     const message = await fetchMembers(context, isSerializable(context.values));
-    const rows = message.members.map(memberRow);
     context.output.show({
       type: 'MemberListResponse',
       message,
-      simple: () => rows.map((row) => `${row.join(', ')}\n`),
-      table: () => formatTable(columns, rows),
-      json: jsonFormatter('MemberListResponse', message),
+      ...tableView(columns, message.members.map(memberRow)),
+      json: (hex) => messageJson('MemberListResponse', message, hex),
       fields: (lines) => {
-        lines.header(message.header);
         for (const { ID, name, peerURLs, clientURLs, isLearner } of message.members) {
           lines.id('ID', ID).quoted('Name', name);
           for (const url of peerURLs) lines.quoted('PeerURL', url);
@@ -57,8 +46,7 @@ const list: Command = {
 
 /** Without a leader, falls back to one member's local list, because operators need the list most during an outage. */
 async function fetchMembers(context: Context, serializable: boolean): Promise<MemberListResponse> {
-  const fetchLocal = (): Promise<MemberListResponse> =>
-    context.call('memberList', {}, { kind: 'read', withoutLeader: true });
+  const fetchLocal = (): Promise<MemberListResponse> => context.call('memberList', {}, localRead);
   if (serializable) return await fetchLocal();
   try {
     const timeout = context.values.ms('command-timeout') / 2;
@@ -69,10 +57,6 @@ async function fetchMembers(context: Context, serializable: boolean): Promise<Me
     context.sink.err(`No leader responded (${formatError(error)}); showing one member's local list.\n`);
     return response;
   }
-}
-
-function jsonFormatter<N extends MessageName>(type: N, message: Parameters<typeof messageJson<N>>[1]) {
-  return (hex: boolean): JsonValue => messageJson(type, message, hex);
 }
 
 const add: Command = {
@@ -101,7 +85,7 @@ const add: Command = {
     context.output.show({
       type: 'MemberAddResponse',
       message,
-      json: jsonFormatter('MemberAddResponse', message),
+      json: (hex) => messageJson('MemberAddResponse', message, hex),
       simple: () => [
         `Member ${padId(added?.ID ?? 0n)} added${learnerText}to cluster ${padId(getHeader(message).clusterId)}\n\n`,
         `ETCD_NAME=${JSON.stringify(name)}\nETCD_INITIAL_CLUSTER=${JSON.stringify(initialCluster.join(','))}\n`,
@@ -123,24 +107,18 @@ function padId(id: bigint): string {
 }
 
 function parseMemberId(context: Context): bigint {
-  const id = parseUint64(requireOneArgument(context, 'member ID is not provided'), 16);
+  const id = parseInt64(requireOneArgument(context, 'member ID is not provided'), 16, 'Uint');
   if (!id.ok) throw badArgs(`bad member ID arg (${id.error}), expecting ID in Hex`);
   return id.value;
 }
 
-type Change = 'memberRemove' | 'memberUpdate' | 'memberPromote';
-
-function printChange<N extends Change>(
-  context: Context,
-  type: MessageName,
-  message: ResponseOf<N>,
-  text: string,
-): void {
-  context.output.show({
-    type,
-    message: message as never,
-    json: jsonFormatter(type, message as never),
-    simple: () => [`Member ${text} cluster ${padId(getHeader(message).clusterId)}\n`],
+/** The responses to a removal, an update and a promotion have the same fields as a member list. */
+function printChange({ output }: Context, message: MemberListResponse, id: bigint, change: string): void {
+  output.show({
+    type: 'MemberListResponse',
+    message,
+    json: (hex) => messageJson('MemberListResponse', message, hex),
+    simple: () => [`Member ${padId(id)} ${change} cluster ${padId(getHeader(message).clusterId)}\n`],
   });
 }
 
@@ -148,15 +126,9 @@ const remove: Command = {
   name: 'member remove',
   usage: '<memberID>',
   summary: 'Remove a member',
-  flags: [],
   async run(context) {
     const ID = parseMemberId(context);
-    printChange(
-      context,
-      'MemberRemoveResponse',
-      await context.call('memberRemove', { ID }, 'once'),
-      `${padId(ID)} removed from`,
-    );
+    printChange(context, await context.call('memberRemove', { ID }, 'once'), ID, 'removed from');
   },
 };
 
@@ -167,8 +139,7 @@ const update: Command = {
   flags: [valueFlag('peer-urls', '', 'Comma-separated peer URLs of the member')],
   async run(context) {
     const request = { ID: parseMemberId(context), peerURLs: parsePeerUrls(context) };
-    const message = await context.call('memberUpdate', request, 'once');
-    printChange(context, 'MemberUpdateResponse', message, `${padId(request.ID)} updated in`);
+    printChange(context, await context.call('memberUpdate', request, 'once'), request.ID, 'updated in');
   },
 };
 
@@ -176,11 +147,9 @@ const promote: Command = {
   name: 'member promote',
   usage: '<memberID>',
   summary: 'Promote a learner to a voting member',
-  flags: [],
   async run(context) {
     const ID = parseMemberId(context);
-    const message = await context.call('memberPromote', { ID }, 'once');
-    printChange(context, 'MemberPromoteResponse', message, `${padId(ID)} promoted in`);
+    printChange(context, await context.call('memberPromote', { ID }, 'once'), ID, 'promoted in');
   },
 };
 

@@ -5,8 +5,9 @@ import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { Watch } from '../../client/watch/watch.ts';
 import type { RequestOf } from '../../client/wire/codec.ts';
 import type { Command, Context } from '../context.ts';
+import { requireOneArgument } from '../context.ts';
 import { checkEndpoint, resolveCredentials } from '../endpoints.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { loadTlsOptions } from '../tls.ts';
 
@@ -15,7 +16,7 @@ type Operation = NonNullable<RequestOf<'txn'>['success']>[number];
 /** How often the number of written keys is printed. */
 const reportIntervalMs = 30_000;
 
-const makeMirror: Command = {
+export const makeMirror: Command = {
   name: 'make-mirror',
   usage: '<destination>',
   summary: 'Copy keys to another cluster, and keep the copy up to date',
@@ -36,18 +37,15 @@ unless it exceeds --max-txn-ops. Exits if the history that it needs has been com
     valueFlag('dest-key', '', 'Private key of --dest-cert'),
   ],
   async run(context) {
-    const { args, values } = context;
-    const [destination, ...extraArgs] = args;
-    if (destination === undefined || extraArgs.length > 0) throw badArgs('make-mirror takes one destination argument');
+    const { values } = context;
+    const destination = requireOneArgument(context, 'make-mirror takes one destination argument');
     if (values.isOn('no-dest-prefix') && values.text('dest-prefix') !== '')
       throw badArgs('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one');
     checkEndpoint(destination);
     const [user, password] = [values.text('dest-user'), values.text('dest-password')];
     const auth = await resolveCredentials({ user, password, token: '' }, context.promptSecret);
-    const mirror = new Mirror(
-      context,
-      await context.clientFor([destination], { auth, tls: loadTlsOptions(values, 'dest-') }),
-    );
+    const tls = loadTlsOptions(values, 'dest-');
+    const mirror = new Mirror(context, await context.clientFor([destination], { auth, tls }));
     const reportTimer = setInterval(() => context.sink.out(`${mirror.written}\n`), reportIntervalMs);
     try {
       await mirror.run(await context.client());
@@ -69,7 +67,7 @@ class Mirror {
   constructor({ values, interrupted }: Context, destination: Client) {
     this.#destination = destination;
     this.#prefix = Buffer.from(values.text('prefix'));
-    const destinationPrefix = values.text('dest-prefix') === '' ? values.text('prefix') : values.text('dest-prefix');
+    const destinationPrefix = values.text('dest-prefix') || values.text('prefix');
     this.#destinationPrefix = Buffer.from(values.isOn('no-dest-prefix') ? '' : destinationPrefix);
     this.#operationsMax = Math.max(1, Number(values.number('max-txn-ops')));
     this.#startRevision = values.number('rev');
@@ -100,8 +98,7 @@ class Mirror {
     let pending: Operation[] = [];
     for (const event of events) {
       if (event.type === 'progress') continue;
-      if (event.type === 'resync')
-        throw new Exit(exitCodes.error, 'etcdserver: mvcc: required revision has been compacted');
+      if (event.type === 'resync') throw generalError('etcdserver: mvcc: required revision has been compacted');
       if (pending.length === this.#operationsMax || (revision !== 0n && event.revision !== revision)) {
         await this.#write(pending);
         pending = [];
@@ -125,5 +122,3 @@ class Mirror {
     return Buffer.concat([this.#destinationPrefix, key.subarray(this.#prefix.length)]);
   }
 }
-
-export const mirrorCommands: readonly Command[] = [makeMirror];

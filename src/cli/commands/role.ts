@@ -1,14 +1,14 @@
 /** `leasectl role …`: roles, and the keys they may read and write. */
 import type { ResponseOf } from '../../client/wire/codec.ts';
-import { type Command, type Context, requireOneArgument } from '../context.ts';
+import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
-import { type Flag, switchFlag } from '../flags.ts';
-import { openRange, prefixEnd } from '../kv-requests.ts';
-import { confirmationView, type ResponseView } from '../output/output.ts';
+import { openRange, prefixEnd, rangeFlags } from '../kv-requests.ts';
+import type { ResponseView } from '../output/output.ts';
 import { concatPieces, type Piece } from '../output/text.ts';
 
 /** Indexed by etcd's enum values. */
 const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
+const [read, write, readWrite] = [0, 1, 2];
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
@@ -24,18 +24,17 @@ function rangeLine({ key, rangeEnd }: Permission): Piece {
 export function roleView(role: string, message: ResponseOf<'roleGet'>): ResponseView<'AuthRoleGetResponse'> {
   const { perm } = message;
   const isRoot = role === 'root' && perm.length === 0;
-  const lines = (kind: number): readonly Piece[] =>
+  const rangeLines = (kind: number): readonly Piece[] =>
     isRoot
       ? ['\t[, <open ended>\n']
-      : perm.filter(({ permType }) => permType === kind || permType === 2).map((permission) => rangeLine(permission));
+      : perm.filter(({ permType }) => permType === kind || permType === readWrite).map(rangeLine);
   return {
     type: 'AuthRoleGetResponse',
     message,
-    simple: () => [`Role ${role}\nKV Read:\n`, ...lines(0), 'KV Write:\n', ...lines(1)],
-    fields: (out) => {
-      out.header(message.header);
+    simple: () => [`Role ${role}\nKV Read:\n`, ...rangeLines(read), 'KV Write:\n', ...rangeLines(write)],
+    fields: (lines) => {
       for (const { permType, key, rangeEnd } of perm)
-        out
+        lines
           // etcdctl prints a second space before this value.
           .plain('PermType', ` ${permissionTypes[permType] ?? permType}`)
           .quoted('Key', key)
@@ -48,10 +47,9 @@ const add: Command = {
   name: 'role add',
   usage: '<role>',
   summary: 'Add a role',
-  flags: [],
   async run(context) {
     const name = requireOneArgument(context, 'role add command requires role name as its argument');
-    context.output.show(confirmationView(await context.call('roleAdd', { name }, 'once'), `Role ${name} created`));
+    context.output.confirm(await context.call('roleAdd', { name }, 'once'), `Role ${name} created`);
   },
 };
 
@@ -59,10 +57,9 @@ const remove: Command = {
   name: 'role delete',
   usage: '<role>',
   summary: 'Delete a role',
-  flags: [],
   async run(context) {
     const role = requireOneArgument(context, 'role delete command requires role name as its argument');
-    context.output.show(confirmationView(await context.call('roleDelete', { role }, 'once'), `Role ${role} deleted`));
+    context.output.confirm(await context.call('roleDelete', { role }, 'once'), `Role ${role} deleted`);
   },
 };
 
@@ -70,7 +67,6 @@ const get: Command = {
   name: 'role get',
   usage: '<role>',
   summary: 'Show the permissions of a role',
-  flags: [],
   async run(context) {
     const role = requireOneArgument(context, 'role get command requires role name as its argument');
     context.output.show(roleView(role, await context.call('roleGet', { role }, 'read')));
@@ -79,25 +75,18 @@ const get: Command = {
 
 const list: Command = {
   name: 'role list',
-  usage: '',
   summary: 'List all roles',
-  flags: [],
   async run(context) {
-    if (context.args.length > 0) throw badArgs('role list command requires no arguments');
+    requireNoArguments(context, 'role list command requires no arguments');
     const message = await context.call('roleList', {}, 'read');
     context.output.show({
       type: 'AuthRoleListResponse',
       message,
       simple: () => message.roles.map((role) => `${role}\n`),
-      fields: (lines) => lines.header(message.header).list('Roles', message.roles),
+      fields: (lines) => lines.list('Roles', message.roles),
     });
   },
 };
-
-const rangeFlags: readonly Flag[] = [
-  switchFlag('prefix', 'All keys that begin with <key>'),
-  switchFlag('from-key', 'All keys greater than or equal to <key>, in byte order'),
-];
 
 /** The key range of a permission; an empty key means the first possible one. */
 function permissionRange({ values }: Context, key: string, end: string | undefined): Omit<Permission, 'permType'> {
@@ -123,7 +112,7 @@ const grant: Command = {
     if (permType < 0) throw badArgs(`invalid permission type: ${kind}; use read, write or readwrite`);
     const perm = { permType, ...permissionRange(context, key, end) };
     const message = await context.call('roleGrantPermission', { name, perm }, 'once');
-    context.output.show(confirmationView(message, `Role ${name} updated`));
+    context.output.confirm(message, `Role ${name} updated`);
   },
 };
 
@@ -141,7 +130,7 @@ const revoke: Command = {
     const endText = Buffer.from(rangeEnd).toString();
     const range = endText === '\0' ? `[${keyArgument}, <open ended>` : `[${keyArgument}, ${endText})`;
     const subject = endText === '' ? `Permission of key ${keyArgument}` : `Permission of range ${range}`;
-    context.output.show(confirmationView(message, `${subject} is revoked from role ${role}`));
+    context.output.confirm(message, `${subject} is revoked from role ${role}`);
   },
 };
 

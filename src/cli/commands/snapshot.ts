@@ -7,11 +7,10 @@ import { LeaseError } from '../../client/errors.ts';
 import { streamResponses } from '../../client/transport/server-stream.ts';
 import { renamePath } from '../../platform/files.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
-import { deadlineExceeded, formatError } from '../errors.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, deadlineExceeded, Exit, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { formatBytes } from '../output/go-format.ts';
-import { formatTable } from '../output/table.ts';
+import { tableView } from '../output/output.ts';
 import { addBackup } from '../snapshot/backup-directory.ts';
 import { checkHash, inspectSnapshot, snapshotError } from '../snapshot/contents.ts';
 
@@ -21,7 +20,6 @@ const save: Command = {
   summary: 'Save a backup to a file',
   about: 'Requires exactly one endpoint. There is no timeout unless --command-timeout is given.',
   examples: ['snapshot save backup.db --endpoints=10.0.0.1:2379'],
-  flags: [],
   prints: 'anything',
   run: async (context) => saveTo(context, requireOneArgument(context, 'snapshot save expects one argument')),
 };
@@ -98,7 +96,6 @@ const status: Command = {
   usage: '<file>',
   summary: 'Verify a snapshot file and summarize its contents',
   about: 'Accepts snapshots of leasehold and etcd. To restore one, use `leasehold restore`.',
-  flags: [],
   prints: 'rows',
   async run(context) {
     const file = requireOneArgument(context, 'snapshot status requires exactly one argument');
@@ -106,8 +103,7 @@ const status: Command = {
     const { hash, revision, totalKey, totalSize } = inspectSnapshot(file);
     const row = [hash.toString(16), String(revision), String(totalKey), formatBytes(BigInt(totalSize))];
     output.rows({
-      simple: () => [`${row.join(', ')}\n`],
-      table: () => formatTable(['HASH', 'REVISION', 'TOTAL KEYS', 'TOTAL SIZE'], [row]),
+      ...tableView(['HASH', 'REVISION', 'TOTAL KEYS', 'TOTAL SIZE'], [row]),
       json: () => ({ hash, revision, totalKey, totalSize }),
       fields: (lines) =>
         lines.plain('Hash', hash).plain('Revision', revision).plain('Keys', totalKey).plain('Size', totalSize),
@@ -120,9 +116,8 @@ const restore: Command = {
   name: 'snapshot restore',
   usage: '<file>',
   summary: 'Not supported; use `leasehold restore`',
-  flags: [],
   async run() {
-    throw new Exit(exitCodes.error, 'not supported by leasectl; use leasehold restore FILE --data-dir=DIR');
+    throw generalError('not supported by leasectl; use leasehold restore FILE --data-dir=DIR');
   },
 };
 

@@ -1,8 +1,8 @@
-/** Commands about the tool itself: `version`, `options`, `completion`, and the one that completion scripts call. */
+/** Commands about the tool itself: `version`, `options` and `completion`. */
 import { release } from '../../base/data-format.ts';
-import { completionScripts, findCompletions } from '../completion.ts';
+import { completionScripts } from '../completion.ts';
 import type { Command } from '../context.ts';
-import { badUsage } from '../exit.ts';
+import { generalError } from '../exit.ts';
 import { optionsHelp } from '../help.ts';
 
 /** The version of leasectl, equal to that in package.json (a test compares them). */
@@ -12,9 +12,7 @@ const apiVersion = '3.7';
 
 const version: Command = {
   name: 'version',
-  usage: '',
   summary: 'Print the versions of leasectl and its API',
-  flags: [],
   async run({ sink }) {
     sink.out(`leasectl version: ${toolVersion}\nAPI version: ${apiVersion}\n`);
   },
@@ -22,9 +20,7 @@ const version: Command = {
 
 const options: Command = {
   name: 'options',
-  usage: '',
   summary: 'Print the global flags',
-  flags: [],
   async run({ sink, style }) {
     sink.out(optionsHelp(style));
   },
@@ -40,21 +36,13 @@ const completion: Command = {
     'completion fish > ~/.config/fish/completions/leasectl.fish',
     'completion powershell >> $PROFILE',
   ],
-  flags: [],
   async run({ args, sink }) {
     const [shell = ''] = args;
     const script = completionScripts[shell];
     if (script === undefined || args.length !== 1)
-      throw badUsage(`name one shell: ${Object.keys(completionScripts).join(', ')}`);
+      throw generalError(`name one shell: ${Object.keys(completionScripts).join(', ')}`);
     sink.out(script);
   },
 };
 
 export const toolCommands: readonly Command[] = [completion, options, version];
-
-/** Output of `leasectl __complete`: one word per line, with a tab and its description. */
-export function formatCompletions(typed: readonly string[], commands: readonly Command[]): string {
-  return findCompletions(typed, commands)
-    .map(([word, description]) => `${description === '' ? word : `${word}\t${description}`}\n`)
-    .join('');
-}

@@ -5,8 +5,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../client/errors.ts';
 import type { Command, Context } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { localRead } from '../context.ts';
+import { formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { messageJson } from '../output/message.ts';
 import { type ClusterSample, renderScreen, type Size } from '../output/top-screen.ts';
@@ -21,9 +21,8 @@ const cursorHome = '\u001b[H';
 const clearLine = '\u001b[K';
 const clearBelow = '\u001b[J';
 
-const top: Command = {
+export const top: Command = {
   name: 'top',
-  usage: '',
   summary: 'Show a live view of the members, the heaviest clients and the leases that expire next',
   about: `Refreshes until interrupted on a terminal, and prints once otherwise. One endpoint is enough. Renewal rates, expiry rates
 and the average expiry delay cover the last interval. Slow or hung disks, broken peer links and long pauses appear at the
@@ -46,10 +45,11 @@ async function printOnce(context: Context): Promise<void> {
   if (previous !== undefined)
     await pause(values.ms('interval'), undefined, { signal: interrupted }).catch(() => undefined);
   const current = await pollCluster(context);
+  const page = (): string => `${renderScreen(current, previous, pageSize, style).join('\n')}\n`;
   const members = current.members.map((member) => messageJson('MemberLook', member));
   output.rows({
-    simple: () => renderScreen(current, previous, pageSize, style).map((line) => `${line}\n`),
-    table: () => `${renderScreen(current, previous, pageSize, style).join('\n')}\n`,
+    simple: () => [page()],
+    table: page,
     json: () => ({ members, soonest: current.soonest ? messageJson('SoonestResponse', current.soonest) : {} }),
     fields: (lines) => {
       for (const { id, name, report } of current.members)
@@ -58,8 +58,7 @@ async function printOnce(context: Context): Promise<void> {
         lines.plain('LeaseID', id).plain('TTLMs', ttlMs).blankLine();
     },
   });
-  if (current.soonest === undefined)
-    throw new Exit(exitCodes.error, 'this member cannot list leases now; try another endpoint');
+  if (current.soonest === undefined) throw generalError('this member cannot list leases now; try another endpoint');
 }
 
 async function runLive(context: Context, getSize: () => Size): Promise<void> {
@@ -91,14 +90,13 @@ async function runLive(context: Context, getSize: () => Size): Promise<void> {
 async function pollCluster(context: Context): Promise<ClusterSample> {
   try {
     const [{ members }, soonest] = await Promise.all([
-      context.call('look', {}, { kind: 'read', withoutLeader: true }, { signal: context.interrupted }),
+      context.call('look', {}, localRead, { signal: context.interrupted }),
       fetchExpiringLeases(context),
     ]);
     return { atMs: performance.now(), members, soonest };
   } catch (error) {
     if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
-    throw new Exit(
-      exitCodes.error,
+    throw generalError(
       'top requires leasehold 0.2.0 or later; with other servers, use leasectl endpoint status --cluster',
     );
   }
@@ -113,5 +111,3 @@ async function fetchExpiringLeases(context: Context): Promise<ClusterSample['soo
     throw error;
   }
 }
-
-export const topCommands: readonly Command[] = [top];

@@ -1,14 +1,12 @@
-/** `leasectl txn` reads comparisons, success operations and failure operations, each ended by an empty line, and commits them. */
-import type { RequestOf } from '../../client/wire/codec.ts';
 import type { Command } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { requireNoArguments } from '../context.ts';
+import { badInput } from '../exit.ts';
 import { switchFlag } from '../flags.ts';
 import { txnView } from '../output/kv.ts';
 import { parseCompare, parseRequest } from '../txn-parser.ts';
 
-const txn: Command = {
+export const txn: Command = {
   name: 'txn',
-  usage: '',
   summary: 'Run a transaction',
   about: `Reads three sections from standard input, each ended by an empty line: conditions, requests to run if all conditions hold,
 and requests to run otherwise.
@@ -28,7 +26,7 @@ and requests to run otherwise.
   ],
   flags: [switchFlag('interactive', 'Prompt for each section', 'i')],
   async run(context) {
-    if (context.args.length > 0) throw badArgs('txn command does not accept argument');
+    requireNoArguments(context, 'txn command does not accept argument');
     const { output, sink } = context;
     const lines = context.lines();
     const readSection = async <T>(prompt: string, parse: (line: string) => T | Promise<T>): Promise<readonly T[]> => {
@@ -37,23 +35,16 @@ and requests to run otherwise.
       for (;;) {
         const { value, done } = await lines.next();
         if (done === true)
-          throw new Exit(
-            exitCodes.badInput,
-            'unexpected end of input: each of the three sections must end with an empty line',
-          );
+          throw badInput('unexpected end of input: each of the three sections must end with an empty line');
         const line = value.trim();
         if (line === '') return parsed;
         parsed.push(await parse(line));
       }
     };
-    const request: RequestOf<'txn'> = {
-      compare: await readSection('compares:', parseCompare),
-      success: await readSection('success requests (get, put, del):', parseRequest),
-      failure: await readSection('failure requests (get, put, del):', parseRequest),
-    };
-    const writes = [...(request.success ?? []), ...(request.failure ?? [])].some(({ requestRange }) => !requestRange);
-    output.show(txnView(await context.call('txn', request, writes ? 'once' : 'read')));
+    const compare = await readSection('compares:', parseCompare);
+    const success = await readSection('success requests (get, put, del):', parseRequest);
+    const failure = await readSection('failure requests (get, put, del):', parseRequest);
+    const writes = [...success, ...failure].some(({ requestRange }) => !requestRange);
+    output.show(txnView(await context.call('txn', { compare, success, failure }, writes ? 'once' : 'read')));
   },
 };
-
-export const txnCommands: readonly Command[] = [txn];

@@ -5,13 +5,13 @@ import { getHeader } from '../../client/wire/codec.ts';
 import type { Event, WatchResponse } from '../../client/wire/messages.ts';
 import { runChild } from '../child.ts';
 import type { Command, Context } from '../context.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
+import { badArgs, badInput, Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, parseCommandLine, switchFlag, valueFlag } from '../flags.ts';
 import { FlagValues } from '../global-flags.ts';
 import { openRange } from '../kv-requests.ts';
 import { quoteGo } from '../output/go-format.ts';
 import { watchView } from '../output/kv.ts';
-import { isProgress, RawWatcher } from '../raw-watcher.ts';
+import { type CreateRequest, isProgress, RawWatcher } from '../raw-watcher.ts';
 import { splitWords } from '../txn-parser.ts';
 
 const watchFlags: readonly Flag[] = [
@@ -23,7 +23,7 @@ const watchFlags: readonly Flag[] = [
   switchFlag('interactive', 'Read `watch …` and `progress` from standard input', 'i'),
 ];
 
-const watch: Command = {
+export const watch: Command = {
   name: 'watch',
   usage: '[key] [range_end] [--] [command args...]',
   summary: 'Print changes of keys as they happen',
@@ -46,11 +46,7 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
   },
 };
 
-function buildWatchRequest(
-  { env }: Context,
-  args: readonly string[],
-  values: FlagValues,
-): ConstructorParameters<typeof RawWatcher>[1] {
+function buildWatchRequest({ env }: Context, args: readonly string[], values: FlagValues): CreateRequest {
   const [envKey = '', envEnd = ''] = [env['ETCDCTL_WATCH_KEY'], env['ETCDCTL_WATCH_RANGE_END']];
   if (envKey === '' && envEnd !== '')
     throw badArgs(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${JSON.stringify(envEnd)}`);
@@ -74,7 +70,7 @@ async function follow(
   context: Context,
   watcher: RawWatcher,
   program: readonly string[],
-  withCause = false,
+  withCause: boolean,
 ): Promise<void> {
   const { output, sink } = context;
   for await (const response of watcher.responses()) {
@@ -100,14 +96,14 @@ async function runForEvent(
   const env = {
     ETCD_WATCH_REVISION: String(getHeader(response).revision),
     ETCD_WATCH_EVENT_TYPE: JSON.stringify(type === 0 ? 'PUT' : 'DELETE'),
-    ETCD_WATCH_KEY: quoteGo(kv?.key ?? new Uint8Array()),
-    ETCD_WATCH_VALUE: quoteGo(kv?.value ?? new Uint8Array()),
+    ETCD_WATCH_KEY: quoteGo(kv?.key ?? ''),
+    ETCD_WATCH_VALUE: quoteGo(kv?.value ?? ''),
   };
   const failure = await runChild(program, { ...context.env, ...env }, context.interrupted);
   if (failure === undefined || context.interrupted.aborted) return;
   const words = program.map((word) => JSON.stringify(word)).join(' ');
   context.sink.err(`command [${words}] error (${failure.text})\n`);
-  throw new Exit(exitCodes.error, '');
+  throw generalError();
 }
 
 /** Runs one watch per `watch …` line, in parallel, until the input ends or a watch fails. */
@@ -126,21 +122,18 @@ async function runInteractive(context: Context): Promise<void> {
     follow(context, watcher, args.slice(keys.length), values.isOn('cause')).catch(fail);
   };
   const read = async (): Promise<never> => {
-    const lines = context.lines();
-    for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
+    for await (const line of context.lines()) {
       try {
-        const [verb, ...words] = splitWords(line.value);
+        const [verb, ...words] = splitWords(line);
         if (verb === 'progress') streams.requestProgress();
         else if (verb === 'watch') start(words);
         else throw badArgs('watch and progress are supported');
       } catch (error) {
         if (!(error instanceof Exit)) throw error;
-        sink.err(`Invalid command ${line.value} (${error.message})\n`);
+        sink.err(`Invalid command ${line} (${error.message})\n`);
       }
     }
-    throw new Exit(exitCodes.badInput, 'error reading watch request line: EOF');
+    throw badInput('error reading watch request line: EOF');
   };
   await Promise.race([read(), failed]);
 }
-
-export const watchCommands: readonly Command[] = [watch];

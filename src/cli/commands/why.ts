@@ -6,8 +6,7 @@ import { LeaseError } from '../../client/errors.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
-import { formatError } from '../errors.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { formatError, generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
 import { hex16, type JsonValue } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
@@ -25,14 +24,13 @@ interface WireReport extends MemberReport {
   readonly response?: ResponseOf<'explain'>;
 }
 
-const why: Command = {
+export const why: Command = {
   name: 'why',
   usage: '<leaseID or key>',
   summary: 'Explain why a lease or lock was lost, or show its holder',
   about: `Combines what each member has recorded since its start: ended leases, last renewals, leader changes and freezes.
 For a key or lock, lists the most recent holders since the last compaction.`,
   examples: ['why lock/invoice', 'why 694d81417acd4c0a  # as lease list prints it'],
-  flags: [],
   prints: 'rows',
   noAbbreviation: true,
   async run(context) {
@@ -45,7 +43,7 @@ For a key or lock, lists the most recent holders since the last compaction.`,
     if (result.type === 'lease') return show(context, result.rows, toJson(result.explanation));
     if (result.type === 'nothing') {
       show(context, result.rows, { key: name });
-      throw new Exit(exitCodes.error, '');
+      throw generalError();
     }
     const { rows, holders, waiting } = result;
     show(context, rows, {
@@ -74,6 +72,7 @@ function show({ output }: Context, rows: readonly Row[], json: JsonValue): void 
   });
 }
 
+/** Scripts depend on these keys. `lives`: the lease still exists. `so`: the cause of its end. `told`: a member's response. */
 function toJson({ lease, reports, timeline, conclusion }: LeaseExplanation<WireReport>) {
   return {
     lease: hex16(lease),
@@ -88,18 +87,16 @@ function toJson({ lease, reports, timeline, conclusion }: LeaseExplanation<WireR
 
 async function fetchReport(
   context: Context,
-  { id, name, endpoint }: MemberEndpoint,
+  { endpoint, ...member }: MemberEndpoint,
   lease: bigint,
 ): Promise<WireReport> {
-  const member = { name, ...(id === undefined ? {} : { id }) };
   if (endpoint === '') return { ...member, failure: 'has not started yet' };
   try {
-    const client = await context.clientFor([endpoint]);
-    const response = await client.core.calls.call('explain', { id: lease }, { kind: 'read', withoutLeader: true });
+    const response = await context.readFrom(endpoint, 'explain', { id: lease });
     return { ...member, response, receivedAtMs: Date.now() };
   } catch (error) {
     if (!(error instanceof LeaseError)) throw error;
-    if (error.code === 'permission_denied') throw new Exit(exitCodes.error, formatError(error));
+    if (error.code === 'permission_denied') throw generalError(formatError(error));
     return { ...member, failure: error.code === 'unimplemented' ? 'does not support this query' : 'is not responding' };
   }
 }
@@ -123,17 +120,14 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
           if (isProgress(response) && getHeader(response).revision >= currentRevision) return tracker.history;
           if (!response.canceled) continue;
           compacted = response.compactRevision;
-          if (compacted === 0n) throw new Exit(exitCodes.error, response.cancelReason);
+          if (compacted === 0n) throw generalError(response.cancelReason);
         }
       } finally {
         watcher.close();
       }
       // Earlier events were compacted, so start from the keys that existed at the compaction revision.
-      const { kvs } = await context.call(
-        'range',
-        { ...range, revision: compacted, sortTarget: 2, sortOrder: 1 },
-        'read',
-      );
+      const oldestFirst = { sortTarget: 2, sortOrder: 1 };
+      const { kvs } = await context.call('range', { ...range, ...oldestFirst, revision: compacted }, 'read');
       for (const kv of kvs) tracker.apply({ type: 0, kv }, 0n);
       startRevision = compacted + 1n;
     }
@@ -141,5 +135,3 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
     clearInterval(progressTimer);
   }
 }
-
-export const whyCommands: readonly Command[] = [why];

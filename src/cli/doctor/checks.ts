@@ -1,5 +1,8 @@
-/** Diagnoses a cluster from the status and metrics of its members. Performs no I/O. */
-import { formatDuration } from '../output/go-format.ts';
+/** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
+
+import type { Messages } from '../../client/wire/codec.ts';
+import { escapeControls, formatDuration } from '../output/go-format.ts';
+import { describeClients, describeProblems } from '../why/health.ts';
 import type { ParsedMetrics } from './metrics.ts';
 
 export interface MemberStatus {
@@ -24,6 +27,7 @@ export interface UnreachableMember {
 export interface Finding {
   readonly check: string;
   readonly ok: boolean;
+  /** What the check found. This name is also its key in JSON output. */
   readonly says: string;
   /** The remedy, or an empty string if the check passed. */
   readonly fix: string;
@@ -43,26 +47,21 @@ export function diagnose(
   unreachable: readonly UnreachableMember[],
   nowSeconds: number,
 ): readonly Finding[] {
-  const all = [
+  const findings = [
     checkMembers(members, unreachable),
     checkSnapshots(members),
     checkDiskDamage(members),
     checkAlarms(members),
     checkVersions(members),
     checkClocks(members),
+    ...metricChecks.map((check) => checkMetric(members, check)),
+    checkCertificates(members, nowSeconds),
   ];
-  for (const { check, fix, measure, format, max } of metricChecks) {
-    const worst = findHighest(members, measure);
-    if (worst === undefined) continue;
-    const ok = worst.value <= max;
-    all.push({
-      check,
-      ok,
-      says: `${format(worst.value)}${members.length > 1 ? ` (${worst.name})` : ''}`,
-      fix: ok ? '' : fix,
-    });
-  }
-  return [...all, checkCertificates(members, nowSeconds)].filter((found) => found !== undefined);
+  return findings.filter((found) => found !== undefined);
+}
+
+function finding(check: string, ok: boolean, says: string, fix: string): Finding {
+  return { check, ok, says, fix: ok ? '' : fix };
 }
 
 interface MetricCheck {
@@ -137,16 +136,12 @@ const metricChecks: readonly MetricCheck[] = [
 
 function checkMembers(members: readonly MemberStatus[], unreachable: readonly UnreachableMember[]): Finding {
   const leader = members.find(({ isLeader }) => isLeader);
-  const fixes = unreachable.length > 0 ? suggestRemedy(unreachable, leader === undefined) : '';
   const failures = unreachable.map(({ name, error }) => `${name} is not responding (${error})`);
   const leaderText = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
   const noLeader = 'a majority must run and reach one another: start members, check ports and --peer-* flags';
-  return {
-    check: 'members',
-    ok: unreachable.length === 0 && leader !== undefined,
-    says: [`${members.length} responding`, leaderText, ...failures].join('; '),
-    fix: fixes === '' && leader === undefined ? noLeader : fixes,
-  };
+  const says = [`${members.length} responding`, leaderText, ...failures].join('; ');
+  if (unreachable.length > 0) return finding('members', false, says, suggestRemedy(unreachable, leader === undefined));
+  return finding('members', leader !== undefined, says, noLeader);
 }
 
 /** A member that seems unreachable may only be rejecting the credentials. */
@@ -191,12 +186,7 @@ function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
   const page = isOutOfSpace ? 'docs/OPERATING.md#space' : 'docs/operate/troubleshooting.md';
   const fix = `see that member's log and ${page}; then run leasectl alarm disarm`;
-  return {
-    check: 'alarms',
-    ok: raised.length === 0,
-    says: raised.join('; ') || 'none',
-    fix: raised.length > 0 ? fix : '',
-  };
+  return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
 }
 
 /** Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a rolling upgrade. */
@@ -205,12 +195,8 @@ function checkVersions(members: readonly MemberStatus[]): Finding | undefined {
   const versions = [...new Set(members.map(({ version }) => version))].sort();
   const releases = [...new Set(members.map(({ release }) => release))].sort();
   const ok = versions.length === 1;
-  return {
-    check: 'versions',
-    ok,
-    says: (ok && releases.every(Boolean) ? releases : versions).join(', '),
-    fix: ok ? '' : 'finish the upgrade: give all members the same release',
-  };
+  const says = (ok && releases.every(Boolean) ? releases : versions).join(', ');
+  return finding('versions', ok, says, 'finish the upgrade: give all members the same release');
 }
 
 function checkClocks(members: readonly MemberStatus[]): Finding | undefined {
@@ -219,12 +205,7 @@ function checkClocks(members: readonly MemberStatus[]): Finding | undefined {
   const skewMs = Math.max(...offsetsMs) - Math.min(...offsetsMs);
   const ok = skewMs <= clockSkewMsMax;
   const says = ok ? 'agree' : `${formatDuration(Math.round(skewMs / 1_000) * 1_000)} apart`;
-  return {
-    check: 'clocks',
-    ok,
-    says,
-    fix: ok ? '' : 'run chrony or ntpd on every host: certificates and tokens depend on it',
-  };
+  return finding('clocks', ok, says, 'run chrony or ntpd on every host: certificates and tokens depend on it');
 }
 
 function checkCertificates(members: readonly MemberStatus[], nowSeconds: number): Finding | undefined {
@@ -233,16 +214,57 @@ function checkCertificates(members: readonly MemberStatus[], nowSeconds: number)
   const days = Math.floor((Math.min(...expiries) - nowSeconds) / secondsPerDay);
   const ok = days >= certificateDaysMin;
   const says = days < 0 ? 'one has expired' : `the first expires in ${days} days`;
-  return { check: 'certificates', ok, says, fix: ok ? '' : 'replace the files: members reload them automatically' };
+  return finding('certificates', ok, says, 'replace the files: members reload them automatically');
 }
 
-function findHighest(
+/** Judges the member with the highest value. */
+function checkMetric(
   members: readonly MemberStatus[],
-  measure: MetricCheck['measure'],
-): { readonly name: string; readonly value: number } | undefined {
+  { check, measure, max, format, fix }: MetricCheck,
+): Finding | undefined {
   const values = members.flatMap(({ name, metrics }) => {
     const value = measure(metrics);
     return value === undefined || Number.isNaN(value) ? [] : [{ name, value }];
   });
-  return values.sort((a, b) => b.value - a.value)[0];
+  const [worst] = values.sort((a, b) => b.value - a.value);
+  if (worst === undefined) return undefined;
+  return finding(
+    check,
+    worst.value <= max,
+    `${format(worst.value)}${members.length > 1 ? ` (${worst.name})` : ''}`,
+    fix,
+  );
+}
+
+/** A member with its health report, which only leasehold provides. */
+type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
+
+const guide = 'docs/operate/troubleshooting.md';
+const remedies = {
+  disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
+  'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
+  pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
+};
+const clientsShown = 3;
+
+/** Reports only topics with problems. etcd and earlier releases send no health data, so the absence of problems does not prove health. */
+export function healthFindings(members: readonly Member[]): readonly Finding[] {
+  const problems = describeProblems(members);
+  const found = Object.entries(remedies).flatMap(([check, fix]) => {
+    const texts = problems.filter(({ topic }) => topic === check).map(({ text }) => text);
+    return texts.length === 0 ? [] : [{ check, ok: false, says: escapeControls(texts.join('; ')), fix }];
+  });
+  return [...found, ...clientFindings(members)];
+}
+
+function clientFindings(members: readonly Member[]): readonly Finding[] {
+  const all = describeClients(members);
+  if (all.length === 0) return [];
+  const throttled = all.filter(({ isThrottled }) => isThrottled);
+  const ok = throttled.length === 0;
+  const texts = (ok ? all : throttled)
+    .slice(0, clientsShown)
+    .map(({ client, member, load }) => `${client} at ${member} (${load})`);
+  const fix = `reduce that client's concurrency, or look for leaked watchers and streams: ${guide}#overload`;
+  return [finding('clients', ok, escapeControls(`${ok ? 'heaviest' : 'throttled'}: ${texts.join('; ')}`), fix)];
 }

@@ -1,7 +1,8 @@
 /** Reads metrics in Prometheus' text format. */
 
 interface Sample {
-  readonly labels: Readonly<Record<string, string>>;
+  /** The `le` label of a histogram bucket. */
+  readonly bound: number;
   readonly value: number;
 }
 
@@ -13,11 +14,8 @@ export class ParsedMetrics {
       const [, name, labels = '', value = ''] = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/.exec(line) ?? [];
       if (name === undefined) continue;
       const samples = this.#samples.get(name) ?? [];
-      const pairs = labels.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g);
-      samples.push({
-        labels: Object.fromEntries(Array.from(pairs, ([, key, text]) => [key, text])),
-        value: parseNumber(value),
-      });
+      const bound = /(?:^|,)\s*le="([^"]*)"/.exec(labels)?.[1] ?? '';
+      samples.push({ bound: parseNumber(bound), value: parseNumber(value) });
       this.#samples.set(name, samples);
     }
   }
@@ -36,10 +34,8 @@ export class ParsedMetrics {
   /** Returns the upper bound of the bucket that holds the 99th percentile over all series, or undefined for an empty histogram. */
   p99(name: string): number | undefined {
     const counts = new Map<number, number>();
-    for (const { labels, value } of this.#samples.get(`${name}_bucket`) ?? []) {
-      const bound = parseNumber(labels['le'] ?? '');
+    for (const { bound, value } of this.#samples.get(`${name}_bucket`) ?? [])
       counts.set(bound, (counts.get(bound) ?? 0) + value);
-    }
     const bounds = [...counts].sort(([a], [b]) => a - b);
     const total = bounds.at(-1)?.[1] ?? 0;
     return total === 0 ? undefined : bounds.find(([, count]) => count >= 0.99 * total)?.[0];

@@ -7,10 +7,11 @@ import { onAbort } from '../../client/abort.ts';
 import { hasControllingTerminal, needsSession, treeEnvironment } from '../../platform/process-tree.ts';
 import type { ChildFailure } from '../child.ts';
 import type { Context } from '../context.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { Exit, exitCodes, generalError } from '../exit.ts';
 import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
 import { directLauncher, type Launcher, sessionLauncher } from './launcher.ts';
 import { type Holder, lossReason, notRenewedReason } from './loss.ts';
+import { startProcess } from './subprocess.ts';
 import type { JobEvent, JobState } from './supervision.ts';
 import { Supervisor } from './supervisor.ts';
 
@@ -20,7 +21,7 @@ const shownPidsMax = 10;
 
 /** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
 export async function runJob(context: Context, holder: Holder, program: readonly string[]): Promise<void> {
-  const supervisor = await Supervisor.start();
+  const supervisor = new Supervisor(await startProcess([], 'ignore'));
   let launcher = directLauncher;
   try {
     // This is a POSIX session, not the lease session of the lock.
@@ -64,7 +65,7 @@ class Job {
     const startedMs = Date.now();
     const { pid, ended } = await launcher.start({ program, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });
-    const failure = await this.#supervise(ended, hasControllingTerminal());
+    const failure = await this.#supervise(ended);
     if (this.#loss !== undefined) {
       await this.#loss;
       throw new Exit(failure?.code ?? exitCodes.error, `lock lost (${failure?.text ?? 'exit status 0'})`);
@@ -87,18 +88,16 @@ class Job {
    */
   async #waitUntilSafeToStart(): Promise<void> {
     while (this.#holder.held.held()) {
-      if (this.#context.interrupted.aborted) throw new Exit(exitCodes.error, 'context canceled');
+      if (this.#context.interrupted.aborted) throw generalError('context canceled');
       if (msUntil(this.#deadline()) > this.#state.expiryGraceMs + updateIntervalMs) return;
       await sleep(updateIntervalMs);
     }
-    throw new Exit(exitCodes.error, `lock lost: ${await lossReason(this.#holder)}; the command was not run`);
+    throw generalError(`lock lost: ${await lossReason(this.#holder)}; the command was not run`);
   }
 
-  async #supervise(
-    ended: Promise<ChildFailure | undefined>,
-    sharesTerminal: boolean,
-  ): Promise<ChildFailure | undefined> {
+  async #supervise(ended: Promise<ChildFailure | undefined>): Promise<ChildFailure | undefined> {
     const { interrupted } = this.#context;
+    const sharesTerminal = hasControllingTerminal();
     const stop = (): void => this.#update({ stop: 'interrupted' });
     let delayedStop: NodeJS.Timeout | undefined;
     const done = this.#supervisor.watch((event) => this.#report(event));

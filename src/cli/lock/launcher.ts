@@ -3,7 +3,7 @@
  * session. The command must not be the leader: `setsid()` and `setpgid()` fail in a session leader, and the `setsid` program then forks and
  * exits while its child still runs.
  */
-import { type ChildFailure, exitFailure, startChild } from '../child.ts';
+import { type Child, type ChildFailure, exitFailure, startChild } from '../child.ts';
 import { startProcess } from './subprocess.ts';
 
 interface Command {
@@ -11,12 +11,9 @@ interface Command {
   readonly env: NodeJS.ProcessEnv;
 }
 
-interface RunningCommand {
-  /** Undefined if the command could not be started. */
-  readonly pid: number | undefined;
-  readonly ended: Promise<ChildFailure | undefined>;
-}
+type RunningCommand = Pick<Child, 'pid' | 'ended'>;
 
+/** A message from the session leader to leasectl. */
 type Report =
   | { readonly type: 'started'; readonly pid: number | undefined }
   | { readonly type: 'ended'; readonly failure: ChildFailure | undefined };
@@ -30,7 +27,7 @@ export interface Launcher {
 
 export const directLauncher: Launcher = {
   leader: undefined,
-  start: async ({ program, env }) => startChild(program, { env }),
+  start: async ({ program, env }) => startChild(program, env),
   close: () => {},
 };
 
@@ -73,7 +70,7 @@ export function leadSession(): void {
   const send = (report: Report): void => void process.send?.(report, () => {});
   process.once('message', ({ program, env }: Command) => {
     for (const signal of groupSignals) process.on(signal, () => {});
-    const { pid, ended } = startChild(program, { env });
+    const { pid, ended } = startChild(program, env);
     send({ type: 'started', pid });
     void ended.then((failure) => {
       process.exitCode = failure?.code ?? 0;

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { packageUrl } from '../../platform/package-files.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { generalError } from '../exit.ts';
 
 /** Resolves when the process is ready for messages. It runs in a new POSIX session. */
 export function startProcess(args: readonly string[], streams: 'ignore' | 'inherit'): Promise<ChildProcess> {
@@ -15,7 +15,7 @@ export function startProcess(args: readonly string[], streams: 'ignore' | 'inher
   });
   return new Promise((resolve, reject) => {
     const fail = (cause: string): void =>
-      reject(new Exit(exitCodes.error, `cannot start ${program} (${cause}); the command was not run`));
+      reject(generalError(`cannot start ${program} (${cause}); the command was not run`));
     child.once('message', () => resolve(child));
     child.on('error', ({ message }) => fail(message));
     child.on('exit', (code, signal) => fail(signal ?? `exit status ${code}`));

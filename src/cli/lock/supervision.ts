@@ -33,7 +33,7 @@ export interface JobEvent {
   readonly pids: readonly number[];
 }
 
-/** The interval between scans of the process table. It grows with the time since the last stop request, exit or phase change. */
+/** The interval between scans of the process table. It grows with the time since `#changedMs`. */
 const scanMsMin = 10;
 const scanMsMax = 1_000;
 /** Processes are reported as `background` or `unkillable` only after this long. */
@@ -45,6 +45,7 @@ export class Supervision {
   readonly #tree: ProcessTree;
   #state: JobState;
   #phase: 'running' | 'terminating' | 'killing' | 'done' = 'running';
+  /** The time of the last stop request, exit or phase change. */
   #changedMs = monotonicMs();
   #graceEndMs = Number.POSITIVE_INFINITY;
   #wasEmpty = false;
@@ -79,13 +80,13 @@ export class Supervision {
     // before the scan; afterwards it could be stale and stop a command whose lock is still held.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
     const isDue = this.#msUntilNextPhase() <= 0;
-    const members = this.#tree.scan();
-    const pids = members.map(({ pid }) => pid);
+    const processes = this.#tree.scan();
+    const pids = processes.map(({ pid }) => pid);
     this.#pids = pids;
     if (isDue && this.#phase === 'running') this.#terminate(pids);
     else if (isDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
-    const attached = members.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
+    const attached = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
     // leasectl learns of the command's exit from the leader of its POSIX session (launcher.ts). If that leader is killed, `exited` is set
     // although the command may still run, so keep waiting for its PID.
     const background = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : attached;

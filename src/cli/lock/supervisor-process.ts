@@ -29,7 +29,7 @@ function listen(): void {
     latest = state;
     clearTimeout(timer);
     if (state.tree.root !== undefined || state.exited || supervision !== undefined) supervise(state);
-    // The command's PID is not known yet. If leasectl is suspended before it sends it, start supervising when SIGTERM is due.
+    // The command's PID (`root`) is not known yet. In case leasectl is suspended before sending it, start supervising when SIGTERM is due.
     else if (state.tree.leader !== undefined)
       timer = setTimeout(() => supervise(state), Math.min(2 ** 31 - 1, msUntil(state.deadline) - state.expiryGraceMs));
   });

@@ -1,9 +1,8 @@
 /**
- * Starts the supervisor, a process that stops the command of `leasectl lock` when the lock is lost, and communicates with it. If that
+ * Communicates with the supervisor, a process that stops the command of `leasectl lock` when the lock is lost. If that
  * process dies, supervision continues inside leasectl.
  */
 import type { ChildProcess } from 'node:child_process';
-import { startProcess } from './subprocess.ts';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
 export class Supervisor {
@@ -12,15 +11,10 @@ export class Supervisor {
   #fallback: Supervision | undefined;
   #listener: ((event: JobEvent) => void) | undefined;
 
-  private constructor(child: ChildProcess) {
+  constructor(child: ChildProcess) {
     this.#child = child;
     child.on('message', (event: JobEvent) => this.#listener?.(event));
     child.on('disconnect', () => this.#deliver());
-  }
-
-  /** Resolves when the process is ready to supervise. */
-  static async start(): Promise<Supervisor> {
-    return new Supervisor(await startProcess([], 'ignore'));
   }
 
   /** Passes events to `listener`, and resolves when the process tree has exited. */

@@ -5,11 +5,10 @@
 
 import type { Entry } from '../../storage/format/entry.ts';
 import { decodeMembership } from '../../storage/format/membership.ts';
-import { formatDuration, hex16, type JsonValue, quoteGo } from '../output/go-format.ts';
+import { escapeBytes, formatDuration, hex16, type JsonObject, type JsonValue, quoteGo } from '../output/go-format.ts';
 import { formatId } from '../output/text.ts';
 import { DecodeError, decodeCommands, type Tuple } from './tuples.ts';
 
-type JsonObject = Readonly<Record<string, JsonValue>>;
 type KeyFormatter = (key: Uint8Array) => string;
 
 /** A part of a line: text, which may be empty, and properties for JSON. */
@@ -24,36 +23,36 @@ export interface FormattedEntry extends Part {
 }
 
 const isEmpty = ({ length }: Uint8Array): boolean => length === 0;
-const formatHex: KeyFormatter = (key) => [...key].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('');
 
 /** Formats an entry. `hex` prints keys in hexadecimal. */
 export function formatEntry(entry: Entry, hex: boolean): FormattedEntry {
   const { index, term, kind } = entry;
-  const withPosition = (text: string, json: JsonObject): Part => ({
+  const withPosition = ({ text, json }: Part): Part => ({
     text: `index=${index} term=${term} ${text}`,
     json: { index, term, kind, ...json },
   });
-  if (kind === 'empty') return withPosition('new leader', {});
-  if (kind === 'configuration') return withPosition(...formatMembership(entry.payload));
+  if (kind === 'empty') return withPosition({ text: 'new leader', json: {} });
+  if (kind === 'configuration') return withPosition(formatMembership(entry.payload));
   try {
-    const commands = decodeCommands(entry.payload).map((tuple) => formatCommand(tuple, hex ? formatHex : quoteGo));
-    return withPosition(commands.map(({ text }) => text).join('; '), { commands: commands.map(({ json }) => json) });
+    const commands = decodeCommands(entry.payload).map((tuple) => formatCommand(tuple, hex ? escapeBytes : quoteGo));
+    return withPosition(listPart('commands', commands, '; '));
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    return { ...withPosition(`unreadable: ${error.message}`, { error: error.message }), unreadable: error.message };
+    const { message } = error;
+    return { ...withPosition({ text: `unreadable: ${message}`, json: { error: message } }), unreadable: message };
   }
 }
 
-function formatMembership(payload: Uint8Array): readonly [string, JsonObject] {
+function formatMembership(payload: Uint8Array): Part {
   const membership = decodeMembership(payload);
-  if (membership === undefined) return ['members in an unknown format', {}];
+  if (membership === undefined) return { text: 'members in an unknown format', json: {} };
   const members = membership.members.map(({ id, name, peerUrls }) => {
     const isLearner = membership.configuration.learners.includes(id);
     const urls = quoteIfNeeded(peerUrls.join(','));
     const text = `${isLearner ? 'learner' : 'member'} id=${formatId(id)} name=${quoteIfNeeded(name)} peer-urls=${urls}`;
     return { text, json: { id, name, peerUrls, isLearner } };
   });
-  return [members.map(({ text }) => text).join('; '), { members: members.map(({ json }) => json) }];
+  return listPart('members', members, '; ');
 }
 
 /**
@@ -75,14 +74,18 @@ function joinParts(parts: readonly Part[]): Part {
   return { text: texts.join(' '), json: Object.assign({}, ...parts.map(({ json }) => json)) as JsonObject };
 }
 
+function listPart(name: string, items: readonly Part[], separator = ' '): Part {
+  return { text: items.map(({ text }) => text).join(separator), json: { [name]: items.map(({ json }) => json) } };
+}
+
 /** Formats the rest of the tuple: the command kind and its fields. */
 function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
   const kind = tuple.number();
   switch (kind) {
     case 1:
-      return commandPart('grant', lease('id', tuple.id()), durationPart('ttl', tuple.number()));
+      return commandPart('grant', leasePart('id', tuple.id()), durationPart('ttl', tuple.number()));
     case 2:
-      return commandPart('revoke', lease('id', tuple.id()));
+      return commandPart('revoke', leasePart('id', tuple.id()));
     case 3:
       return formatPut(tuple, formatKey);
     case 4:
@@ -90,26 +93,22 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 5:
       return formatTxn(tuple, formatKey);
     case 21: {
-      const txnPart = formatTxn(tuple, formatKey);
-      const newLeases = tuple.list((list) =>
-        joinParts([lease('new-lease', list.id()), durationPart('ttl', list.number())]),
-      );
-      return joinParts([
-        txnPart,
-        { text: newLeases.map(({ text }) => text).join(' '), json: { leases: newLeases.map(({ json }) => json) } },
-      ]);
+      // A transaction that also creates leases.
+      const readLease = (list: Tuple): Part[] => [
+        leasePart('new-lease', list.id()),
+        durationPart('ttl', list.number()),
+      ];
+      return joinParts([formatTxn(tuple, formatKey), formatLeases(tuple, readLease)]);
     }
     case 6:
-      // A lease gets a new stamp when it is granted or its checkpoint is cleared. The command skips a lease whose stamp has changed.
-      return leases('expire', tuple, (list) => [lease('id', list.id()), json('stamp', list.number())]);
+      return formatLeaseBatch('expire', tuple, stampedLease);
     case 7:
-      return leases('checkpoint', tuple, (list) => [
-        lease('id', list.id()),
-        json('stamp', list.number()),
+      return formatLeaseBatch('checkpoint', tuple, (list) => [
+        ...stampedLease(list),
         durationPart('remaining', list.number()),
       ]);
     case 8:
-      return leases('clear-checkpoint', tuple, (list) => [lease('id', list.id()), json('stamp', list.number())]);
+      return formatLeaseBatch('clear-checkpoint', tuple, stampedLease);
     case 9: {
       const [member, name, urls] = [tuple.id(), tuple.text(), tuple.list((list) => list.text())];
       return commandPart('publish', memberPart(member), fieldPart('name', name), fieldPart('client-urls', urls));
@@ -119,32 +118,23 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 11:
       return commandPart('compact', fieldPart('revision', tuple.number()));
     case 12: {
-      const action = tuple.choice(['activate', 'deactivate']);
-      return commandPart(
-        'alarm',
-        fieldPart('action', action),
-        memberPart(tuple.id()),
-        fieldPart('alarm', tuple.choice(['NOSPACE', 'CORRUPT'])),
-      );
+      const action = fieldPart('action', tuple.choice(['activate', 'deactivate']));
+      const member = memberPart(tuple.id());
+      return commandPart('alarm', action, member, fieldPart('alarm', tuple.choice(['NOSPACE', 'CORRUPT'])));
     }
     case 13:
       // A sweep removes a bounded number of compacted key versions.
       return commandPart('sweep', fieldPart('revision', tuple.number()), fieldPart('change', tuple.number()));
     case 14: {
-      const action = tuple.choice(['add', 'add-learner', 'remove', 'update', 'promote']);
+      const action = fieldPart('action', tuple.choice(['add', 'add-learner', 'remove', 'update', 'promote']));
       const [member, urls] = [tuple.id(), tuple.list((list) => list.text())];
-      return commandPart(
-        'change-member',
-        fieldPart('action', action),
-        memberPart(member),
-        fieldPart('peer-urls', urls),
-      );
+      return commandPart('change-member', action, memberPart(member), fieldPart('peer-urls', urls));
     }
     case 15:
       return formatAuthChange(tuple, formatKey);
     case 16:
     case 17: {
-      // Both kinds wrap another command with the authenticated user who sent it.
+      // Both kinds wrap another command with the authenticated user who sent it. The auth revision after the name is not shown.
       const caller = fieldPart('by', tuple.text());
       tuple.number();
       return joinParts([formatOperation(tuple, formatKey), caller]);
@@ -189,15 +179,10 @@ function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
   tuple.bytes();
   const range = formatKeyRange(tuple, formatKey);
   const access = fieldPart('access', tuple.choice(['read', 'write', 'read-write']));
-  const given = names.filter(({ json }) => !Object.values(json).includes(''));
-  const ranged = action.endsWith('-permission') ? range : [];
-  return commandPart(
-    'auth',
-    fieldPart('action', action),
-    ...given,
-    ...ranged,
-    ...(action === 'grant-permission' ? [access] : []),
-  );
+  const parts = names.filter(({ json }) => !Object.values(json).includes(''));
+  if (action.endsWith('-permission')) parts.push(...range);
+  if (action === 'grant-permission') parts.push(access);
+  return commandPart('auth', fieldPart('action', action), ...parts);
 }
 
 function formatPut(tuple: Tuple, formatKey: KeyFormatter): Part {
@@ -206,49 +191,35 @@ function formatPut(tuple: Tuple, formatKey: KeyFormatter): Part {
     'put',
     { text: `key=${formatKey(key)}`, json: { key } },
     { text: (flags & 2) === 0 ? `value=${formatLength(value)}` : '', json: { value } },
-    ...(id === 0n ? [] : [lease('lease', id)]),
+    ...(id === 0n ? [] : [leasePart('lease', id)]),
     ...flagParts(flags, ['prev-kv', 'ignore-value', 'ignore-lease']),
   );
 }
 
 function formatGet(tuple: Tuple, formatKey: KeyFormatter): Part {
-  const [range, limit, revision] = [formatKeyRange(tuple, formatKey), tuple.number(), tuple.number()];
+  const readUnlessZero = (name: string): readonly Part[] => {
+    const value = tuple.number();
+    return value === 0 ? [] : [fieldPart(name, value)];
+  };
+  const range = formatKeyRange(tuple, formatKey);
+  const limits = ['limit', 'rev'].flatMap(readUnlessZero);
   const order = tuple.choice(['', 'ASCEND', 'DESCEND']);
   const by = tuple.choice(['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE']);
   const only = flagParts(tuple.number(), ['keys-only', 'count-only']);
-  const bounds = ['min-mod-rev', 'max-mod-rev', 'min-create-rev', 'max-create-rev'];
-  const numbers = [
-    fieldPart('limit', limit),
-    fieldPart('rev', revision),
-    ...bounds.map((name) => fieldPart(name, tuple.number())),
-  ];
+  const bounds = ['min-mod-rev', 'max-mod-rev', 'min-create-rev', 'max-create-rev'].flatMap(readUnlessZero);
   const sorted = order === '' ? [] : [fieldPart('order', order), fieldPart('sort-by', by)];
-  return commandPart(
-    'get',
-    ...range,
-    ...numbers.filter(({ json }) => !Object.values(json).includes(0)),
-    ...sorted,
-    ...only,
-  );
+  return commandPart('get', ...range, ...limits, ...bounds, ...sorted, ...only);
 }
 
 /** Prints comparisons as users write them: `mod("a") = 5`. */
 function formatTxn(tuple: Tuple, formatKey: KeyFormatter): Part {
-  const compares = tuple.tuples((each) => formatCompare(each, formatKey));
-  const [success, failure] = [
-    tuple.tuples((each) => formatOperation(each, formatKey)),
-    tuple.tuples((each) => formatOperation(each, formatKey)),
-  ];
-  const part = (name: string, word: string, parts: readonly Part[]): Part => ({
-    text: parts.length === 0 ? '' : `${word} (${parts.map(({ text }) => text).join(', ')})`,
-    json: { [name]: parts.map(({ json }) => json) },
-  });
-  return commandPart(
-    'txn',
-    part('compares', 'if', compares),
-    part('success', 'then', success),
-    part('failure', 'else', failure),
-  );
+  const readSection = (name: string, keyword: string, format = formatOperation): Part => {
+    const items = tuple.tuples((each) => format(each, formatKey));
+    const { text, json } = listPart(name, items, ', ');
+    return { text: items.length === 0 ? '' : `${keyword} (${text})`, json };
+  };
+  const compares = readSection('compares', 'if', formatCompare);
+  return commandPart('txn', compares, readSection('success', 'then'), readSection('failure', 'else'));
 }
 
 function formatCompare(tuple: Tuple, formatKey: KeyFormatter): Part {
@@ -274,16 +245,20 @@ function formatKeyRange(tuple: Tuple, formatKey: KeyFormatter): readonly Part[] 
 }
 
 /** Formats a batch of lease operations that the leader proposed, with its term. */
-function leases(type: string, tuple: Tuple, read: (list: Tuple) => readonly Part[]): Part {
-  const term = tuple.number();
-  const each = tuple.list((list) => joinParts(read(list)));
-  return commandPart(type, {
-    text: each.map(({ text }) => text).join(' '),
-    json: { term, leases: each.map(({ json }) => json) },
-  });
+function formatLeaseBatch(type: string, tuple: Tuple, read: (list: Tuple) => readonly Part[]): Part {
+  return commandPart(type, jsonOnlyPart('term', tuple.number()), formatLeases(tuple, read));
 }
 
-function lease(name: string, id: bigint): Part {
+function formatLeases(tuple: Tuple, read: (list: Tuple) => readonly Part[]): Part {
+  return listPart('leases', tuple.list(read).map(joinParts));
+}
+
+/** A stamp is a version of a lease, which changes on a grant and when its checkpoint is cleared. Commands skip outdated stamps. */
+function stampedLease(list: Tuple): readonly Part[] {
+  return [leasePart('id', list.id()), jsonOnlyPart('stamp', list.number())];
+}
+
+function leasePart(name: string, id: bigint): Part {
   return { text: `${name}=${hex16(id)}`, json: { [name]: id } };
 }
 
@@ -299,8 +274,7 @@ function fieldPart(name: string, value: string | number | readonly string[]): Pa
   return { text: `${name}=${quoteIfNeeded(String(value))}`, json: { [toCamelCase(name)]: value } };
 }
 
-/** A property that only JSON shows. */
-function json(name: string, value: JsonValue): Part {
+function jsonOnlyPart(name: string, value: JsonValue): Part {
   return { text: '', json: { [name]: value } };
 }
 
@@ -317,7 +291,7 @@ function toCamelCase(name: string): string {
 
 /** Quotes a text unless it is a single word. */
 function quoteIfNeeded(text: string): string {
-  return /^[!#-~]+$/.test(text) ? text : quoteGo(Buffer.from(text));
+  return /^[!#-~]+$/.test(text) ? text : quoteGo(text);
 }
 
 function formatLength({ length }: Uint8Array): string {

@@ -4,30 +4,18 @@ import { escapeGoRune } from '../../base/go-quote.ts';
 /** A parsed number, or Go's error text. */
 export type ParsedInt = { readonly ok: true; readonly value: bigint } | { readonly ok: false; readonly error: string };
 
-/** Like `strconv.ParseInt(text, base, 64)`. */
-export function parseInt64(text: string, base: 10 | 16): ParsedInt {
-  const digits = base === 16 ? /^([+-]?)([0-9a-fA-F]+)$/ : /^([+-]?)([0-9]+)$/;
-  const match = digits.exec(text);
+/** Like `strconv.ParseInt(text, base, 64)`, or like `ParseUint` for the type `Uint`. */
+export function parseInt64(text: string, base: 10 | 16, type: 'Int' | 'Uint' = 'Int'): ParsedInt {
   const fail = (reason: string): ParsedInt => ({
     ok: false,
-    error: `strconv.ParseInt: parsing ${quoteGo(Buffer.from(text))}: ${reason}`,
+    error: `strconv.Parse${type}: parsing ${quoteGo(text)}: ${reason}`,
   });
-  if (match === null) return fail('invalid syntax');
-  const size = BigInt(`${base === 16 ? '0x' : ''}${match[2]}`);
-  const value = match[1] === '-' ? -size : size;
-  if (value !== BigInt.asIntN(64, value)) return fail('value out of range');
-  return { ok: true, value };
-}
-
-/** Like `strconv.ParseUint(text, base, 64)`. */
-export function parseUint64(text: string, base: 10 | 16): ParsedInt {
-  const fail = (reason: string): ParsedInt => ({
-    ok: false,
-    error: `strconv.ParseUint: parsing ${quoteGo(Buffer.from(text))}: ${reason}`,
-  });
-  if (!(base === 16 ? /^[0-9a-fA-F]+$/ : /^[0-9]+$/).test(text)) return fail('invalid syntax');
-  const value = BigInt(`${base === 16 ? '0x' : ''}${text}`);
-  return value === BigInt.asUintN(64, value) ? { ok: true, value } : fail('value out of range');
+  const [, sign, digits] = (base === 16 ? /^([+-]?)([0-9a-fA-F]+)$/ : /^([+-]?)([0-9]+)$/).exec(text) ?? [];
+  if (digits === undefined || (type === 'Uint' && sign !== '')) return fail('invalid syntax');
+  const magnitude = BigInt(base === 16 ? `0x${digits}` : digits);
+  const value = sign === '-' ? -magnitude : magnitude;
+  const truncated = type === 'Int' ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
+  return value === truncated ? { ok: true, value } : fail('value out of range');
 }
 
 /** Like `%016x` of an int64. */
@@ -57,20 +45,25 @@ function formatDecimal(ns: number, unit: number): string {
   return `${Math.floor(ns / unit)}${fraction === '' ? '' : `.${fraction}`}`;
 }
 
-/** Like `%q` of a string with these bytes: keeps printable UTF-8, escapes the rest. */
-export function quoteGo(bytes: Uint8Array): string {
-  let out = '"';
+/** Like `%q`. */
+export function quoteGo(text: string | Uint8Array): string {
+  return `"${escapeControls(text)}"`;
+}
+
+/** Like `%q` without the quotes: keeps printable UTF-8 and escapes the rest, so that untrusted text is safe to print on a terminal. */
+export function escapeControls(text: string | Uint8Array): string {
+  const bytes = typeof text === 'string' ? Buffer.from(text) : text;
+  let out = '';
   for (let i = 0; i < bytes.length; ) {
     const rune = runeAt(bytes, i);
-    if (rune === undefined) {
-      out += `\\x${(bytes[i] ?? 0).toString(16).padStart(2, '0')}`;
-      i++;
-      continue;
-    }
-    out += escapeGoRune(rune, '"');
-    i += Buffer.byteLength(String.fromCodePoint(rune));
+    out += rune === undefined ? escapeBytes(bytes.subarray(i, i + 1)) : escapeGoRune(rune, '"');
+    i += rune === undefined ? 1 : Buffer.byteLength(String.fromCodePoint(rune));
   }
-  return `${out}"`;
+  return out;
+}
+
+export function escapeBytes(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('');
 }
 
 /** The code point whose UTF-8 form begins at `at`; undefined if the bytes are not UTF-8. */
@@ -103,15 +96,8 @@ function roundHalfToEven(value: number): number {
 }
 
 /** A value for Go's `encoding/json`; undefined members are left out, bytes become base64. */
-export type JsonValue =
-  | string
-  | number
-  | bigint
-  | boolean
-  | null
-  | Uint8Array
-  | readonly JsonValue[]
-  | { readonly [name: string]: JsonValue | undefined };
+export type JsonValue = string | number | bigint | boolean | null | Uint8Array | readonly JsonValue[] | JsonObject;
+export type JsonObject = { readonly [name: string]: JsonValue | undefined };
 
 /** Like `json.Marshal`: no spaces, bigints as numbers, `<`, `>` and `&` escaped. */
 export function formatJson(value: JsonValue): string {
@@ -119,17 +105,11 @@ export function formatJson(value: JsonValue): string {
   if (typeof value === 'bigint') return value.toString();
   if (typeof value === 'string') return jsonString(value);
   if (value === null || typeof value !== 'object') return String(value);
-  if (isList(value)) return `[${value.map(formatJson).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(formatJson).join(',')}]`;
   const members = Object.entries(value).flatMap(([name, member]) =>
     member === undefined ? [] : [`${jsonString(name)}:${formatJson(member)}`],
   );
   return `{${members.join(',')}}`;
-}
-
-function isList(
-  value: readonly JsonValue[] | { readonly [name: string]: JsonValue | undefined },
-): value is readonly JsonValue[] {
-  return Array.isArray(value);
 }
 
 function jsonString(text: string): string {
@@ -137,9 +117,4 @@ function jsonString(text: string): string {
     /[<>&\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-/** Escapes control characters, so that untrusted text is safe to print on a terminal. */
-export function escapeControls(text: string): string {
-  return quoteGo(Buffer.from(text)).slice(1, -1);
 }

@@ -11,6 +11,7 @@ import type {
   TxnResponse,
   WatchResponse,
 } from '../../client/wire/messages.ts';
+import { escapeBytes } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
 import type { KeyStyle, ResponseView } from './output.ts';
 import { type FieldLines, formatId, type Piece } from './text.ts';
@@ -25,8 +26,7 @@ const emptyKeyValue: KeyValue = {
 };
 
 function keyLines({ key, value }: KeyValue, { hex, valueOnly }: KeyStyle): readonly Piece[] {
-  const format = (bytes: Uint8Array): Piece =>
-    hex ? [...bytes].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('') : bytes;
+  const format = (bytes: Uint8Array): Piece => (hex ? escapeBytes(bytes) : bytes);
   return valueOnly ? [format(value), '\n'] : [format(key), '\n', format(value), '\n'];
 }
 
@@ -36,7 +36,6 @@ export function rangeView(message: RangeResponse): ResponseView<'RangeResponse'>
     message,
     simple: (style) => message.kvs.flatMap((kv) => keyLines(kv, style)),
     fields: (lines) => {
-      lines.header(message.header);
       for (const kv of message.kvs) lines.keyValue('', kv);
       lines.plain('More', message.more).plain('Count', message.count);
     },
@@ -50,7 +49,6 @@ export function putView(message: PutResponse): ResponseView<'PutResponse'> {
     message,
     simple: (style) => ['OK\n', ...(prevKv ? keyLines(prevKv, style) : [])],
     fields: (lines) => {
-      lines.header(message.header);
       if (prevKv) lines.keyValue('Prev', prevKv);
     },
   };
@@ -62,35 +60,40 @@ export function deleteView(message: DeleteRangeResponse): ResponseView<'DeleteRa
     message,
     simple: (style) => [`${message.deleted}\n`, ...message.prevKvs.flatMap((kv) => keyLines(kv, style))],
     fields: (lines) => {
-      lines.header(message.header).plain('Deleted', message.deleted);
+      lines.plain('Deleted', message.deleted);
       for (const kv of message.prevKvs) lines.keyValue('Prev', kv);
     },
   };
 }
 
 export function txnView(message: TxnResponse): ResponseView<'TxnResponse'> {
-  const parts = message.responses.map(operationView);
+  const views = message.responses.map(operationView);
   return {
     type: 'TxnResponse',
     message,
     simple: (style) => [
       message.succeeded ? 'SUCCESS\n' : 'FAILURE\n',
-      ...parts.flatMap((part) => ['\n', ...part.simple(style)]),
+      ...views.flatMap((view) => ['\n', ...(view?.simple(style) ?? [])]),
     ],
     fields: (lines) => {
-      lines.header(message.header).plain('Succeeded', message.succeeded);
-      for (const part of parts) part.fields?.(lines);
+      lines.plain('Succeeded', message.succeeded);
+      for (const view of views) view?.fields?.(lines.header(view.message.header));
     },
   };
 }
 
-type Part = Pick<ResponseView<'TxnResponse'>, 'simple' | 'fields'>;
+type OperationView = ResponseView<'RangeResponse' | 'PutResponse' | 'DeleteRangeResponse' | 'TxnResponse'>;
 
-function operationView({ responseRange, responsePut, responseDeleteRange, responseTxn }: ResponseOp): Part {
+function operationView({
+  responseRange,
+  responsePut,
+  responseDeleteRange,
+  responseTxn,
+}: ResponseOp): OperationView | undefined {
   if (responseRange) return rangeView(responseRange);
   if (responsePut) return putView(responsePut);
   if (responseDeleteRange) return deleteView(responseDeleteRange);
-  return responseTxn ? txnView(responseTxn) : { simple: () => [] };
+  return responseTxn ? txnView(responseTxn) : undefined;
 }
 
 /** `withCause` adds why each key was deleted, such as lease expiry. Only leasehold reports that. */
@@ -102,7 +105,6 @@ export function watchView(message: WatchResponse, withCause = false): ResponseVi
     message,
     simple: (style) => events.flatMap((event) => eventLines(event, style, withCause)),
     fields: (lines) => {
-      lines.header(header);
       for (const event of events) eventFields(lines, event, withCause);
     },
     json: () => ({
@@ -121,13 +123,12 @@ function typeName({ type }: Event): string {
   return type === 0 ? 'PUT' : 'DELETE';
 }
 
-/** Returns an empty object for a put. */
-function deletionFields({ type, cause = undefined, endedLease }: EventWithCause): {
-  readonly cause?: string;
-  readonly ended_lease?: bigint;
+/** Why a key was deleted, and the lease whose end deleted it. Empty for a put. */
+function deletionFields({ type, cause, endedLease }: EventWithCause): {
+  cause?: string;
+  ended_lease?: bigint | undefined;
 } {
-  if (type === 0) return {};
-  return { cause: cause ?? 'unknown', ...(endedLease === undefined ? {} : { ended_lease: endedLease }) };
+  return type === 0 ? {} : { cause: cause ?? 'unknown', ended_lease: endedLease };
 }
 
 function eventLines(event: Event, style: KeyStyle, withCause: boolean): readonly Piece[] {

@@ -4,9 +4,7 @@
  */
 import { encode, type Messages, parseSchemaFields, type Sparse } from '../../client/wire/codec.ts';
 import { type MessageName, schema } from '../../client/wire/schema.ts';
-import type { JsonValue } from './go-format.ts';
-
-type JsonObject = { readonly [name: string]: JsonValue | undefined };
+import type { JsonObject, JsonValue } from './go-format.ts';
 
 /** Fields that are snake_case in `proto/`. All other fields have the same name there. */
 const snakeCaseFields = new Set(
@@ -17,7 +15,7 @@ const snakeCaseFields = new Set(
 );
 
 /** A field's name in `proto/`. */
-export function protoName(message: MessageName, label: string): string {
+function protoName(message: MessageName, label: string): string {
   const underscored = snakeCaseFields.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
   return underscored ? label.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) : label;
 }
@@ -36,9 +34,10 @@ function toJsonObject(name: MessageName, message: Readonly<Record<string, unknow
       kind in schema && each !== null && each !== undefined
         ? toJsonObject(kind as MessageName, each as Readonly<Record<string, unknown>>, hexIds)
         : omitEmpty(each as JsonValue);
+    // The schema marks repeated fields with `*`.
     if (rule !== '*') return [fieldName, convert(value)];
     const list = (value as readonly JsonValue[]).map((each) => (kind in schema ? convert(each) : each) ?? null);
-    return [fieldName, list.length === 0 ? undefined : list];
+    return [fieldName, omitEmpty(list)];
   });
   const object = Object.fromEntries(entries) as JsonObject;
   return name === 'ResponseOp' ? { Response: object } : object;
@@ -46,27 +45,18 @@ function toJsonObject(name: MessageName, message: Readonly<Record<string, unknow
 
 /** Go's `omitempty`: undefined for zero, false and empty values. */
 export function omitEmpty(value: JsonValue | undefined): JsonValue | undefined {
-  const isEmpty = value instanceof Uint8Array && value.length === 0;
-  return isEmpty || value === 0n || value === 0 || value === false || value === '' || value === null
-    ? undefined
-    : value;
+  const isEmptyList = (value instanceof Uint8Array || Array.isArray(value)) && value.length === 0;
+  return isEmptyList || !value ? undefined : value;
 }
 
 /** A message's bytes without empty fields, as Go writes them. */
 export function messageBytes<N extends MessageName>(name: N, message: Sparse<Messages[N]>): Uint8Array {
-  return encode(name, withoutZeros(message as object) as Sparse<Messages[N]>);
+  return encode(name, withoutEmptyFields(message) as Sparse<Messages[N]>);
 }
 
-function withoutZeros(message: object): object {
-  const entries = Object.entries(message).flatMap(([label, value]) => {
-    const nonEmpty = omitEmpty(value as JsonValue);
-    if (nonEmpty === undefined || (Array.isArray(nonEmpty) && nonEmpty.length === 0)) return [];
-    return [[label, strip(nonEmpty)]];
-  });
-  return Object.fromEntries(entries);
-}
-
-function strip(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(strip);
-  return typeof value === 'object' && value !== null && !(value instanceof Uint8Array) ? withoutZeros(value) : value;
+function withoutEmptyFields(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutEmptyFields);
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  const fields = Object.entries(value).filter(([, field]) => omitEmpty(field) !== undefined);
+  return Object.fromEntries(fields.map(([label, field]) => [label, withoutEmptyFields(field)]));
 }

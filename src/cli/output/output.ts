@@ -5,11 +5,11 @@
  * by name.
  */
 import type { Messages } from '../../client/wire/codec.ts';
-import type { ResponseHeader } from '../../client/wire/messages.ts';
 import type { MessageName } from '../../client/wire/schema.ts';
-import { badArgs, Exit, exitCodes } from '../exit.ts';
-import { formatJson, type JsonValue } from './go-format.ts';
+import { badArgs, badFeature } from '../exit.ts';
+import { formatJson, type JsonObject, type JsonValue } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
+import { formatTable } from './table.ts';
 import { concatPieces, FieldLines, type Piece } from './text.ts';
 
 export interface Sink {
@@ -17,18 +17,22 @@ export interface Sink {
   err(text: string): void;
 }
 
+/** All responses with only a header are encoded alike, so this one stands for them all. */
+type HeaderOnly = Messages['LeaseRevokeResponse'];
+
 /** A response and how to print it in each format. */
 export interface ResponseView<N extends MessageName> {
   readonly type: N;
   readonly message: Messages[N];
   /** Lines of the simple format. `style` applies to keys and values. */
   readonly simple: (style: KeyStyle) => readonly Piece[];
-  /** Defaults to the response header. */
+  /** Adds the fields that follow the response header. */
   readonly fields?: (lines: FieldLines) => void;
   /** Defaults to the whole message. */
-  readonly json?: (hex: boolean) => JsonValue;
+  readonly json?: (hex: boolean) => JsonObject;
   /** Defaults to the whole message. */
   readonly protobuf?: () => Uint8Array;
+  readonly table?: () => string;
 }
 
 /** Tabular output that is not a single message, such as the results from several endpoints. */
@@ -48,6 +52,9 @@ export interface KeyStyle {
 export const formats = ['simple', 'json', 'fields', 'table', 'protobuf'] as const;
 type Format = (typeof formats)[number];
 
+/** `responses` cannot be printed as a table, and `rows` cannot be printed as protobuf. */
+export type OutputKind = 'responses' | 'rows' | 'anything';
+
 /** Prints the output of one command. */
 export class Output {
   readonly #sink: Sink;
@@ -55,12 +62,12 @@ export class Output {
   readonly #style: KeyStyle;
 
   /** Throws if the format is unknown or does not support this `kind` of output. */
-  constructor(sink: Sink, format: string, style: KeyStyle, kind: 'responses' | 'rows' | 'anything') {
+  constructor(sink: Sink, format: string, style: KeyStyle, kind: OutputKind) {
     this.#sink = sink;
     this.#style = style;
-    if (!isFormat(format)) throw new Exit(exitCodes.badFeature, 'unsupported output format');
+    if (!isFormat(format)) throw badFeature('unsupported output format');
     const isUnsupported = format === 'table' ? kind === 'responses' : format === 'protobuf' && kind === 'rows';
-    if (isUnsupported) throw new Exit(exitCodes.badFeature, `${format} not supported as output format`);
+    if (isUnsupported) throw badFeature(`${format} not supported as output format`);
     if (style.valueOnly && format !== 'simple') throw badArgs('print-value-only is only for `--write-out=simple`');
     this.#format = format;
   }
@@ -69,37 +76,41 @@ export class Output {
     return this.#format === 'simple';
   }
 
-  show<N extends MessageName>(view: ResponseView<N> & { readonly table?: () => string }): void {
-    this.#write(this.#render(view));
+  show<N extends MessageName>({ type, message, simple, fields, json, protobuf, table }: ResponseView<N>): void {
+    if (this.#format === 'protobuf') this.#write([protobuf?.() ?? messageBytes(type, message as never)]);
+    else
+      this.rows({
+        simple: () => simple(this.#style),
+        json: () => json?.(this.#style.hex) ?? messageJson(type, message),
+        table: () => table?.() ?? '',
+        fields: (lines) => {
+          lines.header((message as HeaderOnly).header);
+          fields?.(lines);
+        },
+      });
   }
 
-  #render<N extends MessageName>(view: ResponseView<N> & { readonly table?: () => string }): readonly Piece[] {
-    const { type, message, simple, fields, json, protobuf, table } = view;
-    const { hex } = this.#style;
-    switch (this.#format) {
-      case 'simple':
-        return simple(this.#style);
-      case 'json':
-        return [formatJson(json?.(hex) ?? messageJson(type, message)), '\n'];
-      case 'protobuf':
-        return [protobuf?.() ?? messageBytes(type, message as never)];
-      case 'fields': {
-        const lines = new FieldLines(hex);
-        if (fields !== undefined) fields(lines);
-        else lines.header((message as { header?: Parameters<FieldLines['header']>[0] }).header);
-        return [lines.text];
-      }
-      case 'table':
-        return [table?.() ?? ''];
-    }
+  /** Prints a lease response. As in etcdctl, JSON inlines the header's fields, and protobuf prints only the header. */
+  showLease<N extends MessageName>(view: ResponseView<N>): void {
+    const { header } = view.message as HeaderOnly;
+    this.show({
+      ...view,
+      json: (hex) => ({ ...(header && messageJson('ResponseHeader', header)), ...view.json?.(hex) }),
+      protobuf: () => messageBytes('ResponseHeader', header ?? {}),
+    });
+  }
+
+  /** Prints a response that has only a header. The simple format prints `text` instead. */
+  confirm(message: HeaderOnly, text: string): void {
+    this.show({ type: 'LeaseRevokeResponse', message, simple: () => [`${text}\n`] });
   }
 
   rows({ simple, fields, json, table }: Rows): void {
-    const lines = new FieldLines(this.#style.hex);
     if (this.#format === 'json') this.#write([formatJson(json()), '\n']);
     else if (this.#format === 'table') this.#write([table()]);
     else if (this.#format === 'simple') this.#write(simple());
     else {
+      const lines = new FieldLines(this.#style.hex);
       fields(lines);
       this.#write([lines.text]);
     }
@@ -115,22 +126,10 @@ function isFormat(text: string): text is Format {
   return (formats as readonly string[]).includes(text);
 }
 
-/** A view of a header-only response, which the simple format prints as one line of text. */
-export function confirmationView(
-  message: { readonly header?: ResponseHeader | null | undefined },
-  text: string,
-): ResponseView<'LeaseRevokeResponse'> {
-  return { type: 'LeaseRevokeResponse', message, simple: () => [`${text}\n`] };
-}
-
-type LeaseMessage = 'LeaseGrantResponse' | 'LeaseKeepAliveResponse' | 'LeaseTimeToLiveResponse' | 'LeaseLeasesResponse';
-
-/** A view of a lease response. As in etcdctl, JSON inlines the header's fields, and protobuf prints only the header. */
-export function leaseView<N extends LeaseMessage>(view: Omit<ResponseView<N>, 'protobuf'>): ResponseView<N> {
-  const header = view.message.header ?? {};
-  return { ...view, protobuf: () => messageBytes('ResponseHeader', header) };
-}
-
-export function headerJson({ header }: ResponseView<LeaseMessage>['message']): ReturnType<typeof messageJson> {
-  return header ? messageJson('ResponseHeader', header) : {};
+/** The simple format prints the rows of the table without its headers, with commas between the cells. */
+export function tableView(
+  headers: readonly string[],
+  rows: readonly (readonly string[])[],
+): Pick<Rows, 'simple' | 'table'> {
+  return { simple: () => rows.map((row) => `${row.join(', ')}\n`), table: () => formatTable(headers, rows) };
 }

@@ -30,7 +30,7 @@ function centre(text: string, width: number): string {
   return `${' '.repeat(Math.max(0, left))}${text}`.padEnd(width);
 }
 
-/** Wraps a long cell at spaces into lines of at most `cellColumnsMax`, of similar length if possible. */
+/** Wraps a long cell at spaces into lines of at most `cellColumnsMax` characters, or the length of its longest word. */
 function wrap(text: string): readonly string[] {
   if (text.length <= cellColumnsMax) return [text];
   const words = text.split(' ');

@@ -1,5 +1,7 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
-import { quoteGo } from './go-format.ts';
+
+import type { KeyValue, ResponseHeader } from '../../client/wire/messages.ts';
+import { escapeControls, quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;
 
@@ -17,47 +19,37 @@ export function formatCount(number: bigint | number): string {
   return String(number).replace(/\B(?=(\d{3})+$)/g, ',');
 }
 
-interface HeaderLike {
-  readonly clusterId: bigint;
-  readonly memberId: bigint;
-  readonly revision: bigint;
-  readonly raftTerm: bigint;
+export function formatRemaining(ttlMs: number): string {
+  return ttlMs > 0 ? `${(ttlMs / 1_000).toFixed(1)} s` : 'due';
 }
 
-interface KeyValueLike {
-  readonly key: Uint8Array;
-  readonly createRevision: bigint;
-  readonly modRevision: bigint;
-  readonly version: bigint;
-  readonly value: Uint8Array;
-  readonly lease: bigint;
+/** Lists some of the `keyCount` keys of a lease. */
+export function formatKeyList(keys: readonly Uint8Array[], keyCount: number): string {
+  const more = keyCount > keys.length ? `and ${formatCount(keyCount - keys.length)} more` : '';
+  return [...keys.map(escapeControls), more].filter(Boolean).join('  ');
 }
 
 /** The `fields` format: one `"Name" : value` per line. `hex` prints ids in hexadecimal. */
 export class FieldLines {
   readonly #hex: boolean;
-  #text = '';
+  text = '';
 
   constructor(hex: boolean) {
     this.#hex = hex;
   }
 
-  get text(): string {
-    return this.#text;
-  }
-
   plain(name: string, value: bigint | number | boolean | string): this {
-    this.#text += `"${name}" : ${value}\n`;
+    this.text += `"${name}" : ${value}\n`;
     return this;
   }
 
   quoted(name: string, value: string | Uint8Array): this {
-    return this.plain(name, quoteGo(typeof value === 'string' ? Buffer.from(value) : value));
+    return this.plain(name, quoteGo(value));
   }
 
   /** Quoted texts on one line. */
   list(name: string, texts: readonly string[]): this {
-    this.#text += `"${name}" :${texts.map((text) => ` ${quoteGo(Buffer.from(text))}`).join('')}\n`;
+    this.text += `"${name}" :${texts.map((text) => ` ${quoteGo(text)}`).join('')}\n`;
     return this;
   }
 
@@ -71,14 +63,14 @@ export class FieldLines {
   }
 
   /** Only KV and lease responses have a revision. */
-  header(header: HeaderLike | null | undefined): this {
+  header(header: ResponseHeader | null | undefined): this {
     const { clusterId = 0n, memberId = 0n, revision = 0n, raftTerm = 0n } = header ?? {};
     this.id('ClusterID', clusterId).id('MemberID', memberId);
     if (revision > 0n) this.plain('Revision', revision);
     return this.plain('RaftTerm', raftTerm);
   }
 
-  keyValue(prefix: string, kv: KeyValueLike): this {
+  keyValue(prefix: string, kv: KeyValue): this {
     return this.quoted(`${prefix}Key`, kv.key)
       .plain(`${prefix}CreateRevision`, kv.createRevision)
       .plain(`${prefix}ModRevision`, kv.modRevision)
@@ -89,7 +81,7 @@ export class FieldLines {
 
   /** An empty line between list items. */
   blankLine(): this {
-    this.#text += '\n';
+    this.text += '\n';
     return this;
   }
 }

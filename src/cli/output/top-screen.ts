@@ -1,10 +1,10 @@
 /** Renders the screen of `leasectl top` as lines of text. Performs no I/O. */
 import type { Messages } from '../../client/wire/codec.ts';
-import { describeClients, describeProblems } from '../why/health.ts';
-import { escapeControls, formatBytes, quoteGo } from './go-format.ts';
+import { type DescribedClient, describeClients, describeProblems } from '../why/health.ts';
+import { escapeControls, formatBytes } from './go-format.ts';
 import type { Style } from './style.ts';
 import { alignColumns } from './table.ts';
-import { formatCount } from './text.ts';
+import { formatCount, formatKeyList, formatRemaining } from './text.ts';
 
 /** The result of polling the cluster once, with leasehold's `Look` (member status) and `Soonest` (expiring leases) RPCs. */
 export interface ClusterSample {
@@ -21,6 +21,7 @@ export interface Size {
 }
 
 type Member = ClusterSample['members'][number];
+type Row = { readonly cells: readonly string[]; readonly isBad?: boolean };
 
 const barCells = 10;
 const clientsShown = 5;
@@ -33,40 +34,26 @@ export function renderScreen(
   style: Style,
 ): readonly string[] {
   const truncate = (line: string): string => [...line].slice(0, size.columns).join('');
-  const section = ([titles = '', ...rows]: readonly string[], isBad: readonly boolean[] = []): readonly string[] => [
-    '',
-    style.name(truncate(titles)),
-    ...rows.map((row, i) => (isBad[i] ? style.bad(truncate(row)) : truncate(row))),
-  ];
+  const section = (titles: readonly string[], rows: readonly Row[], leftAligned: number): readonly string[] => {
+    const [header = '', ...lines] = alignColumns([titles, ...rows.map(({ cells }) => cells)], leftAligned).map(
+      truncate,
+    );
+    return ['', style.name(header), ...lines.map((line, i) => (rows[i]?.isBad ? style.bad(line) : line))];
+  };
   const members = current.members.map((member) => ({ ...member, name: member.name || member.id.toString(16) }));
-  const clients = describeClients(members).slice(0, clientsShown);
-  const memberLines = alignColumns(
-    [memberTitles, ...members.map((member) => memberCells(member, current, previous))],
-    2,
-  );
-  const clientLines = alignColumns(
-    [
-      clientTitles,
-      ...clients.map(({ client, member, load }) => [escapeControls(client), escapeControls(member), load]),
-    ],
-    2,
-  );
+  const memberRows = members.map((member) => ({
+    cells: memberCells(member, current, previous),
+    isBad: !member.report,
+  }));
+  const clientRows = describeClients(members).slice(0, clientsShown).map(clientRow);
   const upperLines = [
     style.title(truncate(summary(current))),
     ...warnings(members).map((line) => style.bad(truncate(escapeControls(line)))),
-    ...section(
-      memberLines,
-      members.map(({ report }) => !report),
-    ),
-    ...(clients.length === 0
-      ? []
-      : section(
-          clientLines,
-          clients.map(({ isThrottled }) => isThrottled),
-        )),
+    ...section(memberTitles, memberRows, 2),
+    ...(clientRows.length === 0 ? [] : section(clientTitles, clientRows, 2)),
   ];
   const leases = current.soonest?.leases.slice(0, Math.max(1, size.rows - upperLines.length - 3)) ?? [];
-  return [...upperLines, ...section(alignColumns([leaseTitles, ...leases.map(leaseCells)], 4))].slice(0, size.rows);
+  return [...upperLines, ...section(leaseTitles, leases.map(leaseRow), 4)].slice(0, size.rows);
 }
 
 function warnings(members: ClusterSample['members']): readonly string[] {
@@ -75,14 +62,10 @@ function warnings(members: ClusterSample['members']): readonly string[] {
 }
 
 function summary({ members, soonest }: ClusterSample): string {
-  const responding = members.filter(({ report }) => report !== null && report !== undefined);
-  const term = responding.reduce(
-    (highest, { report }) => (report && report.term > highest ? report.term : highest),
-    0n,
-  );
+  const reports = members.flatMap(({ report }) => report ?? []);
+  const term = Math.max(0, ...reports.map((report) => Number(report.term)));
   const memberCount = members.length === 1 ? '1 member' : `${members.length} members`;
-  const unreachableCount =
-    responding.length < members.length ? `, ${members.length - responding.length} unreachable` : '';
+  const unreachableCount = reports.length < members.length ? `, ${members.length - reports.length} unreachable` : '';
   const leases = soonest && `${formatCount(soonest.count)} ${soonest.count === 1n ? 'lease' : 'leases'}`;
   return `${memberCount}${unreachableCount} · term ${term} · ${leases ?? 'leases unavailable'}`;
 }
@@ -135,15 +118,19 @@ function roundTrip(id: bigint, members: ClusterSample['members']): string {
 const clientTitles = ['HEAVIEST CLIENTS', 'MEMBER', 'LOAD'];
 const leaseTitles = ['EXPIRES', '', 'TTL', 'LEASE', 'KEYS'];
 
-function leaseCells({ id, ttlMs, grantedTtlMs, keys, keyCount }: Messages['SoonLease']): readonly string[] {
+function clientRow({ client, member, load, isThrottled }: DescribedClient): Row {
+  return { cells: [escapeControls(client), escapeControls(member), load], isBad: isThrottled };
+}
+
+function leaseRow({ id, ttlMs, grantedTtlMs, keys, keyCount }: Messages['SoonLease']): Row {
   const fraction = grantedTtlMs > 0n ? Math.max(0, Math.min(1, Number(ttlMs) / Number(grantedTtlMs))) : 0;
   const full = Math.round(fraction * barCells);
-  const more = keyCount > BigInt(keys.length) ? `and ${formatCount(keyCount - BigInt(keys.length))} more` : '';
-  return [
-    ttlMs > 0n ? `${(Number(ttlMs) / 1_000).toFixed(1)} s` : 'due',
+  const cells = [
+    formatRemaining(Number(ttlMs)),
     '█'.repeat(full) + '░'.repeat(barCells - full),
     `${Number(grantedTtlMs) / 1_000} s`,
     BigInt.asUintN(64, id).toString(16),
-    [...keys.map((key) => quoteGo(key).slice(1, -1)), more].filter(Boolean).join('  ') || '-',
+    formatKeyList(keys, Number(keyCount)) || '-',
   ];
+  return { cells };
 }

@@ -13,7 +13,7 @@ export async function addBackup(
   save: (file: string) => Promise<void>,
 ): Promise<readonly string[]> {
   const file = join(directory, `leasehold-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}.db`);
-  const previous = await prepare(directory).catch((error: Error) => {
+  const previous = await prepareDirectory(directory).catch((error: Error) => {
     throw snapshotError(`cannot use the backup directory (${error.message}); name a writable directory`);
   });
   await save(file);
@@ -25,7 +25,7 @@ export async function addBackup(
 }
 
 /** Creates the directory and removes the partial files of interrupted runs. Returns the backups, newest first. */
-async function prepare(directory: string): Promise<readonly string[]> {
+async function prepareDirectory(directory: string): Promise<readonly string[]> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const files = (await readdir(directory)).filter((name) => backupName.test(name)).map((name) => join(directory, name));
   for (const file of files) if (file.endsWith('.part')) await rm(file, { force: true });

@@ -15,7 +15,7 @@ import { NewestChanges } from '../../storage/bbolt/newest-changes.ts';
 import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/bbolt/reader.ts';
 import { readKeyValue, readRevisionKey } from '../../storage/bbolt/records.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';
-import { Exit, exitCodes } from '../exit.ts';
+import { Exit, exitCodes, generalError } from '../exit.ts';
 
 export interface SnapshotContents {
   readonly hash: number;
@@ -48,7 +48,7 @@ export function inspectSnapshot(path: string): SnapshotContents {
   try {
     file = openFile(path);
   } catch (error) {
-    throw new Exit(exitCodes.error, (error as Error).message);
+    throw generalError((error as Error).message);
   }
   try {
     if (!isEtcdFile(file)) return inspectLegacySnapshot(file);
@@ -56,8 +56,7 @@ export function inspectSnapshot(path: string): SnapshotContents {
     if (hasHash(file) && !verifyHash(file)) throw snapshotError(`${path}: SHA-256 mismatch`);
     return inspectEtcdSnapshot(file);
   } catch (error) {
-    if (error instanceof EtcdFileError)
-      throw new Exit(exitCodes.error, `${path}: the file is corrupt: ${error.message}`);
+    if (error instanceof EtcdFileError) throw generalError(`${path}: the file is corrupt: ${error.message}`);
     throw error;
   } finally {
     file.close();
@@ -88,11 +87,10 @@ function inspectEtcdSnapshot(file: OpenFile): SnapshotContents {
 
 function inspectLegacySnapshot(file: OpenFile): SnapshotContents {
   const header = parseSnapshotHeader(file.read(0, Math.min(snapshotBlockBytes, file.length)).toString('latin1'));
-  if (typeof header === 'string') throw new Exit(exitCodes.error, `${file.path}: ${header}`);
+  if (typeof header === 'string') throw generalError(`${file.path}: ${header}`);
   const totalSize = snapshotBodyBytes(header.bytes);
   const length = totalSize + snapshotHashBytes;
-  if (file.length !== length)
-    throw new Exit(exitCodes.error, `${file.path}: expected ${length} bytes, found ${file.length}`);
+  if (file.length !== length) throw generalError(`${file.path}: expected ${length} bytes, found ${file.length}`);
   if (!verifyHash(file)) throw snapshotError(`${file.path}: SHA-256 mismatch`);
   return {
     hash: Number.parseInt(header.digest.slice(0, 8), 16),

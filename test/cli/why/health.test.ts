@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { healthFindings } from '../../../src/cli/doctor/health.ts';
+import { healthFindings } from '../../../src/cli/doctor/checks.ts';
 import { createStyle } from '../../../src/cli/output/style.ts';
 import { renderScreen } from '../../../src/cli/output/top-screen.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
