@@ -30,7 +30,8 @@ export function overviewHelp(groups: readonly CommandGroup[], style: Style): str
   });
   const flags = globalFlags.filter(({ name }) => overviewFlags.includes(name));
   return [
-    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n\n${usageLine('<command> [flags]', style)}\n`,
+    `leasectl is a client for leasehold and etcd v3. It accepts etcdctl's commands and flags.\n`,
+    `${usageLine('<command> [flags]', style)}\n`,
     ...sections,
     section('Global flags', flags.map(flagRow), style),
     section('Examples', overviewExamples.map(exampleRow), style),
