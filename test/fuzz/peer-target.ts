@@ -23,11 +23,11 @@ import { checkAcceptor, checkDialer } from '../../src/transport/peer/handshake/v
 import { defaultTimings } from '../../src/transport/peer/timings.ts';
 import { ByteReader } from '../../src/transport/peer/wire/byte-reader.ts';
 import { type Frame, FrameWriter, typeOffset } from '../../src/transport/peer/wire/frame.ts';
-import { decodePeerMessage, encodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
+import { decodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
 import * as snapshot from '../../src/transport/peer/wire/snapshot-codec.ts';
 import { randomCommand } from '../state/support/commands.ts';
 import { encodePack, recordsWithValues } from '../state/support/packs.ts';
-import { anyMessageOfType, messageTypes } from '../transport/peer/messages.ts';
+import { anyMessageOfType, encodePeerMessage, messageTypes } from '../transport/peer/messages.ts';
 import { MemorySocket } from './memory-socket.ts';
 import { joinRecords, splitRecords } from './records.ts';
 import { failOnUncaught } from './uncaught.ts';
@@ -117,7 +117,7 @@ export function seeds(): Buffer[] {
     record('askAnswer', writeProbeResponse, { knownBoot: 1, fresh: false }),
     record('snapshotHead', snapshot.writeSnapshotHeader, { ...envelope, meta: { index: 9, term: 1, configuration } }),
     record('snapshotChunk', snapshot.writeSnapshotRecords, [backend.meta]),
-    record('snapshotEnd', snapshot.writeSnapshotEnd, { records: 3 }),
+    record('snapshotEnd', snapshot.writeSnapshotEnd, 3),
     raw('snapshotPack', encodePack(backend.versions)),
     raw('marks', Buffer.alloc(24, 1)),
     joinRecords(raw('ping', Buffer.alloc(8)), raw('pong', Buffer.alloc(8))),

@@ -99,7 +99,7 @@ export class Channel {
 
   /** Allows large frames and starts the keepalive. Call it after the handshake. */
   open(timings: PeerTimings): void {
-    this.#parser.setFrameLimit(peerFrameBytesMax);
+    this.#parser.frameBytesMax = peerFrameBytesMax;
     this.#reassembler = new Reassembler();
     this.#lastActivityMs = performance.now();
     let lastTickMs = this.#lastActivityMs;

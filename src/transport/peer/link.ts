@@ -18,7 +18,7 @@ import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
 import { Outbox } from './outbox.ts';
-import { requiredDataFormat } from './wire/message-formats.ts';
+import { messageTypes } from './wire/message-types.ts';
 
 /** How often the socket is refilled in one event loop iteration. */
 const drainsPerIterationMax = 2;
@@ -115,15 +115,14 @@ export class Link {
   send(message: PeerMessage): void {
     // Without a connection the member's release is unknown, so assume data format 1, which every release reads.
     const supportedFormat = this.supportedFormat ?? 1;
-    if (this.#stop.signal.aborted || requiredDataFormat(message.type) > supportedFormat) return;
+    if (this.#stop.signal.aborted || messageTypes[message.type].dataFormat > supportedFormat) return;
     if (message.type === 'health' && !this.reportsHealth) return;
     // The member does not support the local data format. The next handshake reports that.
     if (this.#channel !== undefined && supportedFormat < this.#dialer.local.dataFormat) {
       return void this.#channel.end('the member no longer reads our data');
     }
     const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;
-    const queued = this.#outbox.push(message, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0);
-    if (queued !== 'queued') {
+    if (!this.#outbox.push(message, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0)) {
       this.#droppedMessages++;
       return;
     }

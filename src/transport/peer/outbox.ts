@@ -10,8 +10,7 @@ import type { PeerMessage } from '../../node/peer-message.ts';
 import { Fragmenter } from './wire/fragments.ts';
 import { type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
 import { estimateMessageBytes, writePeerMessage } from './wire/message-codec.ts';
-
-export type EnqueueResult = 'queued' | 'queueFull' | 'tooLarge';
+import { messageTypes } from './wire/message-types.ts';
 
 /** One or more complete frames that are dequeued together. */
 interface Batch {
@@ -28,6 +27,7 @@ const coalesceBytesMax = 64 * 1024;
 class Lane {
   readonly #writer = new FrameWriter();
   #batches: Batch[] = [];
+  /** Index of the oldest batch that is still queued. */
   #first = 0;
   /** Fragmented messages that are queued or being sent. */
   fragmentedCount = 0;
@@ -43,7 +43,7 @@ class Lane {
     }
     if (frame.bytes > peerFrameBytesMax) return undefined;
     seal(frame);
-    const last = this.#first < this.#batches.length ? this.#batches[this.#batches.length - 1] : undefined;
+    const last = this.#first < this.#batches.length ? this.#batches.at(-1) : undefined;
     const coalesced = last === undefined ? undefined : coalesce(last, frame);
     if (last !== undefined && coalesced !== undefined) {
       last.pieces = [coalesced];
@@ -53,6 +53,7 @@ class Lane {
     return frame.bytes;
   }
 
+  /** Dequeues the next batch or fragment. A fragmented message counts in `messages` of its last fragment. */
   take(allowFragments: boolean): Batch | undefined {
     const batch = this.#batches[this.#first];
     if (batch === undefined || (batch.fragments !== undefined && !allowFragments)) return undefined;
@@ -103,15 +104,18 @@ export class Outbox {
     return this.#messages;
   }
 
-  /** Encodes and queues the message unless that would exceed `bytesMax`. `reassembledBytesMax` comes from the member's hello. */
-  push(message: PeerMessage, bytesMax: number, reassembledBytesMax: number): EnqueueResult {
-    if (this.#bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return 'queueFull';
-    const overtakes = isUrgent(message) || (this.#bulk.fragmentedCount > 0 && !isBulky(message));
+  /**
+   * Encodes and queues the message. Returns false if the queue would exceed `bytesMax`, or the message is too large for the member.
+   * `reassembledBytesMax` is the largest message that the member accepts in fragments.
+   */
+  push(message: PeerMessage, bytesMax: number, reassembledBytesMax: number): boolean {
+    if (this.#bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return false;
+    const overtakes = messageTypes[message.type].isUrgent || (this.#bulk.fragmentedCount > 0 && !isBulky(message));
     const bytes = (overtakes ? this.#urgent : this.#bulk).push(message, reassembledBytesMax);
-    if (bytes === undefined) return 'tooLarge';
+    if (bytes === undefined) return false;
     this.#bytes += bytes;
     this.#messages++;
-    return 'queued';
+    return true;
   }
 
   /** Dequeues `bytesMax`, rounded up to whole frames, urgent ones first. Fragmented messages wait unless `allowFragments` is set. */
@@ -144,23 +148,4 @@ export class Outbox {
 /** Only these can be large. Appends must stay in order, because a gap would cause them all to be resent. */
 function isBulky({ type }: PeerMessage): boolean {
   return type === 'append' || type === 'forwardCommands';
-}
-
-/**
- * Whether a message may overtake others. Raft accepts messages in any order, and these do not depend on an earlier append: a heartbeat's
- * commit never exceeds the entries that the receiver is known to have.
- */
-function isUrgent(message: PeerMessage): boolean {
-  switch (message.type) {
-    case 'preVote':
-    case 'preVoteReply':
-    case 'vote':
-    case 'voteReply':
-    case 'heartbeat':
-    case 'heartbeatReply':
-    case 'health':
-      return true;
-    default:
-      return false;
-  }
 }

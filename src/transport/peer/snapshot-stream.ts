@@ -117,7 +117,7 @@ async function writeStream(
     }
     if (hasResponse || channel.closeReason !== undefined) break;
   }
-  if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, { records }));
+  if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, records));
   const timer = setTimeout(() => channel.end('the receiver did not confirm the snapshot in time'), snapshotInstallMs);
   const frame = await response;
   clearTimeout(timer);
@@ -258,7 +258,7 @@ export class SnapshotAcceptor {
       const frame = await channel.read();
       if (frame === undefined) return channel.closeReason ?? 'closed';
       if (frame.type === 'snapshotEnd') {
-        return readSnapshotEnd(frame.body)?.records === records ? undefined : 'records are missing';
+        return readSnapshotEnd(frame.body) === records ? undefined : 'records are missing';
       }
       const chunk = decodeChunk(frame);
       if (chunk === undefined) return `unexpected ${frame.type} frame`;

@@ -22,7 +22,7 @@ import { readRejection } from '../../../src/transport/peer/handshake/rejection.t
 import { writeSecrets } from '../../../src/transport/peer/handshake/secrets.ts';
 import type { ByteWriter } from '../../../src/transport/peer/wire/byte-writer.ts';
 import { FrameParser, type FrameType, FrameWriter } from '../../../src/transport/peer/wire/frame.ts';
-import { decodePeerMessage, encodePeerMessage } from '../../../src/transport/peer/wire/message-codec.ts';
+import { decodePeerMessage } from '../../../src/transport/peer/wire/message-codec.ts';
 import {
   readSnapshotEnd,
   readSnapshotHeader,
@@ -30,6 +30,7 @@ import {
 } from '../../../src/transport/peer/wire/snapshot-codec.ts';
 import { randomRequest } from '../../api/random-requests.ts';
 import { mutateBytes } from '../../support/mutate-bytes.ts';
+import { encodePeerMessage } from '../../transport/peer/messages.ts';
 import {
   type GrpcConnection,
   http2Preface,

@@ -2,6 +2,8 @@
 import type { Prng } from '../../../src/base/prng.ts';
 import type { PeerMessage, PeerResponse } from '../../../src/node/peer-message.ts';
 import type { Entry, EntryKind } from '../../../src/storage/format/entry.ts';
+import { ByteWriter } from '../../../src/transport/peer/wire/byte-writer.ts';
+import { writePeerMessage } from '../../../src/transport/peer/wire/message-codec.ts';
 
 export const messageTypes: readonly PeerMessage['type'][] = [
   'preVote',
@@ -134,4 +136,12 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
 
 export function anyMessage(prng: Prng): PeerMessage {
   return anyMessageOfType(prng, prng.pick(messageTypes), prng.uint64(), prng.uint64());
+}
+
+/** The message without a frame around it. */
+export function encodePeerMessage(message: PeerMessage): Buffer {
+  const writer = new ByteWriter();
+  writer.begin();
+  writePeerMessage(writer, message);
+  return Buffer.concat(writer.end());
 }

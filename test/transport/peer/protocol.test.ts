@@ -4,14 +4,15 @@ import { newestDataFormat } from '../../../src/base/data-format.ts';
 import { type Hello, readHello, release01 } from '../../../src/transport/peer/handshake/hello.ts';
 import { newRejection, writeRejection } from '../../../src/transport/peer/handshake/rejection.ts';
 import { FrameParser } from '../../../src/transport/peer/wire/frame.ts';
-import { encodePeerMessage } from '../../../src/transport/peer/wire/message-codec.ts';
 import { fastTimings, startPair, TestMember, testCluster, unreachableUrl, until } from './member.ts';
+import { encodePeerMessage } from './messages.ts';
 import { encodeFrame, encodeHello, RawPeer } from './raw.ts';
 
 // Treats `timeoutNow` as a message that requires data format 2.
-vi.mock('../../../src/transport/peer/wire/message-formats.ts', () => ({
-  requiredDataFormat: (type: string) => (type === 'timeoutNow' ? 2 : 1),
-}));
+vi.mock(import('../../../src/transport/peer/wire/message-types.ts'), async (importOriginal) => {
+  const { messageTypes } = await importOriginal();
+  return { messageTypes: { ...messageTypes, timeoutNow: { ...messageTypes.timeoutNow, dataFormat: 2 } } };
+});
 
 const format2Message = { type: 'timeoutNow', from: 1n, to: 2n, term: 1 } as const;
 

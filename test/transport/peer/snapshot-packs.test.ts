@@ -45,7 +45,7 @@ test('a peer without pack support gets each record with its checksum', async () 
   await until('the end', () => frameBodies('snapshotEnd').length > 0);
   const records = frameBodies('snapshotChunk').flatMap((body) => readSnapshotRecords(body, false) ?? []);
   expect(records.map(recordText)).toEqual([snapshot.meta, ...snapshot.versions].map(recordText));
-  expect(frameBodies('snapshotEnd').map(readSnapshotEnd)).toEqual([{ records: 2_001 }]);
+  expect(frameBodies('snapshotEnd').map(readSnapshotEnd)).toEqual([2_001]);
 });
 
 test('a pack frame must hold complete versions, and is copied out of a shared read', () => {

@@ -300,7 +300,7 @@ const forged: readonly [string, Buffer][] = [
     'an end that counts more than came',
     Buffer.concat([
       encodeFrame('snapshotHead', (to) => writeSnapshotHeader(to, makeHeader(1n, 2n, 1))),
-      encodeFrame('snapshotEnd', (to) => writeSnapshotEnd(to, { records: 1 })),
+      encodeFrame('snapshotEnd', (to) => writeSnapshotEnd(to, 1)),
     ]),
   ],
 ];
@@ -322,7 +322,7 @@ test('the decoders never throw on 100,000 mutated frames', () => {
       .pick([
         encodeFrame('snapshotHead', (to) => writeSnapshotHeader(to, makeHeader(prng.uint64(), 2n, prng.uint32()))),
         encodeFrame('snapshotChunk', (to) => writeSnapshotRecords(to, makeRecords(prng, 3, 30))),
-        encodeFrame('snapshotEnd', (to) => writeSnapshotEnd(to, { records: prng.uint32() })),
+        encodeFrame('snapshotEnd', (to) => writeSnapshotEnd(to, prng.uint32())),
       ])
       .subarray(9),
   );

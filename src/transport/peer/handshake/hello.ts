@@ -21,7 +21,7 @@ import { newRejection, type Rejection } from './rejection.ts';
 export type PeerProtocol = 1 | 2;
 export const newestPeerProtocol = 2;
 
-/** Starts a hello. Browsers and etcd already differ in the first byte. */
+/** The first bytes of a hello, which distinguish a member from a browser or etcd. */
 export const helloMagic = Buffer.from('LHpeer\r\n', 'latin1');
 
 /** Longer texts are neither sent nor accepted, because the hello must fit into the first frame. */
@@ -32,10 +32,10 @@ const proofBytesMax = 64;
 /**
  * What a connection is for. Messages and snapshots flow only from dialer to acceptor. `ask` is a bootstrap probe (a member without data
  * asks whether it has run before), `join` a new member's request for the member list, `look` a status request, and `damage` a report of
- * disk damage. The names are input to `computeProof` in `secrets.ts`, so they must not change.
+ * corrupt files. The names are input to `computeProof` in `secrets.ts`, so they must not change.
  */
-export type Purpose = 'messages' | 'snapshot' | 'ask' | 'join' | 'look' | 'damage';
-const purposes: readonly Purpose[] = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'];
+const purposes = ['messages', 'snapshot', 'ask', 'join', 'look', 'damage'] as const;
+export type Purpose = (typeof purposes)[number];
 
 /** A member's version, capabilities and address. */
 export interface PeerInfo {
@@ -76,7 +76,7 @@ export interface Hello extends PeerInfo {
    * The boot token, chosen at random on each start. It distinguishes copies of a data directory that reach the same `boot`; 0n if not sent.
    */
   readonly token: bigint;
-  /** The tokens of some previous boots, newest first. They reveal a copied directory that has since overtaken the original's `boot`. */
+  /** The tokens of recent boots, newest first. They reveal a copied data directory that was started more often than the original. */
   readonly earlierTokens?: readonly bigint[] | undefined;
   readonly purpose: Purpose;
   /** A random value, sent by a dialer that has a peer secret (`secrets.ts`). */
@@ -87,7 +87,7 @@ export interface Hello extends PeerInfo {
   readonly servesStatus?: boolean | undefined;
   /** It reads the frame `snapshotPack`, which carries many key versions in one buffer. */
   readonly acceptsPacks?: boolean | undefined;
-  /** It accepts a connection with the purpose `damage`, which reports that the dialer found damage on its disk. */
+  /** It accepts a connection with the purpose `damage`, which reports that the dialer found corrupt files on its disk. */
   readonly acceptsDamageReports?: boolean | undefined;
   /** It sends and reads the message `health`. */
   readonly reportsHealth?: boolean | undefined;
@@ -150,51 +150,36 @@ export function readHello(body: Buffer): Hello | Rejection {
   const target = reader.u64();
   const boot = reader.varint();
   const token = reader.u64();
-  const purpose = purposes[reader.u8()];
-  const info = protocol === 1 ? release01 : readPeerInfo(reader);
-  const challenge = (reader.remaining > 0 && protocol > 1 && reader.u64()) || undefined;
-  const proof = (reader.remaining > 0 && protocol > 1 && readText(reader, proofBytesMax)) || undefined;
-  const readFlag = (): true | undefined => (reader.remaining > 0 && protocol > 1 && reader.bool()) || undefined;
-  const servesStatus = readFlag();
-  const earlier = reader.remaining > 0 && protocol > 1 ? reader.list(8, () => reader.u64()) : [];
-  const earlierTokens = earlier.length > 0 ? earlier : undefined;
-  const acceptsPacks = readFlag();
-  const reportsHealth = readFlag();
-  const acceptsDamageReports = readFlag();
+  const purpose = reader.oneOf(purposes);
+  const rest = protocol === 1 ? release01 : readProtocol2Fields(reader);
   const isComplete = protocol === 1 ? reader.finished : reader.ok;
-  if (!isComplete || purpose === undefined || member === 0n) return newRejection('malformed', 'malformed hello');
+  if (!isComplete || member === 0n) return newRejection('malformed', 'malformed hello');
+  return { protocol, clusterId, member, target, boot, token, purpose, ...rest };
+}
+
+/** The properties are in wire order. */
+function readProtocol2Fields(reader: ByteReader): PeerInfo & Partial<Hello> {
+  const optional = <T>(read: () => T): T | undefined => (reader.remaining > 0 ? read() : undefined);
+  const readFlag = (): true | undefined => optional(() => reader.bool()) || undefined;
   return {
-    protocol,
-    clusterId,
-    member,
-    target,
-    boot,
-    token,
-    earlierTokens,
-    purpose,
-    ...info,
-    challenge,
-    proof,
-    servesStatus,
-    acceptsPacks,
-    acceptsDamageReports,
-    reportsHealth,
+    oldestFormat: reader.varint(),
+    newestFormat: reader.varint(),
+    dataFormat: reader.varint(),
+    url: reader.text(urlBytesMax),
+    release: reader.text(releaseBytesMax),
+    reassembledBytesMax: optional(() => reader.varint()) ?? 0,
+    listNumber: optional(() => reader.varint()) ?? 1,
+    challenge: optional(() => reader.u64()) || undefined,
+    proof: optional(() => reader.text(proofBytesMax)) || undefined,
+    servesStatus: readFlag(),
+    earlierTokens: optional(() => readTokens(reader)),
+    acceptsPacks: readFlag(),
+    reportsHealth: readFlag(),
+    acceptsDamageReports: readFlag(),
   };
 }
 
-function readPeerInfo(reader: ByteReader): PeerInfo {
-  const oldestFormat = reader.varint();
-  const newestFormat = reader.varint();
-  const dataFormat = reader.varint();
-  const url = readText(reader, urlBytesMax);
-  const release = readText(reader, releaseBytesMax);
-  const reassembledBytesMax = reader.remaining > 0 ? reader.varint() : 0;
-  const listNumber = reader.remaining > 0 ? reader.varint() : 1;
-  return { oldestFormat, newestFormat, dataFormat, url, release, reassembledBytesMax, listNumber };
-}
-
-function readText(reader: ByteReader, bytesMax: number): string {
-  const bytes = reader.bytes();
-  if (bytes.byteLength > bytesMax) reader.fail();
-  return bytes.toString('utf8');
+function readTokens(reader: ByteReader): readonly bigint[] | undefined {
+  const tokens = reader.list(8, () => reader.u64());
+  return tokens.length > 0 ? tokens : undefined;
 }

@@ -55,6 +55,13 @@ export class ByteReader {
     return value === 1;
   }
 
+  /** One of `values`, encoded as its index in one byte. The first value stands in for an invalid one. */
+  oneOf<T>(values: readonly T[]): T {
+    const value = values[this.u8()];
+    if (value === undefined) this.fail();
+    return value ?? (values[0] as T);
+  }
+
   /** A safe integer of 0 or more. */
   varint(): number {
     let value = 0;
@@ -103,8 +110,10 @@ export class ByteReader {
     return this.raw(this.varint());
   }
 
-  text(): string {
-    return this.bytes().toString('utf8');
+  text(bytesMax = Number.POSITIVE_INFINITY): string {
+    const bytes = this.bytes();
+    if (bytes.byteLength > bytesMax) this.fail();
+    return bytes.toString('utf8');
   }
 
   /** The next `length` bytes, as a view. */
@@ -120,11 +129,11 @@ export class ByteReader {
   /**
    * Reads a length and then that many elements. Each takes at least `elementBytesMin` bytes, so an impossible length is rejected up front.
    */
-  list<T>(elementBytesMin: number, read: () => T): T[] {
+  list<T>(elementBytesMin: number, read: (reader: ByteReader) => T): T[] {
     const length = this.varint();
     const list: T[] = [];
     if (length > peerListElementsMax || length * elementBytesMin > this.remaining) this.fail();
-    for (let i = 0; i < length && this.#ok; i++) list.push(read());
+    for (let i = 0; i < length && this.#ok; i++) list.push(read(this));
     return list;
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Encodes the primitive values of the peer protocol: little-endian numbers, LEB128 varints and byte strings. Small values are copied into a
- * slab (a buffer shared by consecutive messages), and large byte arrays are passed on by reference.
+ * slab (a buffer shared by consecutive messages), and large byte arrays are passed on by reference. A message is therefore a list of
+ * buffers, its pieces.
  */
 
 import { assert } from '../../../base/assert.ts';
@@ -8,10 +9,10 @@ import { write64LE } from '../../../base/binary/int64.ts';
 
 /** Larger byte arrays are cheaper to reference than to copy. */
 const referenceBytesMin = 8 * 1024;
-/** Minimum free space at the start of a sequence, so that small messages stay in one piece. */
+/** Minimum free space at the start of a message, so that small messages stay in one piece. */
 const headroomBytes = 512;
 
-/** Writes one sequence after another: `begin()`, values, `end()`. */
+/** Writes one message after another: `begin()`, its values, `end()`. */
 export class ByteWriter {
   readonly #slabBytes: number;
   /** Slabs are never reused, because a socket may reference a piece indefinitely. */
@@ -19,7 +20,7 @@ export class ByteWriter {
   /** Start and current end of the piece being written. */
   #start = 0;
   #offset = 0;
-  /** Completed pieces of the current sequence. */
+  /** Completed pieces of the current message. */
   #pieces: Buffer[] = [];
 
   constructor(slabBytes = 64 * 1024) {
@@ -27,22 +28,18 @@ export class ByteWriter {
     this.#slab = Buffer.allocUnsafeSlow(slabBytes);
   }
 
-  begin(): void {
+  /** Starts a message, leaving `headerBytes` free at the front of its first piece for the caller to fill. */
+  begin(headerBytes = 0): void {
     this.#pieces = [];
     this.#start = this.#offset;
-    this.#ensureCapacity(headroomBytes);
+    this.#ensureCapacity(Math.max(headerBytes, headroomBytes));
+    this.#offset += headerBytes;
   }
 
-  /** Ends the sequence and returns its pieces in order. Never empty if anything was written. */
+  /** Ends the message and returns its pieces in order. Never empty if anything was written. */
   end(): Buffer[] {
     this.#finishPiece();
     return this.#pieces;
-  }
-
-  /** Leaves `bytes` free at the front of a new sequence; the caller fills them in the first piece. */
-  reserve(bytes: number): void {
-    this.#ensureCapacity(bytes);
-    this.#offset += bytes;
   }
 
   u8(value: number): void {

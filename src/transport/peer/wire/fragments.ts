@@ -4,7 +4,7 @@
  *
  * A fragment's body is `remaining bytes u32le · data`. The concatenated data is `type u8 · body` of the original frame.
  *
- * On the wire a fragment is called a `part`.
+ * On the wire a fragment is called a `part`. It holds at most `peerPartBytes` of data.
  */
 import { peerPartBytes, peerReassembledBytesMax } from '../../../base/limits.ts';
 import {
@@ -25,7 +25,8 @@ export class Fragmenter {
   readonly bytes: number;
   /** Its buffer is small, because large data is passed by reference. */
   readonly #writer = new FrameWriter(1024);
-  #pieces: readonly Buffer[];
+  /** The data that is not in a fragment yet, and its size. */
+  readonly #pieces: Buffer[];
   #remaining: number;
 
   /** `frame` needs no checksum, because each fragment gets its own. */
@@ -49,17 +50,12 @@ export class Fragmenter {
 
   #take(bytes: number): Buffer[] {
     const slices: Buffer[] = [];
-    let missing = bytes;
-    let used = 0;
-    for (; missing > 0; used++) {
-      const piece = this.#pieces[used] as Buffer;
+    for (let missing = bytes; missing > 0; ) {
+      const piece = this.#pieces.shift() as Buffer;
       slices.push(piece.subarray(0, missing));
-      if (piece.length > missing) break;
+      if (piece.length > missing) this.#pieces.unshift(piece.subarray(missing));
       missing -= piece.length;
     }
-    const rest = this.#pieces.slice(used);
-    if (missing > 0) rest[0] = (rest[0] as Buffer).subarray(missing);
-    this.#pieces = rest;
     this.#remaining -= bytes;
     return slices;
   }

@@ -1,5 +1,5 @@
 /**
- * Writes and parses the checksummed frames of the peer protocol. A damaged frame is never accepted.
+ * Writes and parses the checksummed frames of the peer protocol. A corrupt frame is never accepted.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S3 (corrupt members are repaired or stop).
  *
  * `crc32 u32le · length u32le · type u8 · body`
@@ -18,73 +18,42 @@ export const frameHeaderBytes = 9;
 export const typeOffset = 8;
 
 /** Neither the wire numbers nor the names, which appear in rejections, may change. */
-export type FrameType =
-  | 'hello'
-  /** Why the connection is rejected (`../handshake/rejection.ts`). */
-  | 'refusal'
-  | 'message'
-  | 'ping'
-  | 'pong'
-  /** Tells a member without data whether it has run before (`../bootstrap-probe.ts`). */
-  | 'askAnswer'
-  | 'snapshotHead'
-  | 'snapshotChunk'
-  | 'snapshotEnd'
-  /** The receiver has verified the snapshot, and has installed or discarded it. */
-  | 'snapshotTaken'
-  /** A fragment of a large frame (`fragments.ts`). */
-  | 'part'
-  /** The cluster id and member list, for a newly added member. */
-  | 'joinAnswer'
-  /** The secrets with which members authenticate each other (`../handshake/secrets.ts`). */
-  | 'marks'
-  /** A member's status (`../status.ts`). */
-  | 'report'
-  /** Like `snapshotChunk`, but with many key versions in one buffer instead of separate records. */
-  | 'snapshotPack';
-
-const typeNumbers: Readonly<Record<FrameType, number>> = {
+const typeNumbers = {
   hello: 1,
+  /** Why the connection is rejected (`../handshake/rejection.ts`). */
   refusal: 2,
   message: 3,
   ping: 4,
   pong: 5,
+  /** Tells a member without data whether it has run before (`../bootstrap-probe.ts`). */
   askAnswer: 6,
   snapshotHead: 7,
   snapshotChunk: 8,
   snapshotEnd: 9,
+  /** The receiver has verified the snapshot, and has installed or discarded it. */
   snapshotTaken: 10,
+  /** A fragment of a large frame (`fragments.ts`). */
   part: 11,
+  /** The cluster id and member list, for a newly added member. */
   joinAnswer: 12,
+  /** The secrets with which members authenticate each other (`../handshake/secrets.ts`). */
   marks: 13,
+  /** A member's status (`../status.ts`). */
   report: 14,
+  /** Like `snapshotChunk`, but with many key versions in one buffer instead of separate records. */
   snapshotPack: 15,
-};
-const typeNames: readonly (FrameType | undefined)[] = [
-  undefined,
-  'hello',
-  'refusal',
-  'message',
-  'ping',
-  'pong',
-  'askAnswer',
-  'snapshotHead',
-  'snapshotChunk',
-  'snapshotEnd',
-  'snapshotTaken',
-  'part',
-  'joinAnswer',
-  'marks',
-  'report',
-  'snapshotPack',
-];
+} as const;
+export type FrameType = keyof typeof typeNumbers;
+
+const typeNames: FrameType[] = [];
+for (const [type, number] of Object.entries(typeNumbers)) typeNames[number] = type as FrameType;
 
 /** The type with this number on the wire, if there is one. */
 export function decodeFrameType(number: number | undefined): FrameType | undefined {
   return typeNames[number ?? 0];
 }
 
-/** All parsers share this buffer, because the reassembler copies each fragment immediately. */
+/** Holds a fragment that arrived in several socket reads. All parsers share it, because `Reassembler` copies each fragment at once. */
 const fragmentBuffer = new ScratchBuffer(2 * peerPartBytes);
 
 /** A complete frame. The body of a fragment is valid only until any parser returns another frame. */
@@ -101,14 +70,14 @@ export interface Frame {
 /** These errors are permanent, because the start of the next frame is unknown. */
 export type FrameError = 'frame too large' | 'frame checksum differs' | 'unknown frame type';
 
-/** Bytes for the socket: the pieces of whole frames, in order. Never split between two connections. */
+/** One or more whole frames, as the buffers to write in order, and their total size. All of them go to the same connection. */
 export interface FrameBytes {
   readonly pieces: readonly Buffer[];
   readonly bytes: number;
   readonly isFragment?: boolean;
 }
 
-/** Builds frames. Consecutive small ones are adjacent in memory (see `transport/peer/outbox.ts`). */
+/** Builds frames. Consecutive small ones are adjacent in memory, so that `../outbox.ts` can send them as one buffer. */
 export class FrameWriter {
   readonly #writer: ByteWriter;
 
@@ -124,8 +93,7 @@ export class FrameWriter {
 
   /** Builds a frame of any length without its checksum. Pass it to `seal` or to a `Fragmenter` (`fragments.ts`). */
   unsealed(type: FrameType, fill: (writer: ByteWriter) => void): FrameBytes {
-    this.#writer.begin();
-    this.#writer.reserve(frameHeaderBytes);
+    this.#writer.begin(frameHeaderBytes);
     fill(this.#writer);
     const pieces = this.#writer.end();
     const header = pieces[0];
@@ -153,7 +121,7 @@ export function seal(frame: FrameBytes): FrameBytes {
  */
 export class FrameParser {
   /** Maximum size of a frame, header included. Small until the handshake is over. */
-  #frameBytesMax: number;
+  frameBytesMax: number;
   /** Bytes of the first chunk before `#offset` are consumed. */
   #chunks: Buffer[] = [];
   #offset = 0;
@@ -161,16 +129,11 @@ export class FrameParser {
   #error: FrameError | undefined;
 
   constructor(frameBytesMax: number) {
-    this.#frameBytesMax = frameBytesMax;
+    this.frameBytesMax = frameBytesMax;
   }
 
   get bufferedBytes(): number {
     return this.#bufferedBytes;
-  }
-
-  /** Raises the limit after the handshake. */
-  setFrameLimit(frameBytesMax: number): void {
-    this.#frameBytesMax = frameBytesMax;
   }
 
   push(chunk: Buffer): void {
@@ -185,7 +148,7 @@ export class FrameParser {
     if (this.#bufferedBytes < frameHeaderBytes) return undefined;
     const first = this.#joinHeader();
     const total = frameHeaderBytes + first.readUInt32LE(this.#offset + 4);
-    if (total > this.#frameBytesMax) return this.#fail('frame too large');
+    if (total > this.frameBytesMax) return this.#fail('frame too large');
     if (this.#bufferedBytes < total) return undefined;
     const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
     const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
@@ -225,29 +188,24 @@ export class FrameParser {
     if (inFirst >= total) {
       const view = first.subarray(this.#offset, this.#offset + total);
       this.#offset += total;
-      if (inFirst === total) this.#dropChunks(1, 0);
+      if (inFirst === total) {
+        this.#chunks.shift();
+        this.#offset = 0;
+      }
       return view;
     }
     const joined = isFragment ? fragmentBuffer.take(total) : allocLongLived(total);
-    let filled = first.copy(joined, 0, this.#offset);
-    let used = 1;
-    while (filled < total) {
+    let used = 0;
+    for (let filled = 0; filled < total; ) {
       const chunk = this.#chunks[used] as Buffer;
-      const copied = chunk.copy(joined, filled, 0, Math.min(chunk.byteLength, total - filled));
+      const copied = chunk.copy(joined, filled, this.#offset);
       filled += copied;
-      if (copied < chunk.byteLength) {
-        this.#dropChunks(used, copied);
-        return joined;
-      }
+      this.#offset += copied;
+      if (this.#offset < chunk.byteLength) break;
+      this.#offset = 0;
       used++;
     }
-    this.#dropChunks(used, 0);
+    this.#chunks.splice(0, used);
     return joined;
-  }
-
-  #dropChunks(count: number, offset: number): void {
-    if (count === this.#chunks.length) this.#chunks = [];
-    else this.#chunks.splice(0, count);
-    this.#offset = offset;
   }
 }

@@ -1,13 +1,4 @@
-/**
- * Encodes and decodes every `PeerMessage`. A decoded message has valid types and ranges; Raft and the node validate its meaning. Malformed
- * input yields an error value and never throws. Entry payloads are copied at most once between socket and log.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
- *
- * The message types document their fields; start at `node/peer-message.ts`. A data format is a version of the stored data and of the
- * messages (`base/data-format.ts`).
- */
-import { unreachable } from '../../../base/assert.ts';
-import { allocLongLived } from '../../../base/bytes.ts';
+import { asBuffer, longLivedCopy } from '../../../base/bytes.ts';
 import type {
   DigestMessage,
   ForwardRejection,
@@ -21,35 +12,13 @@ import type {
 import type { Entry, EntryKind } from '../../../storage/format/entry.ts';
 import { changeRejections } from '../../../storage/format/member-change.ts';
 import { ByteReader } from './byte-reader.ts';
-import { ByteWriter } from './byte-writer.ts';
+import type { ByteWriter } from './byte-writer.ts';
+import { messageTypes } from './message-types.ts';
 
-/** Type numbers on the wire; their meaning never changes. */
-const tags: Readonly<Record<PeerMessage['type'], number>> = {
-  preVote: 1,
-  preVoteReply: 2,
-  vote: 3,
-  voteReply: 4,
-  append: 5,
-  appendReply: 6,
-  heartbeat: 7,
-  heartbeatReply: 8,
-  timeoutNow: 9,
-  roundRequest: 10,
-  roundReply: 11,
-  forwardCommands: 12,
-  forwardRejection: 13,
-  forwardQueries: 14,
-  forwardReplies: 15,
-  digestRequest: 16,
-  digestResponse: 17,
-  digestMismatch: 18,
-  ttlTransfer: 19,
-  health: 20,
-};
-const types: readonly (PeerMessage['type'] | undefined)[] = [
-  undefined,
-  ...(Object.keys(tags) as PeerMessage['type'][]).sort((a, b) => tags[a] - tags[b]),
-];
+const typesByTag: PeerMessage['type'][] = [];
+for (const [type, { tag }] of Object.entries(messageTypes)) typesByTag[tag] = type as PeerMessage['type'];
+
+// These are sent as their index, so only append to them.
 const entryKinds: readonly EntryKind[] = ['empty', 'commands', 'configuration'];
 const replyKinds: readonly PeerResponse['type'][] = ['alive', 'gone', 'unavailable'];
 /** All but the first two apply to membership changes, which require data format 2. */
@@ -66,7 +35,7 @@ export type DecodedMessage =
   | { readonly ok: false; readonly reason: string };
 
 export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void {
-  writer.u8(tags[message.type]);
+  writer.u8(messageTypes[message.type].tag);
   writer.u64(message.from);
   writer.u64(message.to);
   writer.varint(message.term);
@@ -172,14 +141,6 @@ function writeReplies(writer: ByteWriter, message: ForwardReplies): void {
   }
 }
 
-/** The message in a buffer of its own, for tests and tools. The link writes into frames instead. */
-export function encodePeerMessage(message: PeerMessage): Buffer {
-  const writer = new ByteWriter();
-  writer.begin();
-  writePeerMessage(writer, message);
-  return Buffer.concat(writer.end());
-}
-
 /** A cheap estimate of the encoded size, which counts against a queue's limit. */
 export function estimateMessageBytes(message: PeerMessage): number {
   let bytes = 64;
@@ -197,20 +158,14 @@ export function estimateMessageBytes(message: PeerMessage): number {
  * copied, so that a 100-byte log entry does not retain a 64 KiB socket read.
  */
 export function decodePeerMessage(body: Buffer, owned: boolean): DecodedMessage {
-  const type = types[body[0] ?? 0];
+  const type = typesByTag[body[0] ?? 0];
   if (type === undefined) return { ok: false, reason: 'unknown message type' };
   const carriesPayloads = type === 'append' || type === 'forwardCommands';
-  const reader = new ByteReader(carriesPayloads && !owned ? copyBody(body) : body);
+  const reader = new ByteReader(carriesPayloads && !owned ? asBuffer(longLivedCopy(body)) : body);
   reader.u8();
   const message = readMessage(reader, type);
   if (!reader.finished) return { ok: false, reason: `malformed ${type}` };
   return { ok: true, message };
-}
-
-function copyBody(body: Buffer): Buffer {
-  const copy = allocLongLived(body.length);
-  body.copy(copy);
-  return copy;
 }
 
 function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage {
@@ -223,17 +178,14 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
     case 'preVoteReply':
     case 'voteReply':
       return { type, from, to, term, granted: reader.bool() };
-    case 'vote': {
-      const lastIndex = reader.varint();
-      const lastTerm = reader.varint();
-      return { type, from, to, term, lastIndex, lastTerm, transfer: reader.bool() };
-    }
+    case 'vote':
+      return { type, from, to, term, lastIndex: reader.varint(), lastTerm: reader.varint(), transfer: reader.bool() };
     case 'append': {
       const prevIndex = reader.varint();
       const prevTerm = reader.varint();
       const commit = reader.varint();
       const round = reader.varint();
-      const entries = reader.list(entryBytesMin, () => readEntry(reader));
+      const entries = reader.list(entryBytesMin, readEntry);
       return { type, from, to, term, prevIndex, prevTerm, entries, commit, round };
     }
     case 'appendReply': {
@@ -262,26 +214,13 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
     }
     case 'forwardRejection': {
       const boot = reader.varint();
-      const reason = rejectionReasons[reader.u8()];
-      if (reason === undefined) reader.fail();
-      return {
-        type,
-        from,
-        to,
-        term,
-        boot,
-        reason: reason ?? 'overloaded',
-        seqs: reader.list(1, () => reader.varint()),
-      };
+      const reason = reader.oneOf(rejectionReasons);
+      return { type, from, to, term, boot, reason, seqs: reader.list(1, () => reader.varint()) };
     }
-    case 'forwardQueries': {
-      const boot = reader.varint();
-      return { type, from, to, term, boot, queries: reader.list(queryBytesMin, () => readQuery(reader)) };
-    }
-    case 'forwardReplies': {
-      const boot = reader.varint();
-      return { type, from, to, term, boot, responses: reader.list(replyBytesMin, () => readReply(reader)) };
-    }
+    case 'forwardQueries':
+      return { type, from, to, term, boot: reader.varint(), queries: reader.list(queryBytesMin, readQuery) };
+    case 'forwardReplies':
+      return { type, from, to, term, boot: reader.varint(), responses: reader.list(replyBytesMin, readReply) };
     case 'health':
       return readHealth(reader, { from, to, term });
     default:
@@ -290,34 +229,17 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
 }
 
 function readEntry(reader: ByteReader): Entry {
-  const index = reader.varint();
-  const term = reader.varint();
-  const kind = entryKinds[reader.u8()];
-  if (kind === undefined) reader.fail();
-  return { index, term, kind: kind ?? 'empty', payload: reader.bytes() };
+  return { index: reader.varint(), term: reader.varint(), kind: reader.oneOf(entryKinds), payload: reader.bytes() };
 }
 
 function readQuery(reader: ByteReader): PeerQuery {
-  const seq = reader.varint();
-  const kind = reader.bool() ? 'timeToLive' : 'keepAlive';
-  return { seq, kind, id: reader.i64() };
+  return { seq: reader.varint(), kind: reader.bool() ? 'timeToLive' : 'keepAlive', id: reader.i64() };
 }
 
 function readReply(reader: ByteReader): PeerResponse {
   const seq = reader.varint();
-  const type = replyKinds[reader.u8()] ?? 'unknown';
-  switch (type) {
-    case 'alive':
-      return { seq, type, grantedMs: reader.f64(), remainingMs: reader.f64() };
-    case 'gone':
-    case 'unavailable':
-      return { seq, type };
-    case 'unknown':
-      reader.fail();
-      return { seq, type: 'unavailable' };
-    default:
-      return unreachable(type);
-  }
+  const type = reader.oneOf(replyKinds);
+  return type === 'alive' ? { seq, type, grantedMs: reader.f64(), remainingMs: reader.f64() } : { seq, type };
 }
 
 function writeHealth(writer: ByteWriter, report: HealthReport): void {
@@ -350,6 +272,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
 
 const digestBytes = 16;
 
+/** Messages added in data format 2: the comparison of state hashes, called digests (D6), and the remaining TTLs for a new leader. */
 type Format2Message = DigestMessage | TtlTransfer;
 
 function writeFormat2(writer: ByteWriter, message: Format2Message): void {
@@ -365,10 +288,6 @@ function writeFormat2(writer: ByteWriter, message: Format2Message): void {
   writer.bytes(Buffer.from(message.digest, 'hex'));
 }
 
-/**
- * Reads a message added in data format 2: a comparison of state hashes, called digests (D6), or the remaining TTLs for a leadership
- * transfer (`ttlTransfer`).
- */
 function readFormat2(
   reader: ByteReader,
   type: Format2Message['type'],

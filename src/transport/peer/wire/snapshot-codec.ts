@@ -15,11 +15,6 @@ import type { RecordPack } from '../../../storage/format/record-pack.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 
-/** The record count lets the receiver detect missing records. */
-export interface SnapshotEnd {
-  readonly records: number;
-}
-
 export function writeSnapshotHeader(writer: ByteWriter, header: SnapshotHeader): void {
   writer.u64(header.from);
   writer.u64(header.to);
@@ -53,7 +48,7 @@ export function writeSnapshotRecords(writer: ByteWriter, records: readonly Backe
   }
 }
 
-/** Undefined if the bytes are malformed. The records share no memory with other socket reads. */
+/** Copies the body unless it is `owned` (it fills most of its underlying buffer), so that the records do not retain other data. */
 export function readSnapshotRecords(body: Buffer, owned: boolean): readonly BackendRecord[] | undefined {
   const reader = new ByteReader(owned ? body : Buffer.from(body));
   const records = reader.list(2, () => ({ key: reader.bytes(), value: reader.bytes() }));
@@ -78,14 +73,15 @@ export function readSnapshotPacks(body: Buffer, owned: boolean): readonly Record
   return packs;
 }
 
-export function writeSnapshotEnd(writer: ByteWriter, end: SnapshotEnd): void {
-  writer.varint(end.records);
+/** The end frame holds the number of records, so that the receiver can detect missing ones. */
+export function writeSnapshotEnd(writer: ByteWriter, records: number): void {
+  writer.varint(records);
 }
 
-export function readSnapshotEnd(body: Buffer): SnapshotEnd | undefined {
+export function readSnapshotEnd(body: Buffer): number | undefined {
   const reader = new ByteReader(body);
   const records = reader.varint();
-  return reader.finished ? { records } : undefined;
+  return reader.finished ? records : undefined;
 }
 
 /** Approximate wire size of a record or pack, for splitting chunks. */

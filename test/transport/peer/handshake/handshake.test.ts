@@ -28,7 +28,6 @@ import {
 import { Peers } from '../../../../src/transport/peer/peers.ts';
 import type { PeerTimings } from '../../../../src/transport/peer/timings.ts';
 import { FrameParser } from '../../../../src/transport/peer/wire/frame.ts';
-import { encodePeerMessage } from '../../../../src/transport/peer/wire/message-codec.ts';
 import {
   fastTimings,
   MemoryBoots,
@@ -39,7 +38,7 @@ import {
   unreachableUrl,
   until,
 } from '../member.ts';
-import { anyBytes } from '../messages.ts';
+import { anyBytes, encodePeerMessage } from '../messages.ts';
 import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);

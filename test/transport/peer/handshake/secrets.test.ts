@@ -20,9 +20,9 @@ import {
 import type { PeersOptions } from '../../../../src/transport/peer/peers.ts';
 import { ByteReader } from '../../../../src/transport/peer/wire/byte-reader.ts';
 import { type Frame, FrameParser } from '../../../../src/transport/peer/wire/frame.ts';
-import { encodePeerMessage } from '../../../../src/transport/peer/wire/message-codec.ts';
 import { forgedBoot, forgedRemoval } from '../impostor-scripts.ts';
 import { MemoryBoots, MemorySecrets, TestMember, testSecret, unreachableUrl, until } from '../member.ts';
+import { encodePeerMessage } from '../messages.ts';
 import { encodeFrame, encodeHello, RawPeer, validHello } from '../raw.ts';
 
 const secretsFor = (...members: bigint[]): SecretMap => new Map(members.map((member) => [member, testSecret(member)]));

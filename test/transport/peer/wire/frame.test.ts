@@ -85,7 +85,7 @@ test('an oversized frame is rejected by its header alone', () => {
   parser.push(header);
   expect(parser.next()).toBe('frame too large');
   const wider = new FrameParser(1024);
-  wider.setFrameLimit(2048);
+  wider.frameBytesMax = 2048;
   wider.push(header);
   expect(wider.next()).toBeUndefined();
 });

@@ -2,12 +2,8 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import type { PeerMessage } from '../../../../src/node/peer-message.ts';
-import {
-  decodePeerMessage,
-  encodePeerMessage,
-  estimateMessageBytes,
-} from '../../../../src/transport/peer/wire/message-codec.ts';
-import { anyBytes, anyMessage, anyMessageOfType, messageTypes } from '../messages.ts';
+import { decodePeerMessage, estimateMessageBytes } from '../../../../src/transport/peer/wire/message-codec.ts';
+import { anyBytes, anyMessage, anyMessageOfType, encodePeerMessage, messageTypes } from '../messages.ts';
 
 const seed = Number(process.env['SEED'] ?? 1);
 
