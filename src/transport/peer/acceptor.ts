@@ -7,15 +7,16 @@
  * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
  * bootstrap probe, `look` a status request, `refusal` a rejection, and `marks` the secrets with which members authenticate each other.
  */
-import { createServer, type ListenOptions, type Server } from 'node:net';
-import type { TLSSocket } from 'node:tls';
+import { once } from 'node:events';
+import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
 import { type ProbeResponse, writeProbeResponse } from './bootstrap-probe.ts';
 import { Channel } from './channel.ts';
-import { type Dialer, recordBoot } from './dial.ts';
+import { createHello, type Dialer, recordBoot } from './dial.ts';
 import { type Hello, readHello, writeHello } from './handshake/hello.ts';
 import {
   forRelease01,
@@ -25,26 +26,43 @@ import {
   writeRejection,
 } from './handshake/rejection.ts';
 import { checkSecrets, computeProof, readSecrets, selectNewSecrets } from './handshake/secrets.ts';
-import { type NegotiatedSocket, type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
+import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex } from './handshake/validate.ts';
-import type { SnapshotAcceptor } from './snapshot-stream.ts';
-import { sendStatus } from './status.ts';
+import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
 import { ByteReader } from './wire/byte-reader.ts';
-import type { Frame } from './wire/frame.ts';
+import type { ByteWriter } from './wire/byte-writer.ts';
+import type { Frame, FrameType } from './wire/frame.ts';
 import { decodePeerMessage } from './wire/message-codec.ts';
 
+export interface MessageEvents {
+  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox` in `outbox.ts`). */
+  onMessage(message: PeerMessage): void;
+  /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
+  onLinkLost(member: MemberId): void;
+}
+
+export interface AcceptorOptions {
+  /** The encoded member list for a joining member, once a quorum has confirmed that it is current; undefined if that fails. */
+  readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
+  /** Encodes this member's status for another member that requests it; at most a few KiB. */
+  readonly report?: () => Promise<Uint8Array>;
+  /**
+   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot whose commit index is
+   * still that of the initial configuration. Sent in response to bootstrap probes.
+   */
+  readonly fresh: () => boolean;
+  readonly snapshots: SnapshotReceiver;
+  readonly events: MessageEvents;
+}
+
+/** Provided by `Peers` (`peers.ts`), which has the member list and the outgoing connections. */
 export interface AcceptorEvents {
   /** The hosts of a member's peer URLs, or undefined if it is not in the local member list. */
   getHosts(member: MemberId): readonly string[] | undefined;
   /** The hello that the member sent on our outgoing connection, if that is open. */
   getRemoteHello(member: MemberId): Hello | undefined;
-  /** The encoded member list for a joining member, and this member's encoded status (see `PeersOptions` in `peers.ts`). */
-  membersForJoiner(): Promise<Uint8Array | undefined>;
-  report(): Promise<Uint8Array>;
+  /** The member reports corrupt files on its disk. */
   onDiskDamage(member: MemberId): void;
-  onMessage(message: PeerMessage): void;
-  /** The member's message connection broke, or the member restarted. */
-  onLinkLost(member: MemberId): void;
   /**
    * A member's message connection is open. `url` is its advertised peer URL, possibly empty, and `listNumber` the version of its member
    * list.
@@ -64,69 +82,48 @@ interface IncomingConnection {
 export interface IncomingCounters {
   readonly up: boolean;
   readonly receivedBytes: number;
-  readonly receivedMessages: number;
 }
 
 export class Acceptor {
   readonly #dialer: Dialer;
-  readonly #isFresh: () => boolean;
+  readonly #options: AcceptorOptions;
   readonly #snapshots: SnapshotAcceptor;
   readonly #events: AcceptorEvents;
   readonly #servers: Server[] = [];
   readonly #tlsNegotiator: TlsNegotiator;
   readonly #channels = new Set<Channel>();
-  readonly #tlsSockets = new WeakMap<Channel, TLSSocket>();
   readonly #unauthenticated = new Set<Channel>();
   readonly #incoming = new Map<MemberId, IncomingConnection>();
-  readonly #received = new Map<MemberId, { bytes: number; messages: number }>();
+  /** Bytes received on message connections that have since closed. */
+  readonly #earlierBytes = new Map<MemberId, number>();
   #closed = false;
 
-  constructor(dialer: Dialer, fresh: () => boolean, snapshots: SnapshotAcceptor, events: AcceptorEvents) {
+  constructor(dialer: Dialer, options: AcceptorOptions, events: AcceptorEvents) {
+    const { local, tls, timings } = dialer;
     this.#dialer = dialer;
-    this.#isFresh = fresh;
-    this.#snapshots = snapshots;
+    this.#options = options;
+    this.#snapshots = new SnapshotAcceptor(local.self, options.snapshots);
     this.#events = events;
-    this.#tlsNegotiator = new TlsNegotiator(dialer.tls, dialer.timings.handshakeMs, (connection) =>
-      this.#onConnection(connection),
-    );
+    this.#tlsNegotiator = new TlsNegotiator(tls, timings.handshakeMs, (socket) => this.#onConnection(socket));
   }
 
   get connections(): number {
     return this.#channels.size;
   }
 
-  /** Resolves with the port; rejects if it is unavailable. Call it once per address. */
-  async listen(host: string, port: number, schemes: Schemes): Promise<number> {
-    const address = (await this.#open({ host, port }, schemes)).address();
-    return typeof address === 'object' && address !== null ? address.port : port;
-  }
-
-  async listenPath(path: string): Promise<void> {
-    await this.#open({ path }, { plain: true, secure: false });
-  }
-
-  #open(address: ListenOptions, schemes: Schemes): Promise<Server> {
+  /** Listens on one more address. Rejects if it is unavailable. */
+  async listen(address: ListenOptions, schemes: Schemes = { plain: true, secure: false }): Promise<Server> {
     const server = createServer({ pauseOnConnect: true }, (socket) => this.#tlsNegotiator.accept(socket, schemes));
-    return new Promise((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(address, () => {
-        server.removeListener('error', reject);
-        // Later errors, such as too many open files, affect only one connection.
-        server.on('error', () => {});
-        this.#servers.push(server);
-        resolve(server);
-      });
-    });
+    await once(server.listen(address), 'listening');
+    // Later errors, such as too many open files, affect only one connection.
+    server.on('error', () => {});
+    this.#servers.push(server);
+    return server;
   }
 
   counters(member: MemberId): IncomingCounters {
-    const received = this.#received.get(member);
     const current = this.#incoming.get(member)?.channel.bytes.received ?? 0;
-    return {
-      up: this.#incoming.has(member),
-      receivedBytes: (received?.bytes ?? 0) + current,
-      receivedMessages: received?.messages ?? 0,
-    };
+    return { up: this.#incoming.has(member), receivedBytes: (this.#earlierBytes.get(member) ?? 0) + current };
   }
 
   /** The boot of a connected member, if it was active within the last two ping intervals. */
@@ -150,10 +147,9 @@ export class Acceptor {
     await Promise.all(closed);
   }
 
-  #onConnection({ socket, secure }: NegotiatedSocket): void {
+  #onConnection(socket: Socket): void {
     if (this.#closed) return void socket.destroy();
     const channel = new Channel(socket);
-    if (secure !== undefined) this.#tlsSockets.set(channel, secure);
     const sameHost = [...this.#unauthenticated].filter(({ host }) => host === channel.host);
     if (sameHost.length >= unauthenticatedPeersPerAddressMax || this.#channels.size >= peerConnectionsMax) {
       const [oldest] = sameHost.length > 0 ? sameHost : this.#unauthenticated;
@@ -164,27 +160,27 @@ export class Acceptor {
     }
     this.#channels.add(channel);
     this.#unauthenticated.add(channel);
-    void channel.ended.then(() => {
+    void channel.closed.then(() => {
       this.#channels.delete(channel);
       this.#unauthenticated.delete(channel);
     });
     const timer = setTimeout(() => channel.end('handshake timed out'), this.#dialer.timings.handshakeMs);
-    void this.#handshake(channel).finally(() => clearTimeout(timer));
+    void this.#handshake(channel, socket).finally(() => clearTimeout(timer));
   }
 
   /** Nothing after the hello is read until the hello has been validated. */
-  async #handshake(channel: Channel): Promise<void> {
+  async #handshake(channel: Channel, socket: Socket): Promise<void> {
     const frame = await channel.read();
     if (frame === undefined) {
       if (channel.bytes.received > 0)
-        this.#notifyRejected(channel, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
+        this.#events.onRejected(channel.address, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
       return;
     }
     const hello = frame.type === 'hello' ? readHello(frame.body) : newRejection('notAPeer', 'no hello came first');
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     const rejection =
-      checkDialer(hello, this.#dialer.local) ?? this.#checkCertificate(channel, hello) ?? this.#checkProbe(hello);
+      checkDialer(hello, this.#dialer.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all checks.
     const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#dialer) !== undefined;
@@ -204,35 +200,25 @@ export class Acceptor {
   /** Handles an authenticated connection. */
   async #serve(channel: Channel, hello: Hello): Promise<void> {
     if (hello.purpose === 'messages') return this.#receiveMessages(channel, hello);
-    if (hello.purpose === 'look') return sendStatus(channel, this.#events.report(), this.#dialer);
+    if (hello.purpose === 'look') return this.#serveStatus(channel);
     if (hello.purpose === 'snapshot') return void this.#receiveSnapshot(channel, hello);
     this.#events.onDiskDamage(hello.member);
     channel.finish('received', this.#dialer.timings.closeMs);
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
-    const { clusterId, self, boot, token, earlierTokens, info } = this.#dialer.local;
-    const { protocol, purpose, member } = hello;
-    const ids = { clusterId, member: self, target: member, boot, token, earlierTokens };
     const capabilities = { servesStatus: true, acceptsPacks: true, acceptsDamageReports: true, reportsHealth: true };
-    const response: Hello = {
-      protocol,
-      ...ids,
-      purpose,
-      ...info,
-      proof: proveIdentity(hello, this.#dialer),
-      ...capabilities,
-    };
+    const proof = proveIdentity(hello, this.#dialer);
+    const response = { ...createHello(this.#dialer.local, hello.member, hello), proof, ...capabilities };
     channel.write('hello', (writer) => writeHello(writer, response));
   }
 
   /** Clients may have certificates from the same CA, so the certificate must also name a host of the member's peer URLs. */
-  #checkCertificate(channel: Channel, { member, url }: Hello): Rejection | undefined {
-    const secure = this.#tlsSockets.get(channel);
-    if (secure === undefined) return undefined;
+  #checkCertificate(socket: Socket, { member, url }: Hello): Rejection | undefined {
+    if (!(socket instanceof TLSSocket)) return undefined;
     // The dialer may be in a member list that is newer than ours. Only its advertised URL is known then.
     const hosts = this.#events.getHosts(member) ?? (isPeerUrl(url) ? [peerUrlHost(url) ?? ''] : []);
-    if (this.#dialer.tls?.identifiesMember(secure, hosts) === true) return undefined;
+    if (this.#dialer.tls?.identifiesMember(socket, hosts) === true) return undefined;
     const cause = `the certificate of member ${hex(member)} names none of its hosts (${hosts.join(', ')})`;
     return newRejection('certificate', `${cause}; give it one that does, or --peer-skip-client-san-verification`);
   }
@@ -243,36 +229,34 @@ export class Acceptor {
    */
   #checkProbe(hello: Hello): Rejection | undefined {
     const { boot, self } = this.#dialer.local;
-    if (hello.purpose !== 'ask' || boot > 0 || this.#isFresh()) return undefined;
+    if (hello.purpose !== 'ask' || boot > 0 || this.#options.fresh()) return undefined;
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
 
   /** Persists the member's boot before any message is read, then validates again, because a newer boot may have connected meanwhile. */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
-    if (hello.purpose === 'ask') return undefined;
     return (await recordBoot(this.#dialer, hello)) ?? checkDialer(hello, this.#dialer.local);
   }
 
   #serveProbe(channel: Channel, member: MemberId): void {
-    const response: ProbeResponse = { knownBoot: this.#dialer.local.highestBoot(member), fresh: this.#isFresh() };
-    channel.write('askAnswer', (writer) => writeProbeResponse(writer, response));
-    channel.finish('answered', this.#dialer.timings.closeMs);
+    const response: ProbeResponse = { knownBoot: this.#dialer.local.highestBoot(member), fresh: this.#options.fresh() };
+    this.#respond(channel, 'askAnswer', (writer) => writeProbeResponse(writer, response));
   }
 
-  /** Sends the cluster id and member list to a newly added member (`requestJoin`). */
+  async #serveStatus(channel: Channel): Promise<void> {
+    const status = (await this.#options.report?.()) ?? new Uint8Array();
+    this.#respond(channel, 'report', (writer) => writer.raw(status));
+  }
+
+  /** Sends the cluster id and member list to a newly added member (`join.ts`). */
   async #serveJoin(channel: Channel): Promise<void> {
-    const members = await this.#events.membersForJoiner();
-    if (members === undefined) {
-      channel.write('refusal', (writer) =>
-        writeRejection(writer, newRejection('notReady', 'no quorum answers, or none yet')),
-      );
-    } else {
-      channel.write('joinAnswer', (writer) => {
-        writer.u64(this.#dialer.local.clusterId);
-        writer.bytes(members);
-      });
-    }
-    channel.finish('answered', this.#dialer.timings.closeMs);
+    const members = await this.#options.membersForJoiner?.();
+    if (members === undefined)
+      return this.#sendRejection(channel, newRejection('notReady', 'no quorum answers, or none yet'));
+    this.#respond(channel, 'joinAnswer', (writer) => {
+      writer.u64(this.#dialer.local.clusterId);
+      writer.bytes(members);
+    });
   }
 
   #receiveMessages(channel: Channel, hello: Hello): void {
@@ -280,15 +264,13 @@ export class Acceptor {
     const previous = this.#incoming.get(member);
     this.#incoming.set(member, { boot, token, channel });
     previous?.channel.end('replaced by a newer connection');
-    if (previous !== undefined && previous.boot < boot) this.#events.onLinkLost(member);
+    if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, listNumber);
-    const received = this.#received.get(member) ?? { bytes: 0, messages: 0 };
-    this.#received.set(member, received);
     void channel.stopped.then(() => {
-      received.bytes += channel.bytes.received;
+      this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.bytes.received);
       if (this.#incoming.get(member)?.channel !== channel) return;
       this.#incoming.delete(member);
-      if (!this.#closed) this.#events.onLinkLost(member);
+      if (!this.#closed) this.#options.events.onLinkLost(member);
     });
     const { local } = this.#dialer;
     channel.consume((frame) => {
@@ -296,8 +278,7 @@ export class Acceptor {
       const formatMismatch = hello.newestFormat < local.dataFormat ? checkFormat(hello, local) : undefined;
       if (formatMismatch !== undefined) return this.#reject(channel, hello, formatMismatch);
       const error = this.#deliver(frame, member);
-      if (error === undefined) received.messages++;
-      else this.#reject(channel, hello, newRejection('badMessage', error));
+      if (error !== undefined) this.#reject(channel, hello, newRejection('badMessage', error));
     });
   }
 
@@ -308,25 +289,32 @@ export class Acceptor {
     if (!decoded.ok) return decoded.reason;
     if (decoded.message.from !== member) return 'a message in the name of another member';
     if (decoded.message.to !== this.#dialer.local.self) return 'a message for another member';
-    this.#events.onMessage(decoded.message);
+    this.#options.events.onMessage(decoded.message);
     return undefined;
   }
 
   async #receiveSnapshot(channel: Channel, { member, dataFormat }: Hello): Promise<void> {
-    const rejection = await this.#snapshots.run(channel, { member, dataFormat });
-    if (rejection !== undefined && !this.#closed) this.#notifyRejected(channel, member, rejection);
+    const rejection = await this.#snapshots.run(channel, member, dataFormat);
+    if (rejection === undefined) return this.#respond(channel, 'snapshotTaken', () => {});
+    if (channel.closeReason === undefined) this.#sendRejection(channel, rejection);
+    if (!this.#closed) this.#events.onRejected(channel.address, member, rejection);
   }
 
   #reject(channel: Channel, hello: Hello | undefined, rejection: Rejection): void {
     const compatible = hello?.protocol === 1 ? forRelease01(rejection, hello.purpose === 'ask') : rejection;
     const proof = hello === undefined ? undefined : proveIdentity(hello, this.#dialer, rejection.reason);
-    channel.write('refusal', (writer) => writeRejection(writer, { ...compatible, proof }));
-    channel.finish(rejection.text, this.#dialer.timings.closeMs);
-    this.#notifyRejected(channel, hello?.member, rejection);
+    this.#sendRejection(channel, { ...compatible, proof });
+    this.#events.onRejected(channel.address, hello?.member, rejection);
   }
 
-  #notifyRejected(channel: Channel, member: MemberId | undefined, rejection: Rejection): void {
-    this.#events.onRejected(channel.address, member, rejection);
+  #sendRejection(channel: Channel, rejection: Rejection): void {
+    this.#respond(channel, 'refusal', (writer) => writeRejection(writer, rejection));
+  }
+
+  /** Sends a last frame and closes the connection. */
+  #respond(channel: Channel, type: FrameType, fill: (writer: ByteWriter) => void): void {
+    channel.write(type, fill);
+    channel.finish('answered', this.#dialer.timings.closeMs);
   }
 }
 

@@ -6,10 +6,12 @@
  * A boot is one start of a member, counted from 1. Peers remember the highest that they have seen. On the wire a probe is called `ask`.
  */
 import type { MemberId } from '../../storage/format/entry.ts';
+import { sleep } from './abort.ts';
 import { type Dialer, dial } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Rejection } from './handshake/rejection.ts';
 import { hex, replaceMemberAdvice } from './handshake/validate.ts';
+import { backoffMs } from './timings.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 
@@ -45,6 +47,7 @@ export function decideStart(
 ): StartDecision {
   const missing: string[] = [];
   const configErrors = new Set<string>();
+  // This member is fresh too.
   let fresh = 1;
   for (const peer of peers) {
     const result = results.get(peer);
@@ -86,9 +89,9 @@ function describeFailure(result: Exclude<ProbeResult, { type: 'response' }>): st
   return result.type === 'rejected' ? result.rejection.text : result.reason;
 }
 
-export async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
+async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
   const result = await dial(dialer, peer, 'ask', signal);
-  if (result.type === 'rejected') return { type: 'rejected', rejection: result.rejection };
+  if (result.type === 'rejected') return result;
   if (result.type === 'failed') return { type: 'unreachable', reason: result.reason };
   const frame = await result.channel.read();
   result.channel.end('probe finished');
@@ -116,22 +119,9 @@ export async function probeUntilDecided(
     if (decision.type !== 'wait') return decision;
     if (decision.text !== lastText) onWaiting(decision.text, decision.misconfigured);
     lastText = decision.text;
-    const { backoffMsMin, backoffMsMax } = dialer.timings;
-    await pause(Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(attempt, 16)), signal);
+    await sleep(backoffMs(dialer.timings, attempt), signal);
   }
   return undefined;
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal.addEventListener('abort', done);
-  });
 }
 
 export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse): void {
@@ -142,7 +132,6 @@ export function writeProbeResponse(writer: ByteWriter, response: ProbeResponse):
 /** Undefined if the bytes are malformed. */
 export function readProbeResponse(body: Buffer): ProbeResponse | undefined {
   const reader = new ByteReader(body);
-  const knownBoot = reader.varint();
-  const fresh = reader.bool();
-  return reader.finished ? { knownBoot, fresh } : undefined;
+  const response = { knownBoot: reader.varint(), fresh: reader.bool() };
+  return reader.finished ? response : undefined;
 }

@@ -9,45 +9,37 @@ import { DirectSocket, largeChunkBytesMin, readBytesPerIterationMax } from '../s
 import { remoteHost } from '../socket/remote-host.ts';
 import { FragmentWindow } from './fragment-window.ts';
 import type { PeerTimings } from './timings.ts';
+import type { ByteWriter } from './wire/byte-writer.ts';
 import { Reassembler } from './wire/fragments.ts';
 import { type Frame, type FrameBytes, FrameParser, type FrameType, FrameWriter } from './wire/frame.ts';
-
-export interface ChannelBytes {
-  received: number;
-  sent: number;
-}
 
 export class Channel {
   /** The remote address, without and with its port. */
   readonly host: string;
   readonly address: string;
-  readonly bytes: ChannelBytes = { received: 0, sent: 0 };
-  /** The last ping's round trip; undefined before the first. */
-  rttMs: number | undefined;
-  /** Called with every round trip, in milliseconds. */
+  readonly bytes = { received: 0, sent: 0 };
+  /** Called when the socket drains or `canSendFragments` may have become true. */
+  onDrain: (() => void) | undefined;
+  /** Called with the round-trip time of each keepalive ping. */
   onRoundTrip: ((ms: number) => void) | undefined;
   /** Resolves when reading and writing end, for any reason. A rejected connection stays open a little longer, to deliver its last frame. */
   readonly stopped: Promise<void>;
   /** Resolves later, when the socket is closed. */
-  readonly ended: Promise<void>;
+  readonly closed: Promise<void>;
 
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
   /** Its buffer is small, so that unauthenticated connections use little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
-  /**
-   * Undefined during the handshake, because an unauthenticated peer may not send fragments (the pieces of a large frame, `part` on the
-   * wire).
-   */
+  /** Joins the fragments (`part` frames) of a large frame. Undefined during the handshake, when the peer may not send any. */
   #reassembler: Reassembler | undefined;
   readonly #fragmentWindow = new FragmentWindow();
   #closeReason: string | undefined;
   #resolveStopped: () => void = () => {};
   #reader: ((frame: Frame | undefined) => void) | undefined;
   #consume: ((frame: Frame) => void) | undefined;
-  #drainWaiters: (() => void)[] = [];
-  #onDrain: (() => void) | undefined;
+  readonly #drainWaiters: (() => void)[] = [];
   #keepalive: NodeJS.Timeout | undefined;
   /** Bytes received in large chunks during this event loop iteration. */
   #iterationBytes = 0;
@@ -69,7 +61,7 @@ export class Channel {
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve;
     });
-    this.ended = new Promise((resolve) => {
+    this.closed = new Promise((resolve) => {
       socket.on('close', () => {
         this.end('connection closed');
         resolve();
@@ -118,9 +110,10 @@ export class Channel {
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
   read(): Promise<Frame | undefined> {
     assert(this.#reader === undefined && this.#consume === undefined, 'channel: one reader at a time');
+    if (this.#closeReason !== undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.#reader = resolve;
-      this.#pump();
+      this.#deliverFrames();
     });
   }
 
@@ -129,15 +122,10 @@ export class Channel {
     assert(this.#reader === undefined && this.#consume === undefined, 'channel: one reader at a time');
     this.#consume = consume;
     this.#direct.readInto((chunk) => this.#onData(chunk));
-    this.#pump();
+    this.#deliverFrames();
   }
 
-  /** Sets the callback for when the socket drains or the fragment window reopens. */
-  onDrain(callback: () => void): void {
-    this.#onDrain = callback;
-  }
-
-  write(type: FrameType, fill: Parameters<FrameWriter['frame']>[1]): void {
+  write(type: FrameType, fill: (writer: ByteWriter) => void): void {
     const frame = this.#writer.frame(type, fill);
     assert(frame !== undefined, `channel: ${type} fits a frame`);
     this.send([frame]);
@@ -159,6 +147,7 @@ export class Channel {
       if (frame.isFragment === true) fragmentBytes += frame.bytes;
       for (const piece of frame.pieces) socket.write(piece);
     }
+    // The pong acknowledges the fragments.
     if (fragmentBytes > 0) {
       const nowMs = performance.now();
       this.#fragmentWindow.recordSent(fragmentBytes, nowMs);
@@ -201,10 +190,9 @@ export class Channel {
     this.#resolveStopped();
     clearInterval(this.#keepalive);
     this.#consume = undefined;
-    const reader = this.#reader;
+    this.#reader?.(undefined);
     this.#reader = undefined;
-    reader?.(undefined);
-    this.#wakeDrainWaiters();
+    for (const wake of this.#drainWaiters.splice(0)) wake();
   }
 
   #onData(chunk: Buffer): void {
@@ -212,7 +200,7 @@ export class Channel {
     this.bytes.received += chunk.byteLength;
     this.#lastActivityMs = performance.now();
     this.#parser.push(chunk);
-    this.#pump();
+    this.#deliverFrames();
     if (this.#consume !== undefined && chunk.length >= largeChunkBytesMin) this.#pace(chunk.length);
   }
 
@@ -228,7 +216,8 @@ export class Channel {
     if (this.#iterationBytes >= readBytesPerIterationMax) this.#socket.pause();
   }
 
-  #pump(): void {
+  /** Delivers buffered frames while there is a reader, and reads from the socket only if it wants more. */
+  #deliverFrames(): void {
     while (this.#closeReason === undefined && (this.#reader !== undefined || this.#consume !== undefined)) {
       const frame = this.#parser.next();
       if (frame === undefined) {
@@ -240,11 +229,7 @@ export class Channel {
       else if (frame.type === 'part') this.#onFragment(frame.body);
       else this.#deliver(frame);
     }
-    if (this.#closeReason !== undefined) {
-      const reader = this.#reader;
-      this.#reader = undefined;
-      reader?.(undefined);
-    } else this.#socket.pause();
+    if (this.#closeReason === undefined) this.#socket.pause();
   }
 
   #onFragment(fragment: Buffer): void {
@@ -267,11 +252,8 @@ export class Channel {
       const nowMs = performance.now();
       // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
       if (sentMs < 0 || sentMs > nowMs) this.end('malformed pong');
-      else if (this.#fragmentWindow.acknowledge(sentMs, nowMs)) this.#onDrain?.();
-      else {
-        this.rttMs = nowMs - sentMs;
-        this.onRoundTrip?.(this.rttMs);
-      }
+      else if (this.#fragmentWindow.acknowledge(sentMs, nowMs)) this.onDrain?.();
+      else this.onRoundTrip?.(nowMs - sentMs);
     }
     // Pongs are not queued up for a peer that does not read.
     else if (this.#socket.writableLength === 0) this.write('pong', (writer) => writer.f64(sentMs));
@@ -279,13 +261,7 @@ export class Channel {
 
   #handleDrain(): void {
     this.#lastActivityMs = performance.now();
-    this.#wakeDrainWaiters();
-    this.#onDrain?.();
-  }
-
-  #wakeDrainWaiters(): void {
-    const waiters = this.#drainWaiters;
-    this.#drainWaiters = [];
-    for (const wake of waiters) wake();
+    for (const wake of this.#drainWaiters.splice(0)) wake();
+    this.onDrain?.();
   }
 }

@@ -2,6 +2,7 @@
 import type { LookupAddress } from 'node:dns';
 import { connect, type LookupFunction, type Socket } from 'node:net';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
+import { onAbort } from './abort.ts';
 import { parsePeerUrl } from './address.ts';
 import { Channel } from './channel.ts';
 import type { PeerEndpoints } from './endpoints.ts';
@@ -24,15 +25,13 @@ export function connectToPeer(
 ): Promise<ConnectResult> {
   return new Promise((resolve) => {
     const race = new AbortController();
-    const stop = (): void => race.abort();
-    signal.addEventListener('abort', stop, { once: true });
-    if (signal.aborted) stop();
+    const removeListener = onAbort(signal, () => race.abort());
     let started = 0;
     let inFlight = 0;
     let fallbackTimer: NodeJS.Timeout | undefined;
     const settle = (result: ConnectResult): void => {
       clearTimeout(fallbackTimer);
-      signal.removeEventListener('abort', stop);
+      removeListener();
       race.abort();
       resolve(result);
     };
@@ -95,13 +94,12 @@ export function connectTo(
     const socket = connect('path' in target || lookup === undefined ? target : { ...target, lookup });
     const settle = (result: Socket | string): void => {
       clearTimeout(timer);
-      signal.removeEventListener('abort', stop);
+      removeListener();
       if (typeof result === 'string') socket.destroy();
       resolve(result);
     };
-    const stop = (): void => settle('stopped');
     const timer = setTimeout(() => settle(`no connection to ${url} in time`), timeoutMs);
-    signal.addEventListener('abort', stop, { once: true });
+    const removeListener = onAbort(signal, () => settle('stopped'));
     socket.on('error', (error) => settle(error.message));
     socket.once('connect', () => {
       if ('path' in target || !target.secure) settle(socket);

@@ -8,18 +8,11 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { MemberId } from '../../storage/format/entry.ts';
+import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { connectToPeer, type DialOptions } from './connect.ts';
 import type { PeerEndpoints } from './endpoints.ts';
-import {
-  type Hello,
-  newestPeerProtocol,
-  type PeerProtocol,
-  type Purpose,
-  readHello,
-  release01,
-  writeHello,
-} from './handshake/hello.ts';
+import { type Hello, newestPeerProtocol, type Purpose, readHello, release01, writeHello } from './handshake/hello.ts';
 import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
 import {
   checkProof,
@@ -37,8 +30,8 @@ import { type BootVerdict, checkAcceptor, checkFormat, type HandshakeContext, he
 export interface KnownBoots {
   /** The highest boot seen; 0 if none. */
   highestBoot(member: MemberId): number;
-  /** Compares a boot with the highest seen, by number and boot token. Without this method only the number counts. */
-  check?(member: MemberId, boot: number, token: bigint): BootVerdict;
+  /** Compares a boot with the highest seen, by number and boot token. */
+  check(member: MemberId, boot: number, token: bigint): BootVerdict;
   /** Called for every connection of a member. Resolves when this boot and all earlier ones are on disk. Calls may overlap. */
   record(member: MemberId, boot: number, token: bigint): Promise<void>;
 }
@@ -116,11 +109,11 @@ async function handshakeRelease01(
   return handshake(dialer, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
 }
 
-interface HandshakeAttempt {
+type HelloKind = Pick<Hello, 'protocol' | 'purpose'>;
+
+interface HandshakeAttempt extends HelloKind {
   readonly channel: Channel;
   readonly url: string;
-  readonly purpose: Purpose;
-  readonly protocol: PeerProtocol;
 }
 
 async function handshake(
@@ -129,15 +122,12 @@ async function handshake(
   attempt: HandshakeAttempt,
   signal: AbortSignal,
 ): Promise<DialResult> {
-  const { channel, purpose, protocol } = attempt;
-  const { clusterId, self, boot, token, earlierTokens, info } = dialer.local;
+  const { channel, purpose } = attempt;
   const timer = setTimeout(() => channel.end('handshake timed out'), dialer.timings.handshakeMs);
-  const stop = (): void => channel.end('stopped');
-  signal.addEventListener('abort', stop, { once: true });
-  if (signal.aborted) stop();
+  const removeListener = onAbort(signal, () => channel.end('stopped'));
   try {
-    const ids = { clusterId, member: self, target: peer.member, boot, token, earlierTokens };
-    const hello: Hello = { protocol, ...ids, purpose, ...info, challenge: createChallenge(dialer, attempt) };
+    const challenge = createChallenge(dialer, attempt);
+    const hello = { ...createHello(dialer.local, peer.member, attempt), challenge };
     channel.write('hello', (writer) => writeHello(writer, hello));
     const result = await completeHandshake(dialer, attempt, hello);
     if (result.type !== 'open') channel.end('handshake failed');
@@ -149,10 +139,17 @@ async function handshake(
     return result;
   } finally {
     clearTimeout(timer);
-    signal.removeEventListener('abort', stop);
+    removeListener();
   }
 }
 
+/** The fields that this member sends in every hello, as dialer or acceptor. */
+export function createHello(local: HandshakeContext, target: MemberId, { protocol, purpose }: HelloKind): Hello {
+  const { clusterId, self, boot, token, earlierTokens, info } = local;
+  return { protocol, clusterId, member: self, target, boot, token, earlierTokens, purpose, ...info };
+}
+
+/** A random value, never 0, with which the acceptor must prove that it holds its secret. */
 function createChallenge(dialer: Dialer, { protocol, purpose }: HandshakeAttempt): bigint | undefined {
   const usesSecrets = protocol > 1 && purpose !== 'ask' && dialer.secrets() !== undefined;
   return usesSecrets ? randomBytes(8).readBigUInt64LE() | 1n : undefined;
@@ -164,22 +161,15 @@ async function completeHandshake(
   localHello: Hello,
 ): Promise<DialResult> {
   const secrets = dialer.secrets();
-  const rejected = (by: DialRejection['by'], cause: Rejection): DialResult => {
-    return {
-      type: 'rejected',
-      by,
-      isAuthenticated: by === 'peer' && isAuthenticRejection(localHello, cause, secrets),
-      url,
-      rejection: cause,
-    };
+  const rejected = (by: DialRejection['by'], rejection: Rejection): DialResult => {
+    const isAuthenticated = by === 'peer' && isAuthenticRejection(localHello, rejection, secrets);
+    return { type: 'rejected', by, isAuthenticated, url, rejection };
   };
   const frame = await channel.read();
   if (frame === undefined) return { type: 'failed', reason: channel.closeReason ?? 'closed' };
   if (frame.type === 'refusal') {
-    return rejected(
-      'peer',
-      readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason'),
-    );
+    const rejection = readRejection(frame.body) ?? newRejection('malformed', 'refused without a readable reason');
+    return rejected('peer', rejection);
   }
   if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);

@@ -1,5 +1,5 @@
 /**
- * Tracks the URLs of one member, from the member list and from its own hello, and caches their DNS results. One lookup runs at a time and
+ * Tracks the URLs of one member, from the member list and from its handshake, and caches their DNS results. One lookup runs at a time and
  * is shared by all callers, however long it takes. The previous result is used while a lookup is slow or fails.
  */
 import type { LookupAddress } from 'node:dns';
@@ -26,8 +26,10 @@ export class PeerEndpoints {
   /** From the membership, or from `--peer-dial`. */
   readonly url: string;
   #listed: readonly string[];
+  /** The advertised URL is not dialed. */
   #fixed: boolean;
   readonly #resolver: Resolver;
+  /** The URL that the member sent in its last handshake. */
   #advertised: string | undefined;
   readonly #cache = new Map<string, readonly LookupAddress[]>();
   readonly #lookups = new Map<string, Promise<readonly LookupAddress[]>>();
@@ -104,11 +106,8 @@ export class PeerEndpoints {
       const code = error instanceof Error && 'code' in error ? String(error.code) : String(error);
       const cached = this.#cache.get(host)?.map(({ address }) => address);
       const consequence = cached === undefined ? 'no cached address' : `using the cached address ${cached.join(', ')}`;
-      onWarning(
-        this.member,
-        host,
-        `looking up ${host} failed (${code}), ${consequence}; correct its peer URL or the name servers`,
-      );
+      const remedy = 'correct its peer URL or the name servers';
+      onWarning(this.member, host, `looking up ${host} failed (${code}), ${consequence}; ${remedy}`);
       throw error;
     }
   }

@@ -3,6 +3,7 @@
  * own, so there is no handshake. The peer responds only after a quorum has confirmed that its member list is current.
  */
 
+import { onAbort } from './abort.ts';
 import { Channel } from './channel.ts';
 import { connectTo, type DialOptions } from './connect.ts';
 import { localPeerInfo, newestPeerProtocol, writeHello } from './handshake/hello.ts';
@@ -27,10 +28,8 @@ export async function requestJoin(
   const socket = await connectTo({ url, tls, timeoutMs: timings.connectMs }, signal);
   if (typeof socket === 'string') return socket;
   const channel = new Channel(socket);
-  const stop = (): void => channel.end('stopped');
   const timer = setTimeout(() => channel.end('request timed out'), timings.handshakeMs);
-  signal.addEventListener('abort', stop, { once: true });
-  if (signal.aborted) stop();
+  const removeListener = onAbort(signal, () => channel.end('stopped'));
   try {
     const ids = { clusterId: 0n, member: unknownId, target: 0n, boot: 0, token: 0n };
     const hello = { protocol: newestPeerProtocol, purpose: 'join', ...ids, ...localPeerInfo(1, '') } as const;
@@ -46,7 +45,7 @@ export async function requestJoin(
     return reader.ok ? response : 'malformed response';
   } finally {
     clearTimeout(timer);
-    signal.removeEventListener('abort', stop);
+    removeListener();
     channel.end('request finished');
   }
 }

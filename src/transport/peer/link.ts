@@ -10,39 +10,38 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
 import { isLongTurn } from '../socket/long-turn.ts';
+import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { type Dialer, type DialRejection, type DialResult, dial } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
 import { Outbox } from './outbox.ts';
+import { backoffMs } from './timings.ts';
 import { messageTypes } from './wire/message-types.ts';
 
 /** How often the socket is refilled in one event loop iteration. */
 const drainsPerIterationMax = 2;
 
-/** A microtask costs less than `process.nextTick`. */
+/** For scheduling a microtask, which costs less than `process.nextTick`. */
 const resolved = Promise.resolve();
 
 /** Totals since the link was created. */
 export interface LinkCounters {
   readonly up: boolean;
   readonly sentBytes: number;
-  readonly sentMessages: number;
   readonly queuedBytes: number;
   /** Messages never sent: queue full, no connection, or too large for a frame. */
   readonly droppedMessages: number;
   /** Connections after the first. */
   readonly reconnects: number;
-  readonly rttMs: number | undefined;
 }
 
 export interface LinkEvents {
   /** A handshake was rejected, or a rejection ended the connection. */
-  onRejected(member: MemberId, rejection: DialRejection): void;
-  onRoundTrip(member: MemberId, ms: number): void;
+  readonly onRejected: (rejection: DialRejection) => void;
+  readonly onRoundTrip: (ms: number) => void;
 }
 
 export class Link {
@@ -61,14 +60,12 @@ export class Link {
   #failures = 0;
   #connections = 0;
   #sentBytes = 0;
-  #acceptedMessages = 0;
   #droppedMessages = 0;
-  /** Undefined without a connection. */
+  /** The member's handshake frame, with its release and capabilities; undefined without a connection. */
   #remoteHello: Hello | undefined;
   #connectedAtMs = 0;
-  /** Aborts an attempt that has no connection yet. */
-  #pendingConnect: AbortController | undefined;
-  #wakeBackoff: (() => void) | undefined;
+  /** Aborts the backoff, or an attempt to dial that has no connection yet. */
+  #waiting: AbortController | undefined;
 
   /** Starts to dial at once. */
   constructor(peer: PeerEndpoints, dialer: Dialer, events: LinkEvents) {
@@ -76,15 +73,6 @@ export class Link {
     this.#dialer = dialer;
     this.#events = events;
     this.#running = this.#run();
-  }
-
-  get member(): MemberId {
-    return this.peer.member;
-  }
-
-  /** Highest data format that the connected member reads; undefined without a connection. */
-  get supportedFormat(): number | undefined {
-    return this.#remoteHello?.newestFormat;
   }
 
   /** How long the member has been connected; 0 without a connection. */
@@ -100,11 +88,9 @@ export class Link {
     return {
       up: this.#channel !== undefined,
       sentBytes: this.#sentBytes + (this.#channel?.bytes.sent ?? 0),
-      sentMessages: this.#acceptedMessages - this.#outbox.messages,
       queuedBytes: this.#outbox.bytes,
       droppedMessages: this.#droppedMessages,
       reconnects: Math.max(0, this.#connections - 1),
-      rttMs: this.#channel?.rttMs,
     };
   }
 
@@ -114,7 +100,7 @@ export class Link {
    */
   send(message: PeerMessage): void {
     // Without a connection the member's release is unknown, so assume data format 1, which every release reads.
-    const supportedFormat = this.supportedFormat ?? 1;
+    const supportedFormat = this.#remoteHello?.newestFormat ?? 1;
     if (this.#stop.signal.aborted || messageTypes[message.type].dataFormat > supportedFormat) return;
     if (message.type === 'health' && !this.reportsHealth) return;
     // The member does not support the local data format. The next handshake reports that.
@@ -126,7 +112,6 @@ export class Link {
       this.#droppedMessages++;
       return;
     }
-    this.#acceptedMessages++;
     if (this.#flushing || this.#channel === undefined) return;
     this.#flushing = true;
     void resolved.then(this.#flushQueued);
@@ -140,8 +125,7 @@ export class Link {
   /** Skips the backoff, because the peer has just connected to us and advertised its URL. */
   retryNow(): void {
     this.#failures = 0;
-    this.#pendingConnect?.abort();
-    this.#wakeBackoff?.();
+    this.#waiting?.abort();
   }
 
   /** Flushes queued messages for at most `closeMs`, then closes permanently. */
@@ -152,7 +136,7 @@ export class Link {
       channel.finish('stopped', this.#dialer.timings.closeMs);
     }
     this.#stop.abort();
-    this.#wakeBackoff?.();
+    this.#waiting?.abort();
     await this.#running;
   }
 
@@ -182,25 +166,22 @@ export class Link {
     while (!signal.aborted) {
       const result = await this.#dial(signal);
       if (result.type === 'open') await this.#runConnection(result);
-      this.#dropQueued();
+      this.#droppedMessages += this.#outbox.clear();
       if (!signal.aborted) await this.#backoff();
     }
   }
 
   async #dial(signal: AbortSignal): Promise<DialResult> {
     const attempt = new AbortController();
-    const stop = (): void => attempt.abort();
-    signal.addEventListener('abort', stop, { once: true });
-    this.#pendingConnect = attempt;
-    const clearPending = (): void => {
-      this.#pendingConnect = undefined;
-    };
+    const removeListener = onAbort(signal, () => attempt.abort());
+    this.#waiting = attempt;
     const result = await dial(this.#dialer, this.peer, 'messages', attempt.signal, {
-      onConnected: clearPending,
-      onRejected: (rejection) => this.#events.onRejected(this.member, rejection),
+      onConnected: () => {
+        this.#waiting = undefined;
+      },
+      onRejected: this.#events.onRejected,
     });
-    clearPending();
-    signal.removeEventListener('abort', stop);
+    removeListener();
     return result;
   }
 
@@ -211,17 +192,16 @@ export class Link {
     this.#remoteHello = remoteHello;
     this.reportsHealth = remoteHello.reportsHealth === true;
     this.#connectedAtMs = performance.now();
-    channel.onRoundTrip = (ms) => this.#events.onRoundTrip(this.member, ms);
-    channel.onDrain(() => this.#onDrain());
+    channel.onRoundTrip = this.#events.onRoundTrip;
+    channel.onDrain = () => this.#onDrain();
     // On this connection the acceptor sends only pings, or a final rejection.
     channel.consume((frame) => {
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
-      if (rejection !== undefined)
-        this.#events.onRejected(this.member, { url, by: 'peer', isAuthenticated: false, rejection });
+      if (rejection !== undefined) this.#events.onRejected({ url, by: 'peer', isAuthenticated: false, rejection });
       channel.end(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#flush();
-    await channel.ended;
+    await channel.closed;
     this.#channel = undefined;
     this.#remoteHello = undefined;
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight loop.
@@ -229,23 +209,10 @@ export class Link {
     this.#sentBytes += channel.bytes.sent;
   }
 
-  #dropQueued(): void {
-    const dropped = this.#outbox.clear();
-    this.#acceptedMessages -= dropped;
-    this.#droppedMessages += dropped;
-  }
-
-  /** 20 ms, 40, … 1 s, each reduced by a random share of up to half, so that members do not dial in step. */
-  async #backoff(): Promise<void> {
-    const { backoffMsMin, backoffMsMax } = this.#dialer.timings;
-    const delayMs = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(this.#failures++, 16));
-    await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, delayMs * (0.5 + Math.random() / 2));
-      this.#wakeBackoff = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-    this.#wakeBackoff = undefined;
+  /** The delay is reduced by a random share of up to half, so that members do not all dial at the same time. */
+  #backoff(): Promise<void> {
+    const delayMs = backoffMs(this.#dialer.timings, this.#failures++) * (0.5 + Math.random() / 2);
+    this.#waiting = new AbortController();
+    return sleep(delayMs, this.#waiting.signal);
   }
 }

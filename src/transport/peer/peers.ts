@@ -15,7 +15,7 @@ import type { RecordOrPack } from '../../storage/format/backend.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import type { MemberDescriptor } from '../../storage/format/membership.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
-import { Acceptor, type IncomingCounters } from './acceptor.ts';
+import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, type PeerAddress, parsePeerUrl } from './address.ts';
 import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
 import { type Dialer, dial, type KnownBoots } from './dial.ts';
@@ -27,35 +27,24 @@ import type { Schemes } from './handshake/tls-negotiator.ts';
 import { type HandshakeContext, hex, isFatal } from './handshake/validate.ts';
 import { Link, type LinkCounters } from './link.ts';
 import { LogThrottle } from './log-throttle.ts';
-import { SnapshotAcceptor, type SnapshotReceiver, type SnapshotSendResult, sendSnapshot } from './snapshot-stream.ts';
+import { type SnapshotSendResult, sendSnapshot } from './snapshot-stream.ts';
 import { fetchPeerStatus } from './status.ts';
 import { defaultTimings, type PeerTimings } from './timings.ts';
 
-export interface PeerEvents {
-  /** Called synchronously on arrival, in order per sender, except that urgent messages may overtake (see `Outbox` in `outbox.ts`). */
-  onMessage(message: PeerMessage): void;
-  /** The connection from this member broke, or it restarted. If it was the leader, it may be down. */
-  onLinkLost(member: MemberId): void;
+export interface PeerEvents extends MessageEvents {
   /** Called at most once a minute for the same peer or address and reason. */
   onRejected(rejected: RejectionEvent): void;
   /** A DNS lookup failed or was slow. Called at most once a minute per host. */
   onDnsWarning?(member: MemberId, text: string): void;
 }
 
-export interface PeersOptions {
+export interface PeersOptions extends AcceptorOptions {
   readonly clusterId: bigint;
   readonly member: MemberId;
   /** All other members. */
   readonly peers: readonly PeerAddress[];
   /** Version of the newest member list known to be committed; 1 by default. */
   readonly listNumber?: () => number;
-  /**
-   * Resolves, after a quorum has confirmed that this member is up to date, to the payload of the newest configuration entry for a joining
-   * member; undefined if there is none.
-   */
-  readonly membersForJoiner?: () => Promise<Uint8Array | undefined>;
-  /** Encodes this member's status for `fetchStatus`; at most a few KiB. */
-  readonly report?: () => Promise<Uint8Array>;
   /** Maps a new member list to the addresses to dial. */
   readonly getAddresses?: (members: readonly MemberDescriptor[], listNumber: number) => readonly PeerAddress[];
   readonly knownBoots: KnownBoots;
@@ -65,12 +54,6 @@ export interface PeersOptions {
   readonly url?: string;
   /** Highest data format (`base/data-format.ts`) in this member's directory; 1 by default. Members that cannot read it are rejected. */
   readonly dataFormat?: () => number;
-  /**
-   * True while this member has nothing that the cluster could have acknowledged: an empty directory, or a first boot whose commit index is
-   * still that of the initial configuration. Sent in response to bootstrap probes.
-   */
-  readonly fresh: () => boolean;
-  readonly snapshots: SnapshotReceiver;
   readonly events: PeerEvents;
   readonly timings?: PeerTimings;
   /** How long a member must be connected before `isSteady` reports its link as stable; 0 by default. */
@@ -91,7 +74,7 @@ export interface PeerCounters {
 const unlistedPeersMax = 16;
 
 export class Peers implements PeersPort {
-  /** Called when another member reports damage on its disk. */
+  /** Called when another member reports corrupt files on its disk. */
   onDiskDamage: (member: MemberId) => void = () => undefined;
   /** For metrics: called with each ping's round trip. */
   onRoundTrip: ((member: MemberId, ms: number) => void) | undefined;
@@ -102,18 +85,18 @@ export class Peers implements PeersPort {
   readonly #stop = new AbortController();
   readonly #logThrottle: LogThrottle;
   readonly #resolver: Resolver;
-  #endpoints: ReadonlyMap<MemberId, PeerEndpoints> = new Map();
+  #endpoints = new Map<MemberId, PeerEndpoints>();
   /** As given to `setPeers`. */
   #listed: readonly PeerAddress[] = [];
   /**
-   * Members that are only in a newer member list. They are dialed at their advertised URL, or this member could never catch up from them.
+   * Members that have connected with a newer member list, and are missing from ours. They are dialed at their advertised URL, or this
+   * member could never catch up from them.
    */
-  readonly #unlisted = new Map<MemberId, { readonly address: PeerAddress; readonly listNumber: number }>();
-  readonly #local: HandshakeContext;
+  readonly #unlisted = new Map<MemberId, PeerAddress & { readonly listNumber: number }>();
 
   constructor(options: PeersOptions) {
     this.#options = options;
-    const { clusterId, member, knownBoots, snapshots, events } = options;
+    const { clusterId, member, knownBoots, events } = options;
     const timings = options.timings ?? defaultTimings;
     this.#logThrottle = new LogThrottle(timings.logIntervalMs);
     this.#resolver = {
@@ -137,24 +120,14 @@ export class Peers implements PeersPort {
       },
       isMember: (peer) => this.#endpoints.has(peer),
       highestBoot: (peer) => knownBoots.highestBoot(peer),
-      compareBoot: (peer, boot, token) => {
-        if (knownBoots.check !== undefined) return knownBoots.check(peer, boot, token);
-        const seen = knownBoots.highestBoot(peer);
-        return boot > seen ? 'new' : boot === seen ? 'same' : 'older';
-      },
+      compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
     };
-    this.#local = local;
     this.#dialer = { local, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
-    const snapshotAcceptor = new SnapshotAcceptor(member, snapshots, timings.closeMs);
-    this.#acceptor = new Acceptor(this.#dialer, options.fresh, snapshotAcceptor, {
-      membersForJoiner: () => options.membersForJoiner?.() ?? Promise.resolve(undefined),
+    this.#acceptor = new Acceptor(this.#dialer, options, {
       onDiskDamage: (from) => this.onDiskDamage(from),
-      report: () => options.report?.() ?? Promise.resolve(new Uint8Array()),
       getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
-      onMessage: (message) => events.onMessage(message),
-      onLinkLost: (peer) => events.onLinkLost(peer),
       onLinkUp: (peer, url, listNumber) => {
         if (!this.#endpoints.has(peer)) this.#addUnlisted(peer, url, listNumber);
         this.#endpoints.get(peer)?.setAdvertisedUrl(url);
@@ -167,13 +140,14 @@ export class Peers implements PeersPort {
   }
 
   /** Listens on one more address and resolves with its port (0 selects a free one). Before `start`, no messages are accepted. */
-  listen(host: string, port: number, schemes: Schemes = { plain: true, secure: false }): Promise<number> {
-    return this.#acceptor.listen(host, port, schemes);
+  async listen(host: string, port: number, schemes?: Schemes): Promise<number> {
+    const address = (await this.#acceptor.listen({ host, port }, schemes)).address();
+    return typeof address === 'object' && address !== null ? address.port : port;
   }
 
   /** Listens on a Unix socket. */
-  listenPath(path: string): Promise<void> {
-    return this.#acceptor.listenPath(path);
+  async listenPath(path: string): Promise<void> {
+    await this.#acceptor.listen({ path });
   }
 
   /**
@@ -181,14 +155,14 @@ export class Peers implements PeersPort {
    * first.
    */
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#local.boot === 0, 'S6: a member probes before its first start');
+    assert(this.#dialer.local.boot === 0, 'S6: a member probes before its first start');
     return probeUntilDecided(this.#dialer, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
-    assert(boot > 0 && this.#local.boot === 0, 'S6: a member starts once, with a boot of its own');
-    Object.assign(this.#local, { boot, token, earlierTokens });
+    assert(boot > 0 && this.#dialer.local.boot === 0, 'S6: a member starts once, with a boot of its own');
+    Object.assign(this.#dialer.local, { boot, token, earlierTokens });
     this.#openLinks();
   }
 
@@ -202,7 +176,7 @@ export class Peers implements PeersPort {
   }
 
   supportedFormat(member: MemberId): number | undefined {
-    return this.#links.get(member)?.supportedFormat;
+    return this.#links.get(member)?.remoteHello?.newestFormat;
   }
 
   reportsHealth(member: MemberId): boolean {
@@ -220,7 +194,7 @@ export class Peers implements PeersPort {
 
   #addUnlisted(member: MemberId, url: string, listNumber: number): void {
     if (this.#unlisted.size >= unlistedPeersMax || !isPeerUrl(url)) return;
-    this.#unlisted.set(member, { address: { member, url }, listNumber });
+    this.#unlisted.set(member, { member, url, listNumber });
     this.setPeers(this.#listed);
   }
 
@@ -232,7 +206,7 @@ export class Peers implements PeersPort {
       : undefined;
   }
 
-  /** Notifies the connected members that this member found damage on its disk. */
+  /** Notifies the connected members that this member found corrupt files on its disk. */
   async reportDiskDamage(): Promise<void> {
     const links = [...this.#links.values()].filter((link) => link.remoteHello?.acceptsDamageReports === true);
     await Promise.all(
@@ -256,22 +230,16 @@ export class Peers implements PeersPort {
 
   /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
   setPeers(peers: readonly PeerAddress[]): void {
-    const unlisted = [...this.#unlisted.values()].flatMap(({ address }) =>
-      peers.some(({ member }) => member === address.member) ? [] : [address],
-    );
-    const all = [...peers, ...unlisted];
+    const unlisted = [...this.#unlisted.values()].filter(({ member }) => !peers.some((peer) => peer.member === member));
+    const all: readonly PeerAddress[] = [...peers, ...unlisted];
     for (const { url, otherUrls = [] } of all) for (const each of [url, ...otherUrls]) parsePeerUrl(each);
     this.#listed = peers;
     const previous = this.#endpoints;
-    this.#endpoints = new Map(
-      all.map((peer) => {
-        const endpoints = previous.get(peer.member);
-        return [
-          peer.member,
-          endpoints?.update(peer) === true ? endpoints : new PeerEndpoints(peer, this.#resolver, endpoints),
-        ];
-      }),
-    );
+    this.#endpoints = new Map();
+    for (const peer of all) {
+      const old = previous.get(peer.member);
+      this.#endpoints.set(peer.member, old?.update(peer) === true ? old : new PeerEndpoints(peer, this.#resolver, old));
+    }
     for (const [member, link] of this.#links) {
       const endpoints = this.#endpoints.get(member);
       if (endpoints === link.peer) continue;
@@ -283,21 +251,22 @@ export class Peers implements PeersPort {
   }
 
   #openLinks(): void {
-    if (this.#local.boot === 0 || this.#stop.signal.aborted) return;
+    if (this.#dialer.local.boot === 0 || this.#stop.signal.aborted) return;
     for (const [member, endpoints] of this.#endpoints) {
       if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
     }
   }
 
   #createLink(endpoints: PeerEndpoints): Link {
+    const { member } = endpoints;
     return new Link(endpoints, this.#dialer, {
-      onRejected: (member, { url, by, isAuthenticated, rejection }) => {
-        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#local.boot);
+      onRejected: ({ url, by, isAuthenticated, rejection }) => {
+        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#dialer.local.boot);
         const text = isFinal && !isAuthenticated ? rejection.text + unauthenticatedSuffix(member) : rejection.text;
         const who = by === 'peer' ? 'us' : 'them';
         this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
       },
-      onRoundTrip: (peer, ms) => this.onRoundTrip?.(peer, ms),
+      onRoundTrip: (ms) => this.onRoundTrip?.(member, ms),
     });
   }
 
@@ -316,10 +285,10 @@ export class Peers implements PeersPort {
   }
 
   counters(): readonly PeerCounters[] {
-    return [...this.#links.values()].map((link) => ({
-      member: link.member,
+    return [...this.#links].map(([member, link]) => ({
+      member,
       outgoing: link.counters,
-      incoming: this.#acceptor.counters(link.member),
+      incoming: this.#acceptor.counters(member),
     }));
   }
 

@@ -4,9 +4,10 @@
  * so a snapshot is installed completely or not at all. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation).
  *
  * A snapshot consists of the backend's records. A pack (`RecordPack`) holds many key versions in one buffer. Error texts on the wire call a
- * snapshot an "image".
+ * snapshot an "image". Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most.
  */
 
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../../base/limits.ts';
 import type { SnapshotHeader } from '../../raft/message.ts';
 import { unpackRecords } from '../../state/schema/version-pack.ts';
@@ -14,13 +15,15 @@ import type { RecordOrPack } from '../../storage/format/backend.ts';
 import { countRecords } from '../../storage/format/contiguous-record.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import { RecordPack } from '../../storage/format/record-pack.ts';
+import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { type Dialer, dial } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
-import { newRejection, type Rejection, readRejection, writeRejection } from './handshake/rejection.ts';
+import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
+import type { ByteWriter } from './wire/byte-writer.ts';
 import { Fragmenter } from './wire/fragments.ts';
-import { type Frame, type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
+import { type Frame, type FrameBytes, type FrameType, FrameWriter, seal } from './wire/frame.ts';
 import {
   readSnapshotEnd,
   readSnapshotHeader,
@@ -70,16 +73,14 @@ export async function sendSnapshot(
     return { ok: false, reason: result.type === 'failed' ? result.reason : result.rejection.text, bytes: 0 };
   }
   const { channel, remoteHello } = result;
-  const stop = (): void => channel.end('stopped');
-  signal.addEventListener('abort', stop, { once: true });
-  if (signal.aborted) stop();
+  const removeListener = onAbort(signal, () => channel.end('stopped'));
   try {
     const reason = await writeStream(channel, remoteHello, header, chunks, dialer.timings);
     return { ok: reason === undefined, reason: reason ?? '', bytes: channel.bytes.sent };
   } catch (error) {
     return { ok: false, reason: error instanceof Error ? error.message : String(error), bytes: channel.bytes.sent };
   } finally {
-    signal.removeEventListener('abort', stop);
+    removeListener();
     channel.end('snapshot over');
   }
 }
@@ -87,7 +88,7 @@ export async function sendSnapshot(
 /** Returns undefined if the receiver accepted the snapshot, and otherwise the reason. */
 async function writeStream(
   channel: Channel,
-  { reassembledBytesMax, acceptsPacks = false }: Hello,
+  remoteHello: Hello,
   header: SnapshotHeader,
   chunks: AsyncIterable<readonly RecordOrPack[]>,
   { snapshotInstallMs }: Dialer['timings'],
@@ -102,17 +103,11 @@ async function writeStream(
   channel.write('snapshotHead', (out) => writeSnapshotHeader(out, header));
   let records = 0;
   for await (const chunk of chunks) {
-    for (const piece of chunk) records += countRecords(piece);
-    for (const frame of encodeChunk(writer, chunk, acceptsPacks)) {
-      if (frame.bytes > Math.max(peerFrameBytesMax, reassembledBytesMax)) {
-        throw new Error('a value is too large for the release of the receiver: upgrade it');
-      }
-      for (const piece of sealOrFragment(frame)) {
-        channel.send([piece]);
-        await yieldToEventLoop();
-        if (channel.bufferedBytes >= bufferedBytesMax) await channel.drained();
-        if (hasResponse || channel.closeReason !== undefined) break;
-      }
+    for (const item of chunk) records += countRecords(item);
+    for (const frame of encodeChunk(writer, chunk, remoteHello)) {
+      channel.send([frame]);
+      await yieldToEventLoop();
+      if (channel.bufferedBytes >= bufferedBytesMax) await channel.drained();
       if (hasResponse || channel.closeReason !== undefined) break;
     }
     if (hasResponse || channel.closeReason !== undefined) break;
@@ -127,32 +122,31 @@ async function writeStream(
 }
 
 /** Packs are sent unchanged if the receiver supports them, and as individual records otherwise. */
-function* encodeChunk(
-  writer: FrameWriter,
-  chunk: readonly RecordOrPack[],
-  acceptsPacks: boolean,
-): Generator<FrameBytes> {
-  if (acceptsPacks && chunk.every((piece) => piece instanceof RecordPack))
-    for (const group of splitRecords(chunk))
-      yield writer.unsealed('snapshotPack', (out) => writeSnapshotPacks(out, group));
+function* encodeChunk(writer: FrameWriter, chunk: readonly RecordOrPack[], receiver: Hello): Generator<FrameBytes> {
+  const encode = (type: FrameType, fill: (out: ByteWriter) => void): Iterable<FrameBytes> =>
+    sealOrFragment(writer.unsealed(type, fill), receiver);
+  if (receiver.acceptsPacks === true && chunk.every((item) => item instanceof RecordPack))
+    for (const group of splitRecords(chunk)) yield* encode('snapshotPack', (out) => writeSnapshotPacks(out, group));
   else
     for (const group of splitRecords(unpackRecords(chunk)))
-      yield writer.unsealed('snapshotChunk', (out) => writeSnapshotRecords(out, group));
+      yield* encode('snapshotChunk', (out) => writeSnapshotRecords(out, group));
 }
 
-/** Yields the frame, or its fragments if it exceeds the frame size limit. */
-function* sealOrFragment(frame: FrameBytes): Generator<FrameBytes> {
+/** Yields the frame with its checksum, or its fragments if it exceeds the frame size limit. */
+function* sealOrFragment(frame: FrameBytes, { reassembledBytesMax }: Hello): Generator<FrameBytes> {
   if (frame.bytes <= peerFrameBytesMax) return yield seal(frame);
+  if (frame.bytes > reassembledBytesMax)
+    throw new Error('a value is too large for the release of the receiver: upgrade it');
   const fragmenter = new Fragmenter(frame);
   for (let fragment = fragmenter.next(); fragment !== undefined; fragment = fragmenter.next()) yield fragment;
 }
 
 /** Splits records into groups that fit a frame, with at least one record or pack each. */
-function* splitRecords<Piece extends RecordOrPack>(records: readonly Piece[]): Generator<readonly Piece[]> {
+function* splitRecords<Item extends RecordOrPack>(records: readonly Item[]): Generator<readonly Item[]> {
   let start = 0;
   let bytes = 0;
   for (let i = 0; i < records.length; i++) {
-    const size = snapshotRecordBytes(records[i] as Piece);
+    const size = snapshotRecordBytes(records[i] as Item);
     if (i > start && bytes + size > snapshotFrameBytesMax) {
       yield records.slice(start, i);
       start = i;
@@ -162,8 +156,6 @@ function* splitRecords<Piece extends RecordOrPack>(records: readonly Piece[]): G
   }
   if (start < records.length) yield records.slice(start);
 }
-
-type Sender = Pick<Hello, 'member' | 'dataFormat'>;
 
 interface ActiveStream {
   readonly from: MemberId;
@@ -176,29 +168,15 @@ interface ActiveStream {
 export class SnapshotAcceptor {
   readonly #self: MemberId;
   readonly #receiver: SnapshotReceiver;
-  readonly #closeMs: number;
   #current: ActiveStream | undefined;
 
-  constructor(self: MemberId, receiver: SnapshotReceiver, closeMs: number) {
+  constructor(self: MemberId, receiver: SnapshotReceiver) {
     this.#self = self;
     this.#receiver = receiver;
-    this.#closeMs = closeMs;
   }
 
-  /** Receives a stream from `sender`, after the handshake. Resolves with the rejection, if any. */
-  async run(channel: Channel, sender: Sender): Promise<Rejection | undefined> {
-    const rejection = await this.#admit(channel, sender);
-    if (rejection === undefined) {
-      channel.write('snapshotTaken', () => {});
-      channel.finish('snapshot taken', this.#closeMs);
-    } else if (channel.closeReason === undefined) {
-      channel.write('refusal', (writer) => writeRejection(writer, rejection));
-      channel.finish(rejection.text, this.#closeMs);
-    }
-    return rejection;
-  }
-
-  async #admit(channel: Channel, { member, dataFormat }: Sender): Promise<Rejection | undefined> {
+  /** Receives a stream from `member`, after the handshake. Resolves with the rejection, if any. The caller sends the response. */
+  async run(channel: Channel, member: MemberId, dataFormat: number): Promise<Rejection | undefined> {
     const frame = await channel.read();
     if (frame === undefined) return newRejection('badMessage', channel.closeReason ?? 'closed');
     const header = frame.type === 'snapshotHead' ? readSnapshotHeader(frame.body) : undefined;
@@ -262,7 +240,7 @@ export class SnapshotAcceptor {
       }
       const chunk = decodeChunk(frame);
       if (chunk === undefined) return `unexpected ${frame.type} frame`;
-      for (const piece of chunk) records += countRecords(piece);
+      for (const item of chunk) records += countRecords(item);
       await this.#receiver.chunk(chunk);
       await yieldToEventLoop();
     }
@@ -272,9 +250,4 @@ export class SnapshotAcceptor {
 function decodeChunk({ type, body, owned }: Frame): readonly RecordOrPack[] | undefined {
   if (type === 'snapshotPack') return readSnapshotPacks(body, owned);
   return type === 'snapshotChunk' ? readSnapshotRecords(body, owned) : undefined;
-}
-
-/** Both ends handle one frame per event loop iteration, so a heartbeat waits for one frame at most. */
-function yieldToEventLoop(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
 }

@@ -24,7 +24,11 @@ function member2(url: string) {
     clusterId: ids.clusterId,
     member: 2n,
     peers: [{ member: 1n, url }],
-    knownBoots: { highestBoot: () => 3, record: (_, boot) => Promise.resolve(void recorded.push(boot)) },
+    knownBoots: {
+      highestBoot: () => 3,
+      check: (_, boot) => (boot > 3 ? 'new' : boot === 3 ? 'same' : 'older'),
+      record: (_, boot) => Promise.resolve(void recorded.push(boot)),
+    },
     secrets: () => ({ known, learn: () => Promise.resolve() }),
     fresh: () => false,
     snapshots: {

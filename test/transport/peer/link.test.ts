@@ -36,8 +36,8 @@ test('100,000 messages each way arrive in order, once', { tags: ['slow'] }, asyn
     expect(received.length).toBe(count);
     expect(received.every((context, i) => context === i)).toBe(true);
   }
-  expect(a.outgoing(2n)).toMatchObject({ sentMessages: count, droppedMessages: 0, queuedBytes: 0, reconnects: 0 });
-  expect(b.peers.counters()[0]!.incoming).toMatchObject({ up: true, receivedMessages: count });
+  expect(a.outgoing(2n)).toMatchObject({ droppedMessages: 0, queuedBytes: 0, reconnects: 0 });
+  expect(b.peers.counters()[0]!.incoming).toMatchObject({ up: true });
 });
 
 test('messages queued together are sent in one write', async () => {
@@ -195,11 +195,13 @@ test('a half-open connection times out', async () => {
 
 test('a slow link does not time out while data is flowing', { tags: ['slow'] }, async () => {
   const { a, b, ab } = await startPair();
+  const roundTripsMs: number[] = [];
+  a.peers.onRoundTrip = (_, ms) => roundTripsMs.push(ms);
   ab.delay('up', 150);
   ab.delay('down', 150);
   for (let i = 0; i < 20; i++) a.peers.send(2n, append(1n, 2n, Buffer.alloc(512 * 1024)));
   await until('all', () => b.messages.length === 20);
-  await until('a round trip', () => (a.outgoing(2n).rttMs ?? 0) >= 300);
+  await until('a round trip', () => roundTripsMs.some((ms) => ms >= 300));
   expect(a.outgoing(2n).reconnects).toBe(0);
 });
 

@@ -81,7 +81,7 @@ test('the dialer falls back to protocol 1 in the same attempt, and skips unsuppo
   a.peers.send(2n, format2Message);
   a.sendNumber(2n, 1);
   await until('the other message', () => old.types.filter((type) => type === 'message').length > 0);
-  expect(a.outgoing(2n)).toMatchObject({ sentMessages: 1, droppedMessages: 0 });
+  expect(a.outgoing(2n)).toMatchObject({ queuedBytes: 0, droppedMessages: 0 });
   expect(a.rejections).toEqual([]);
 });
 

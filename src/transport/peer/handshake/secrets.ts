@@ -95,14 +95,10 @@ export function checkSecrets(
 ): Rejection | undefined {
   const secret = known.get(member);
   if (secret !== undefined) {
-    const matchesDialedPeer =
-      remoteHello !== undefined &&
-      remoteHello.proof === undefined &&
-      remoteHello.boot === boot &&
-      remoteHello.token === token;
-    return (presented === undefined ? matchesDialedPeer : secretsEqual(presented.get(member), secret))
-      ? undefined
-      : authenticationFailure(member);
+    const isDialedProcess = remoteHello?.boot === boot && remoteHello.token === token;
+    const isDowngraded = isDialedProcess && remoteHello.proof === undefined;
+    const isAuthentic = presented === undefined ? isDowngraded : secretsEqual(presented.get(member), secret);
+    return isAuthentic ? undefined : authenticationFailure(member);
   }
   if (local.isMember(member) || known.size <= 1) return undefined;
   // The dialer is only in a newer member list. Knowing one of our secrets shows that some member has accepted it.
@@ -138,6 +134,7 @@ function authenticationFailure(member: MemberId): Rejection {
   return newRejection('mark', `peer claiming to be member ${hex(member)} failed authentication; ${remedy}`);
 }
 
+/** Writes this member's own secret and as many of the newest others as fit. */
 export function writeSecrets(writer: ByteWriter, { known }: PeerSecrets): void {
   const [own, ...others] = known;
   for (const [member, secret] of [...(own === undefined ? [] : [own]), ...others.slice(1 - presentedMax)]) {

@@ -3,8 +3,8 @@
  * limits the sockets in this stage.
  */
 import type { Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
 import { unauthenticatedPeersPerAddressMax } from '../../../base/limits.ts';
+import { peek } from '../../socket/peek.ts';
 import type { TlsAcceptor } from '../../tls/acceptor.ts';
 import { frameHeaderBytes } from '../wire/frame.ts';
 import { helloMagic } from './hello.ts';
@@ -15,20 +15,15 @@ export interface Schemes {
   readonly secure: boolean;
 }
 
-/** A connection that is ready for its first frame. With TLS, `secure` is the same socket. */
-export interface NegotiatedSocket {
-  readonly socket: Socket;
-  readonly secure: TLSSocket | undefined;
-}
-
 export class TlsNegotiator {
   readonly #tls: TlsAcceptor | undefined;
   readonly #timeoutMs: number;
-  readonly #onReady: (connection: NegotiatedSocket) => void;
+  readonly #onReady: (socket: Socket) => void;
   /** Oldest first. */
   readonly #pending = new Set<Socket>();
 
-  constructor(tls: TlsAcceptor | undefined, timeoutMs: number, onReady: (connection: NegotiatedSocket) => void) {
+  /** `onReady` receives a plaintext or TLS socket that is ready for its first frame. */
+  constructor(tls: TlsAcceptor | undefined, timeoutMs: number, onReady: (socket: Socket) => void) {
     this.#tls = tls;
     this.#timeoutMs = timeoutMs;
     this.#onReady = onReady;
@@ -37,20 +32,22 @@ export class TlsNegotiator {
   accept(socket: Socket, { plain, secure }: Schemes): void {
     const tls = secure ? this.#tls : undefined;
     if (tls === undefined) {
-      this.#onReady({ socket, secure: undefined });
+      this.#onReady(socket);
       return;
     }
     this.#track(socket);
     const startTls = (): void =>
       tls.accept(socket, (tlsSocket) => {
         this.#pending.delete(socket);
-        this.#onReady({ socket: tlsSocket, secure: tlsSocket });
+        this.#onReady(tlsSocket);
       });
     if (!plain) startTls();
     else
-      detectPlaintext(socket, (isPlain) => {
+      peek(socket, isPlaintext, (isPlain) => {
+        // Leaves the socket paused for the next reader.
+        socket.pause();
         if (!isPlain) startTls();
-        else if (this.#pending.delete(socket)) this.#onReady({ socket, secure: undefined });
+        else if (this.#pending.delete(socket)) this.#onReady(socket);
       });
   }
 
@@ -73,19 +70,8 @@ export class TlsNegotiator {
   }
 }
 
-/** Peeks at the first bytes. A plaintext hello has its magic right after the frame header. */
-function detectPlaintext(socket: Socket, onDetected: (isPlain: boolean) => void): void {
-  let first: Buffer = Buffer.alloc(0);
-  const onReadable = (): void => {
-    const bytes: Buffer | null = socket.read();
-    if (bytes === null) return;
-    first = Buffer.concat([first, bytes]);
-    if (first.length < frameHeaderBytes + helloMagic.length) return;
-    socket.off('readable', onReadable);
-    // Leaves the socket paused for the next reader.
-    socket.pause();
-    socket.unshift(first);
-    onDetected(first.subarray(frameHeaderBytes, frameHeaderBytes + helloMagic.length).equals(helloMagic));
-  };
-  socket.on('readable', onReadable);
+/** In plaintext, `helloMagic` follows the header of the first frame. Undefined if there are too few bytes to tell. */
+function isPlaintext(bytes: Buffer): boolean | undefined {
+  const end = frameHeaderBytes + helloMagic.length;
+  return bytes.length < end ? undefined : bytes.subarray(frameHeaderBytes, end).equals(helloMagic);
 }

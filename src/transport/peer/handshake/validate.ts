@@ -62,6 +62,7 @@ export function checkDialer(hello: Hello, local: HandshakeContext): Rejection | 
   return checkBoot(hello, local);
 }
 
+/** Validates the hello with which the dialed member responded to `localHello`. */
 export function checkAcceptor(hello: Hello, localHello: Hello, local: HandshakeContext): Rejection | undefined {
   const mismatch = checkIdentity(hello, local);
   if (mismatch !== undefined) return mismatch;
@@ -86,7 +87,7 @@ function checkIdentity(hello: Hello, local: HandshakeContext): Rejection | undef
   return checkMember(hello, local) ?? checkFormat(hello, local);
 }
 
-/** The member list with the higher version decides, because the local list may lag behind the addition of a member. */
+/** The member list with the higher version (`listNumber`) decides, because the local list may lag behind the addition of a member. */
 function checkMember({ member, listNumber }: Hello, local: HandshakeContext): Rejection | undefined {
   if (local.isMember(member) || listNumber > local.info.listNumber) return undefined;
   if (listNumber === local.info.listNumber)
@@ -103,10 +104,8 @@ export function checkFormat(hello: PeerInfo & Pick<Hello, 'member'>, local: Hand
   }
   if (hello.oldestFormat <= dataFormat) return undefined;
   const unsupported = `leasehold ${hello.release} no longer reads this cluster's data (format ${dataFormat})`;
-  return newRejection(
-    'dataFormat',
-    `${unsupported}; run a release between the two on member ${hex(hello.member)} first`,
-  );
+  const remedy = `run a release between the two on member ${hex(hello.member)} first`;
+  return newRejection('dataFormat', `${unsupported}; ${remedy}`);
 }
 
 /** The last resort if a member's data cannot be restored. */
@@ -126,16 +125,9 @@ function checkBoot(hello: Hello, local: HandshakeContext): Rejection | undefined
   const another = 'another start of that number';
   const claimed = boot === highestBoot ? another : `start ${boot}${hasForked ? `, after ${another}` : ''}`;
   const known = `member ${hex(member)} was seen at start ${highestBoot} and comes with ${claimed}`;
-  if (boot <= 1) {
-    return newRejection(
-      'emptyReturn',
-      `${known}: its data directory is new; restore the old one, ${replaceMemberAdvice}`,
-    );
-  }
-  return newRejection(
-    'staleBoot',
-    `${known}: its data directory is an older copy; restore the newest, ${replaceMemberAdvice}`,
-  );
+  const diagnosis = boot <= 1 ? 'is new; restore the old one' : 'is an older copy; restore the newest';
+  const text = `${known}: its data directory ${diagnosis}, ${replaceMemberAdvice}`;
+  return newRejection(boot <= 1 ? 'emptyReturn' : 'staleBoot', text);
 }
 
 /**

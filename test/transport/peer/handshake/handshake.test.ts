@@ -489,14 +489,14 @@ test('dialer and acceptor apply the same validation', () => {
   expect(others.some((reason) => isFatal(reason, 1))).toBe(false);
 });
 
-test('without tokens only the boot number is compared', async () => {
-  const numbers = new Map([[1n, 5]]);
-  const record = (member: bigint, boot: number) => Promise.resolve(void numbers.set(member, boot));
+test('without a recorded token only the boot number is compared', async () => {
+  const knownBoots = new MemoryBoots();
+  await knownBoots.record(1n, 5, 0n);
   const member = new Peers({
     clusterId: testCluster,
     member: 2n,
     peers: [{ member: 1n, url: unreachableUrl }],
-    knownBoots: { highestBoot: (id) => numbers.get(id) ?? 0, record },
+    knownBoots,
     fresh: () => false,
     snapshots: new MemoryReceiver(),
     events: { onMessage: () => {}, onLinkLost: () => {}, onRejected: () => {} },

@@ -57,7 +57,7 @@ test('heartbeats and read requests overtake a large append, but later appends do
   ab.stall('up');
   a.peers.send(2n, append(1, 20_000_000));
   a.peers.send(2n, append(2, 10));
-  await until('a start', () => a.outgoing(2n).sentMessages === 0 && a.outgoing(2n).queuedBytes < 20_000_000);
+  await until('a start', () => a.outgoing(2n).queuedBytes > 1_000 && a.outgoing(2n).queuedBytes < 20_000_000);
   a.sendNumber(2n, 7);
   a.peers.send(2n, { type: 'heartbeat', from: 1n, to: 2n, term: 1, commit: 0, round: 9 });
   ab.heal();
@@ -66,7 +66,7 @@ test('heartbeats and read requests overtake a large append, but later appends do
   const payloads = b.messages.flatMap((message) => (message.type === 'append' ? [message.entries[0]!.payload] : []));
   expect(payloads.map(({ length }) => length)).toEqual([20_000_000, 10]);
   expect(Buffer.compare(payloads[0]!, Buffer.alloc(20_000_000, 1))).toBe(0);
-  expect(a.outgoing(2n)).toMatchObject({ queuedBytes: 0, sentMessages: 4, droppedMessages: 0 });
+  expect(a.outgoing(2n)).toMatchObject({ queuedBytes: 0, droppedMessages: 0 });
 });
 
 test('a peer without fragment support gets only what fits a frame', async () => {
