@@ -47,7 +47,7 @@ export interface CallConnection {
   readonly nowMs: number;
   /** When the client was last active, for diagnosing lost leases. It stays valid after the connection closes. */
   readonly liveness: ConnectionLiveness;
-  /** Charges response or partial request bytes to the send budget. Returns false if they do not fit. */
+  /** Charges `bytes` to the send budget, plus an overhead for each of the `pieces` that hold them. Returns false if they do not fit. */
   tryReserve(bytes: number, pieces?: number): boolean;
   /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
   addPartialBytes(bytes: number): void;
@@ -84,11 +84,12 @@ export class Call
   readonly #arrivedMs: number;
   /** The client compresses its messages, so responses are compressed too. */
   readonly #compresses: boolean;
+  /** Identifies its entry in `Deadlines`. */
   #deadlineSlot = noSlot;
   #abort: AbortController | undefined;
   /** The RPC has completed, failed, been cancelled or timed out. Later input is ignored. */
   #finished = false;
-  #listeners: ((reason: unknown) => void)[] | undefined;
+  #endListeners: ((reason: unknown) => void)[] | undefined;
   /** A message is only partly written. */
   isMidMessage = false;
   #method: Method | undefined;
@@ -105,7 +106,7 @@ export class Call
   #partialBytes = 0;
   #halfClosed = false;
   #inputEnded = false;
-  #waiters: (() => void)[] = [];
+  #drainWaiters: (() => void)[] = [];
 
   constructor(stream: Stream, headers: RequestHeaders, connection: CallConnection) {
     this.#stream = stream;
@@ -172,8 +173,8 @@ export class Call
   }
 
   onEnd(listener: (reason: unknown) => void): void {
-    this.#listeners ??= [];
-    this.#listeners.push(listener);
+    this.#endListeners ??= [];
+    this.#endListeners.push(listener);
   }
 
   // Outgoing, Incoming
@@ -213,7 +214,7 @@ export class Call
   whenWritable(threshold = this.connection.options.streamBufferBytesMax / 2): Promise<void> {
     if (this.#finished || this.#stream.bufferedBytes <= threshold) return Promise.resolve();
     this.#stream.setDrainThreshold(threshold);
-    return new Promise((resolve) => this.#waiters.push(resolve));
+    return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
   end(): void {
@@ -269,7 +270,7 @@ export class Call
   }
 
   onDrain(): void {
-    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake();
+    if (this.#drainWaiters.length > 0) for (const wake of this.#drainWaiters.splice(0)) wake();
   }
 
   onDeadline(): void {
@@ -330,7 +331,7 @@ export class Call
   #endInput(): void {
     if (this.#finished || this.#inputEnded || this.#requestReceived) return;
     this.#inputEnded = true;
-    if (this.#reader?.hasPartialMessage === true) this.fail(new RpcError('Internal', 'unexpected EOF'));
+    if (this.#partialBytes > 0) this.fail(new RpcError('Internal', 'unexpected EOF'));
     else if (this.#method?.kind === 'bidi') this.#runGuarded(() => this.#sink?.end());
     else this.fail(new RpcError('Internal', 'no request was sent'));
   }
@@ -349,7 +350,7 @@ export class Call
     this.#finished = true;
     if (this.#deadlineSlot !== noSlot) this.connection.deadlines.remove(this.#deadlineSlot);
     this.#abort?.abort(reason ?? callEnded);
-    if (this.#listeners !== undefined) for (const listener of this.#listeners) listener(reason ?? callEnded);
+    if (this.#endListeners !== undefined) for (const listener of this.#endListeners) listener(reason ?? callEnded);
     this.#pausedInput = undefined;
     this.#reader = undefined;
     this.connection.addPartialBytes(-this.#partialBytes);

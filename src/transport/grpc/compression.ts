@@ -2,6 +2,8 @@
  * Gzip compression of gRPC messages, as in grpc-go (gRPC's compression.md). The size limit also applies after decompression. Large unary
  * responses are compressed in the thread pool. Large stream messages are sent uncompressed, which gRPC allows.
  */
+
+import { promisify } from 'node:util';
 import { constants, gunzipSync, gzip, gzipSync } from 'node:zlib';
 import { RpcError } from '../../api/wire/errors.ts';
 import { grpcPrefixBytes } from '../../api/wire/transport.ts';
@@ -30,9 +32,9 @@ export function decompress(message: Uint8Array, bytesMax: number): Uint8Array {
   try {
     return gunzipSync(message, { maxOutputLength: bytesMax });
   } catch (error) {
+    const { code, message: reason } = error as NodeJS.ErrnoException;
     const text = `grpc: received message after decompression larger than max ${bytesMax}`;
-    if (isTooLarge(error)) throw new RpcError('ResourceExhausted', text);
-    const reason = error instanceof Error ? error.message : '';
+    if (code === 'ERR_BUFFER_TOO_LARGE') throw new RpcError('ResourceExhausted', text);
     throw new RpcError('Internal', `grpc: failed to decompress the message: ${reason}`);
   }
 }
@@ -47,10 +49,8 @@ export function compressSync(message: Uint8Array): Uint8Array {
 }
 
 /** Like `compressSync`, but for any size, in the thread pool. */
-export function compress(message: Uint8Array): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    gzip(message, options, (error, bytes) => (error === null ? resolve(addPrefix(bytes)) : reject(error)));
-  });
+export async function compress(message: Uint8Array): Promise<Uint8Array> {
+  return addPrefix(await promisify(gzip)(message, options));
 }
 
 function addPrefix(bytes: Uint8Array): Uint8Array {
@@ -59,8 +59,4 @@ function addPrefix(bytes: Uint8Array): Uint8Array {
   frame.writeUInt32BE(bytes.length, 1);
   frame.set(bytes, grpcPrefixBytes);
   return frame;
-}
-
-function isTooLarge(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE';
 }

@@ -7,12 +7,18 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { append } from '../../base/collections/append.ts';
-import { grpcGoawayMsMax, statusTextCongestedBytesMax, waitingMessageBytes } from '../../base/limits.ts';
+import {
+  clientSocketBytesMax,
+  grpcGoawayMsMax,
+  statusTextCongestedBytesMax,
+  waitingMessageBytes,
+} from '../../base/limits.ts';
 import type { SharedLimit } from '../../base/shared-limit.ts';
-import { Connection, type ConnectionHost, writerBytes } from '../http2/connection.ts';
+import { Connection, writerBytes } from '../http2/connection.ts';
 import type { FrameWriter } from '../http2/frame-writer.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
 import type { Stream } from '../http2/stream.ts';
+import type { ConnectionHost } from '../http2/streams.ts';
 import { DirectSocket, largeChunkBytesMin } from '../socket/direct-socket.ts';
 import { remoteHost } from '../socket/remote-host.ts';
 import type { Call, CallConnection, CallOptions } from './call.ts';
@@ -50,18 +56,20 @@ const retryMsMax = 400;
 export class GrpcConnection implements ConnectionHost, CallConnection {
   readonly accepted: AcceptedConnection;
   readonly certificateName: string | undefined;
+  readonly options: CallOptions;
+  readonly deadlines: Deadlines;
+  readonly http2: Connection;
   readonly #host: GrpcHost;
   #redirectedMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
-  readonly #http2: Connection;
   #name: string | undefined;
   #liveness: LivenessTracker | undefined;
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: Call[] = [];
   #sendScheduled = false;
-  /** The unused part of a write buffer that the socket references. It is charged until the socket has drained. */
-  #pinned = 0;
+  /** The unused part of a write buffer that the socket references. It counts against the send budget until the socket has drained. */
+  #pinnedBytes = 0;
   /** Buffered bytes of incomplete requests. */
   #partialBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
@@ -76,19 +84,14 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#socket = accepted.socket;
     this.#direct = new DirectSocket(accepted.socket);
     this.#host = host;
+    this.options = host.options;
+    this.deadlines = host.deadlines;
     this.nowMs = performance.now();
     this.pingedMs = this.nowMs;
     this.idleSinceMs = this.nowMs;
     const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
-    this.#http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
-    accepted.trackBufferedBytes(
-      () =>
-        this.#http2.bufferedBytes +
-        this.#http2.unconsumedBytes +
-        this.#socket.writableLength +
-        this.#pinnedBytes() +
-        this.#partialBytes,
-    );
+    this.http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
+    accepted.trackBufferedBytes(() => this.#countBufferedBytes());
   }
 
   listen(): void {
@@ -113,23 +116,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return this.#liveness;
   }
 
-  get options(): CallOptions {
-    return this.#host.options;
-  }
-
-  get deadlines(): Deadlines {
-    return this.#host.deadlines;
-  }
-
-  get streamCount(): number {
-    return this.#http2.streamCount;
-  }
-
-  /** The client has acknowledged the last PING. */
-  get alive(): boolean {
-    return this.#http2.alive;
-  }
-
   tryReserve(bytes: number, pieces = 1): boolean {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
@@ -140,6 +126,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return true;
   }
 
+  /** A long text is truncated if it does not fit into the send budget. */
   encodeStatusMessage(message: string): string {
     const text = encodeStatusMessage(message);
     const fits = text.length <= statusTextCongestedBytesMax || this.tryReserve(text.length);
@@ -151,7 +138,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   addBacklog(bytes: number): void {
-    this.#http2.addBacklog(bytes);
+    this.http2.streams.addBacklog(bytes);
   }
 
   get full(): boolean {
@@ -160,19 +147,15 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   ping(nowMs: number): void {
     this.pingedMs = nowMs;
-    this.#http2.ping();
-  }
-
-  shutdown(): void {
-    this.#http2.shutdown();
+    this.http2.ping();
   }
 
   /** Shuts down an idle connection, and destroys it after a timeout unless the client has started an RPC meanwhile. */
   shutdownIdle(): void {
-    this.shutdown();
+    this.http2.shutdown();
     this.accepted.setTimeout(grpcGoawayMsMax);
     this.accepted.onTimeout(() => {
-      if (this.streamCount === 0) this.destroy();
+      if (this.http2.streams.count === 0) this.destroy();
       else this.accepted.setTimeout(Number.POSITIVE_INFINITY);
     });
   }
@@ -183,23 +166,22 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Aborts the RPCs of a closed socket, a limited number per event loop iteration. */
   onClose(): void {
-    // The getter creates the `LivenessTracker` if necessary. One created later, by a late response, would appear open and retain this
-    // connection.
+    // This creates the tracker if there is none. Otherwise a late response could create one that never learns of the close.
     this.liveness.markClosed();
-    if (this.#http2.abortStreams(abortsPerIterationMax)) setImmediate(() => this.onClose());
+    if (this.http2.streams.abort(abortsPerIterationMax)) setImmediate(() => this.onClose());
   }
 
-  /** Writes pending output until the socket buffers `socketBytesMax`. The rest follows on 'drain'. */
-  send(writer: FrameWriter, socketBytesMax: number): void {
+  /** Writes pending output until the socket buffers `clientSocketBytesMax`. The rest follows on 'drain'. */
+  send(writer: FrameWriter): void {
     this.#sendScheduled = false;
     const socket = this.#socket;
     if (socket.destroyed || socket.writableEnded) return;
     // The send budget may destroy the socket during the loop.
-    for (let more = true; more && !socket.destroyed && socket.writableLength < socketBytesMax; ) {
-      more = this.#http2.write(writer);
+    for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax; ) {
+      more = this.http2.write(writer);
       if (writer.length > 0) this.#write(writer);
     }
-    if (!this.#http2.ended) return;
+    if (!this.http2.ended) return;
     // Disconnects a client that does not read the last frames.
     this.accepted.onTimeout(undefined);
     this.accepted.setTimeout(grpcGoawayMsMax);
@@ -224,14 +206,15 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       writer.clear();
       return;
     }
-    this.#pinned = writer.detach() - socket.writableLength;
+    this.#pinnedBytes = writer.detach() - socket.writableLength;
     // The result is ignored, because the output itself was already charged to the send budget.
-    this.accepted.tryReserve(this.#pinned);
+    this.accepted.tryReserve(this.#pinnedBytes);
   }
 
-  #pinnedBytes(): number {
-    if (this.#socket.writableLength === 0) this.#pinned = 0;
-    return this.#pinned;
+  #countBufferedBytes(): number {
+    const { bufferedBytes, unconsumedBytes } = this.http2.streams;
+    if (this.#socket.writableLength === 0) this.#pinnedBytes = 0;
+    return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes + this.#partialBytes;
   }
 
   scheduleRun(call: Call): void {
@@ -251,7 +234,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   onLingering(): void {
-    setImmediate(() => this.#http2.resetLingering());
+    setImmediate(() => this.http2.streams.resetLingering());
   }
 
   onIdle(): void {
@@ -260,11 +243,11 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Parses a chunk. A chunk with thousands of frames takes several event loop iterations. */
   #read(chunk: Buffer, isLarge: boolean): void {
-    const { unconsumedBytes } = this.#http2;
-    const read = this.#http2.read(chunk, this.nowMs, frameWorkMax);
+    const { streams } = this.http2;
+    const { unconsumedBytes } = streams;
+    const read = this.http2.read(chunk, this.nowMs, frameWorkMax);
     // The result is ignored, because flow control has allowed these bytes.
-    if (this.#http2.unconsumedBytes > unconsumedBytes)
-      this.accepted.tryReserve(this.#http2.unconsumedBytes - unconsumedBytes);
+    if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
     if (read < chunk.length) this.#deferReading(chunk.subarray(read));
     if (this.#readyCalls.length > 0) this.#runReadyCalls();
     if (read === chunk.length && isLarge && this.#host.isReadBudgetSpent) this.#deferReading(undefined);

@@ -9,26 +9,21 @@ export interface DeadlineListener {
 }
 
 const tickMs = 5;
-/** More than can be due in one tick. Any remainder is handled in the next. */
+/** How many deadlines the wheel may move between its buckets in one tick. Any others are moved in the next. */
 const movesPerTickMax = 100_000;
 
 export class Deadlines {
-  readonly #wheel: TimingWheel;
+  readonly #wheel = new TimingWheel(performance.now());
+  /** By slot, the number that identifies a deadline in the wheel. Slots in `#free` are reused. */
   readonly #calls: (DeadlineListener | undefined)[] = [];
   readonly #free: number[] = [];
-  #count = 0;
   #timer: NodeJS.Timeout | undefined;
-
-  constructor() {
-    this.#wheel = new TimingWheel(performance.now());
-  }
 
   /** `dueMs` is a `performance.now()` time. Returns the slot for `remove`. */
   add(call: DeadlineListener, dueMs: number): number {
     const slot = this.#free.pop() ?? this.#calls.length;
     this.#calls[slot] = call;
     this.#wheel.set(slot, dueMs);
-    this.#count++;
     this.#timer ??= setInterval(() => this.#tick(performance.now()), tickMs).unref();
     return slot;
   }
@@ -37,7 +32,6 @@ export class Deadlines {
     this.#wheel.remove(slot);
     this.#calls[slot] = undefined;
     this.#free.push(slot);
-    this.#count--;
   }
 
   close(): void {
@@ -52,6 +46,6 @@ export class Deadlines {
       this.remove(slot);
       call?.onDeadline();
     }
-    if (this.#count === 0) this.close();
+    if (this.#free.length === this.#calls.length) this.close();
   }
 }

@@ -39,10 +39,6 @@ export class MessageReader {
     return this.#partialBytes;
   }
 
-  get hasPartialMessage(): boolean {
-    return this.#partialBytes > 0;
-  }
-
   /**
    * Parses `chunk[from, to)` until the sink wants no more, and returns the offset at which it stopped. Throws an `RpcError` that ends the
    * stream.

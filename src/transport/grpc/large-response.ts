@@ -1,7 +1,7 @@
 /**
- * Sends a large response without blocking other RPCs. It is encoded in parts, interleaved with other clients' reads and no faster than its
- * client receives it, so only a few parts are in memory. Compression runs in the thread pool. A very large response is sent uncompressed,
- * which gRPC allows.
+ * Sends a large response without blocking other RPCs. It is encoded in chunks, interleaved with other clients' reads and no faster than
+ * its client receives it, so only a few chunks are in memory. Compression runs in the thread pool. A very large response is sent
+ * uncompressed, which gRPC allows.
  */
 
 import { recycleChunk } from '../../api/wire/encode/chunk-writer.ts';
@@ -13,7 +13,7 @@ import { errorCodes } from '../http2/protocol.ts';
 import type { Stream } from '../http2/stream.ts';
 import { canCompressSync, compress } from './compression.ts';
 
-/** No further part is encoded while more than this is buffered. */
+/** No further chunk is encoded while more than this is buffered. */
 const bufferedBytesMax = 2 * responsePartBytes;
 /** Larger responses are not compressed, because that needs the whole response in memory. */
 const compressedBytesMax = 4 * 1024 * 1024;
@@ -39,29 +39,29 @@ export async function sendLargeResponse(
   stream: Stream,
   useGzip: boolean,
 ): Promise<void> {
-  if (!useGzip || response.length > compressedBytesMax) await sendParts(response, call, stream);
+  if (!useGzip || response.length > compressedBytesMax) await sendChunks(response, call, stream);
   else if (response instanceof Uint8Array && canCompressSync(response)) call.write(response);
   else stream.sendRaw(await compress(response instanceof Uint8Array ? response : response.toBytes()));
 }
 
-async function sendParts(response: UnaryResponse, call: ResponseTarget, stream: Stream): Promise<void> {
+async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream: Stream): Promise<void> {
   if (call.hasEnded) return;
   call.isMidMessage = true;
   const prefix = Buffer.alloc(grpcPrefixBytes);
   prefix.writeUInt32BE(response.length, 1);
   stream.sendRaw(prefix);
-  const parts = response instanceof Uint8Array ? [response].values() : response.chunks();
+  const chunks = response instanceof Uint8Array ? [response].values() : response.chunks();
   const queued: Uint8Array[] = [];
-  for (let next = parts.next(); next.done !== true && !call.hasEnded; next = parts.next()) {
-    // A short part holds many small messages, and takes as long to encode as a full one.
+  for (let next = chunks.next(); next.done !== true && !call.hasEnded; next = chunks.next()) {
+    // `readScheduler` shares encoding time between clients. A short chunk holds many small messages, and costs as much as a full one.
     readScheduler.charge(Math.max(next.value.length, responsePartBytes));
-    // Parts are sent even over budget, or the response might never finish.
+    // Chunks are sent even over budget, or the response might never finish.
     const bytesMax = call.tryReserve(next.value.length) ? bufferedBytesMax : 0;
     stream.sendRaw(next.value);
     queued.push(next.value);
     if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);
     await readScheduler.acquireLowPriority(call.peer);
-    // The stream copies parts into frames in order, after which they can be reused.
+    // The stream copies chunks into frames in order, after which they can be reused.
     while (queued.length > stream.unsentMessages) recycleChunk(queued.shift() as Uint8Array);
   }
   call.isMidMessage = call.hasEnded;

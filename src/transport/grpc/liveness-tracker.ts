@@ -8,8 +8,8 @@ import type { ConnectionLiveness } from '../../api/wire/transport.ts';
 interface OpenConnection {
   /** When input was last read, by `performance.now()`. */
   readonly nowMs: number;
-  /** The client has acknowledged the last PING. */
-  readonly alive: boolean;
+  /** `alive` means that the client has acknowledged the last PING. */
+  readonly http2: { readonly alive: boolean };
   ping(nowMs: number): void;
 }
 
@@ -31,7 +31,7 @@ export class LivenessTracker implements ConnectionLiveness {
 
   /** Does nothing while a PING is outstanding, because a second one would postpone the keepalive timeout. */
   ping(): void {
-    if (this.#connection?.alive === true) this.#connection.ping(performance.now());
+    if (this.#connection?.http2.alive === true) this.#connection.ping(performance.now());
   }
 
   markClosed(): void {

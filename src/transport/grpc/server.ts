@@ -5,7 +5,7 @@
 
 import { RpcError } from '../../api/wire/errors.ts';
 import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../../api/wire/transport.ts';
-import { clientSocketBytesMax, grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
+import { grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import { stepsMsMax } from '../../base/steps.ts';
 import { writerBytes } from '../http2/connection.ts';
@@ -36,8 +36,8 @@ export interface GrpcServerOptions extends CallOptions {
 }
 
 /** How many times connections are checked within the shortest of the ping interval, the ping timeout and the idle timeout. */
-const sweepsPerPeriod = 10;
-const sweepMsMin = 5;
+const checksPerPeriod = 10;
+const checkMsMin = 5;
 
 export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly options: GrpcServerOptions;
@@ -55,7 +55,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #isReading = false;
   #readingSinceMs = 0;
   #readBytes = 0;
-  readonly #sweeper: NodeJS.Timeout;
+  readonly #timer: NodeJS.Timeout;
 
   constructor(table: ServiceTable, options: GrpcServerOptions) {
     this.#methods = new Map(Object.entries(table));
@@ -64,9 +64,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     this.streamLimit = new SharedLimit(options.streamsMax ?? streamsMax, options.onStreamRefused);
     this.#ping = options.ping ?? { everyMs: grpcPingMs, timeoutMs: grpcPingAckMsMax };
     this.#idleMs = options.idleMs ?? grpcIdleMsMax;
-    const everyMs = Math.min(this.#ping.everyMs, this.#ping.timeoutMs, this.#idleMs) / sweepsPerPeriod;
-    this.#sweeper = setInterval(() => this.#sweep(performance.now()), Math.max(sweepMsMin, everyMs));
-    this.#sweeper.unref();
+    const everyMs = Math.min(this.#ping.everyMs, this.#ping.timeoutMs, this.#idleMs) / checksPerPeriod;
+    this.#timer = setInterval(() => this.#checkTimeouts(performance.now()), Math.max(checkMsMin, everyMs)).unref();
   }
 
   serve(accepted: AcceptedConnection): void {
@@ -79,7 +78,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
       connection.onClose();
     });
     // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the socket.
-    accepted.socket.prependOnceListener('end', () => connection.send(this.#writer, clientSocketBytesMax));
+    accepted.socket.prependOnceListener('end', () => connection.send(this.#writer));
     connection.listen();
   }
 
@@ -88,11 +87,11 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
    * whose clients see Unavailable and retry elsewhere.
    */
   drain(): void {
-    for (const connection of this.#connections) connection.shutdown();
+    for (const connection of this.#connections) connection.http2.shutdown();
   }
 
   close(): void {
-    clearInterval(this.#sweeper);
+    clearInterval(this.#timer);
     this.deadlines.close();
     for (const connection of this.#connections) connection.destroy();
   }
@@ -111,7 +110,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     setImmediate(() => this.#endReading());
   }
 
-  /** Time is checked as well as bytes, because code that V8 has not yet optimized is much slower. */
+  /** True after a slow iteration of the Raft loop, or too many bytes or too much time: code that V8 has not yet optimized is slow. */
   get isReadBudgetSpent(): boolean {
     if (isLongTurn() || this.#readBytes >= readBytesPerIterationMax) return true;
     return performance.now() - this.#readingSinceMs > stepsMsMax;
@@ -150,25 +149,22 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #unknownMethodError(path: string): RpcError {
     const [service, name] = splitMethodName(path);
     if (!/^\/?.*\//.test(path)) return new RpcError('Unimplemented', `malformed method name: ${JSON.stringify(path)}`);
-    const known = this.#services.has(service);
-    return new RpcError(
-      'Unimplemented',
-      known ? `unknown method ${name} for service ${service}` : `unknown service ${service}`,
-    );
+    if (!this.#services.has(service)) return new RpcError('Unimplemented', `unknown service ${service}`);
+    return new RpcError('Unimplemented', `unknown method ${name} for service ${service}`);
   }
 
   #send(): void {
     const connections = this.#sendable;
     this.#sendable = [];
-    for (const connection of connections) connection.send(this.#writer, clientSocketBytesMax);
+    for (const connection of connections) connection.send(this.#writer);
   }
 
-  #sweep(nowMs: number): void {
+  #checkTimeouts(nowMs: number): void {
     for (const connection of this.#connections) {
-      if (connection.streamCount === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
+      if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
         connection.idleSinceMs = Number.POSITIVE_INFINITY;
         connection.shutdownIdle();
-      } else if (!connection.alive) {
+      } else if (!connection.http2.alive) {
         if (nowMs - connection.pingedMs >= this.#ping.timeoutMs) connection.destroy();
       } else if (nowMs - connection.pingedMs >= this.#ping.everyMs) connection.ping(nowMs);
     }

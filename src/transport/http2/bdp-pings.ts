@@ -19,7 +19,7 @@ export class BdpPings {
     this.#control = control;
   }
 
-  /** Returns true if the PING is deferred. Otherwise the caller acknowledges it, after a deferred one that this call has released. */
+  /** Returns false if the caller must acknowledge this PING now. An acknowledgement that was deferred earlier is queued first. */
   tryDefer(bytes: Uint8Array, from: number): boolean {
     if (this.#isDeferred) this.#release();
     else if (bdpPayload.every((byte, index) => byte === bytes[from + index])) {

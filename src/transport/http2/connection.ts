@@ -18,69 +18,46 @@ import {
   framePayloadBytesMax,
   frameTypes,
   int31Max,
+  protocolError,
   settingIds,
   windowBytesDefault,
 } from './protocol.ts';
-import type { RequestHeaders } from './request-headers.ts';
-import type { Stream } from './stream.ts';
-import { Streams, type StreamsHost } from './streams.ts';
-
-/** Owns the socket and serves the requests. `GrpcConnection` (`src/transport/grpc/connection.ts`) implements it. */
-export type ConnectionHost = StreamsHost;
+import { type ConnectionHost, Streams } from './streams.ts';
 
 /** Size of the writer that `write` needs. */
 export const writerBytes = 128 * 1024;
 
-export class Connection implements FrameSink, StreamsHost {
+export class Connection implements FrameSink {
   readonly #host: ConnectionHost;
   readonly #reader = new FrameReader(this);
-  readonly #blocks = new HeaderBlocks();
+  readonly #blocks: HeaderBlocks;
   readonly #control = new ControlFrames();
   readonly #bdpPings = new BdpPings(this.#control);
   readonly #floodGuard = new FloodGuard();
-  readonly #streams: Streams;
+  readonly streams: Streams;
   #settingsReceived = false;
   /** Latest INITIAL_WINDOW_SIZE. One frame may set it thousands of times; streams see only the last value. */
   #initialWindowSize = windowBytesDefault;
   #shuttingDown = false;
-  /** Reading has stopped. Only the queue of control frames is still sent. */
-  ended = false;
   /** The client has acknowledged the last PING. */
   alive = true;
 
   /** `streamsMax` limits this connection, and `account` is its share of the server-wide stream limit. */
   constructor(host: ConnectionHost, streamsMax: number, account: Account) {
     this.#host = host;
-    this.#streams = new Streams(this, streamsMax, account, this.#control, this.#floodGuard);
+    this.streams = new Streams(host, streamsMax, account, this.#control, this.#floodGuard);
+    this.#blocks = new HeaderBlocks(this.streams);
     this.#control.writePreface(streamsMax);
     host.scheduleSend();
   }
 
-  get streamCount(): number {
-    return this.#streams.count;
-  }
-
-  /** Received bytes that paused streams have not processed. */
-  get unconsumedBytes(): number {
-    return this.#streams.unconsumedBytes;
+  get ended(): boolean {
+    return this.streams.ended;
   }
 
   /**
-   * Adjusts the number of request bytes that wait for the member to admit them. Too many stop the connection window from being refilled.
-   * `bytes` may be negative.
-   */
-  addBacklog(bytes: number): void {
-    if (!this.ended) this.#streams.addBacklog(bytes);
-  }
-
-  /** Response bytes not yet written into frames. */
-  get bufferedBytes(): number {
-    return this.#streams.bufferedBytes;
-  }
-
-  /**
-   * Parses received bytes and returns how many it consumed: all, unless their frames cost more than `workMax`. `nowMs` comes from any
-   * monotonic clock.
+   * Parses received bytes and returns how many it consumed: all, unless there are more than `workMax` frames, where HEADERS and
+   * RST_STREAM count as several. `nowMs` comes from any monotonic clock.
    */
   read(chunk: Uint8Array, nowMs: number, workMax?: number): number {
     if (this.ended) return chunk.length;
@@ -101,7 +78,7 @@ export class Connection implements FrameSink, StreamsHost {
     this.#control.moveTo(out);
     if (this.ended) return false;
     const before = out.length;
-    const more = this.#streams.queue.write(out);
+    const more = this.streams.queue.write(out);
     if (out.length > before) this.#floodGuard.recordProgress();
     return this.#bdpPings.recordSent(out.length) || more;
   }
@@ -125,39 +102,10 @@ export class Connection implements FrameSink, StreamsHost {
   /** Ends the connection at once with a GOAWAY. */
   end(code: number): void {
     if (this.ended) return;
-    this.abortStreams();
+    this.streams.abort();
     this.#control.clear();
-    this.#control.goAway(this.#streams.lastProcessedId, code);
+    this.#control.goAway(this.streams.lastProcessedId, code);
     this.#host.scheduleSend();
-  }
-
-  /** Stops reading and closes at most `streamsMax` streams. Returns whether any are left. */
-  abortStreams(streamsMax = Number.POSITIVE_INFINITY): boolean {
-    this.ended = true;
-    return this.#streams.end(streamsMax);
-  }
-
-  resetLingering(): void {
-    if (!this.ended) this.#streams.resetLingering();
-  }
-
-  // StreamsHost
-
-  onRequest(stream: Stream, headers: RequestHeaders): void {
-    this.#host.onRequest(stream, headers);
-  }
-
-  scheduleSend(): void {
-    this.#host.scheduleSend();
-  }
-
-  onLingering(): void {
-    this.#host.onLingering();
-  }
-
-  onIdle(): void {
-    this.#host.onIdle();
-    if (this.#streams.acceptedIdMax < int31Max) this.#endWhenSent();
   }
 
   // FrameSink
@@ -173,18 +121,18 @@ export class Connection implements FrameSink, StreamsHost {
       throw protocolError('expected CONTINUATION');
     switch (type) {
       case frameTypes.data:
-        this.#streams.onData(frameFlags, id, bytes, from, to);
+        this.streams.onData(frameFlags, id, bytes, from, to);
         break;
       case frameTypes.headers:
         if (id % 2 === 0) throw protocolError('HEADERS on an even stream id');
-        if (this.#blocks.onHeaders(frameFlags, id, bytes, from, to)) this.#onHeaders(id);
+        this.#blocks.onHeaders(frameFlags, id, bytes, from, to);
         break;
       case frameTypes.continuation:
-        if (this.#blocks.onContinuation(frameFlags, bytes, from, to)) this.#onHeaders(id);
+        this.#blocks.onContinuation(frameFlags, bytes, from, to);
         break;
       case frameTypes.resetStream:
         if (to - from !== 4) throw frameSizeError();
-        this.#streams.onReset(id);
+        this.streams.onReset(id);
         break;
       case frameTypes.windowUpdate:
         if (to - from !== 4) throw frameSizeError();
@@ -203,16 +151,11 @@ export class Connection implements FrameSink, StreamsHost {
     }
   }
 
-  #onHeaders(id: number): void {
-    const { headers, endStream } = this.#blocks;
-    if (headers !== undefined) this.#streams.onHeaders(headers, id, endStream);
-  }
-
   #onWindowUpdate(id: number, increment: number): void {
     this.#floodGuard.countIdleFrame();
-    if (id !== 0) this.#streams.onWindowUpdate(id, increment);
+    if (id !== 0) this.streams.onWindowUpdate(id, increment);
     else if (increment === 0) throw protocolError('zero window increment');
-    else this.#streams.increaseSendWindow(increment);
+    else this.streams.increaseSendWindow(increment);
   }
 
   #onSettings(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
@@ -229,7 +172,7 @@ export class Connection implements FrameSink, StreamsHost {
         ((bytes[offset] as number) << 8) | (bytes[offset + 1] as number),
         readUint32(bytes, offset + 2),
       );
-    this.#streams.setInitialWindowSize(this.#initialWindowSize);
+    this.streams.setInitialWindowSize(this.#initialWindowSize);
     this.#control.settingsAck();
     this.#host.scheduleSend();
   }
@@ -237,7 +180,7 @@ export class Connection implements FrameSink, StreamsHost {
   #applySetting(id: number, value: number): void {
     switch (id) {
       case settingIds.headerTableSize:
-        this.#streams.queue.encoder.setTableSize(value);
+        this.streams.queue.encoder.setTableSize(value);
         break;
       case settingIds.enablePush:
         if (value > 1) throw protocolError('invalid ENABLE_PUSH');
@@ -260,24 +203,17 @@ export class Connection implements FrameSink, StreamsHost {
       this.#control.pingAck(bytes, from);
       this.#host.scheduleSend();
     } else if (!this.#control.isShutdownAck(bytes, from)) this.alive = true;
-    else if (this.#shuttingDown && this.#streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
+    else if (this.#shuttingDown && this.streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
   }
 
   /** Called when the client has seen the first GOAWAY, so all its earlier requests have arrived. */
   #sendFinalGoAway(): void {
-    this.#streams.stopAccepting();
-    if (this.#streams.count === 0) this.end(errorCodes.noError);
+    this.streams.stopAccepting();
+    if (this.streams.count === 0) this.end(errorCodes.noError);
     else {
-      this.#control.goAway(this.#streams.lastProcessedId, errorCodes.noError);
+      this.#control.goAway(this.streams.lastProcessedId, errorCodes.noError);
       this.#host.scheduleSend();
     }
-  }
-
-  /** Ends the connection after its last response, which may still be in the writer. */
-  #endWhenSent(): void {
-    if (this.ended) return;
-    this.ended = true;
-    this.#host.scheduleSend();
   }
 
   /** PRIORITY, GOAWAY and unknown frames are checked and ignored. */
@@ -293,10 +229,6 @@ export class Connection implements FrameSink, StreamsHost {
       if (length < 8) throw frameSizeError();
     }
   }
-}
-
-function protocolError(text: string): ConnectionError {
-  return new ConnectionError(errorCodes.protocol, text);
 }
 
 function frameSizeError(): ConnectionError {

@@ -13,24 +13,24 @@ const keepalivePayload = Buffer.from('alive ? ');
 const shutdownPayload = Buffer.from('goodbye!');
 const settingBytes = 6;
 const goAwayBytes = 8;
-/** Longer than any frame here but our first SETTINGS. */
-const frameBytesMax = 32;
+const initialBytes = 64;
 /** DATA frames are accepted only up to this queue size, because the limits on unsent responses do not count this queue. */
 export const inlineDataBytesMax = 4_096;
 
 export class ControlFrames {
-  readonly #frames = new FrameWriter(2 * frameBytesMax);
+  readonly #frames = new FrameWriter(initialBytes);
 
-  /** The client triggers control frames but does not read them. */
+  /** The queue is over its limit, because the client triggers control frames but does not read them. */
   get full(): boolean {
     return this.#frames.length > controlBytesMax;
   }
 
-  /** Moves all frames to `out`, leaving enough space for a stream to write. There may be as many resets as streams. */
+  /** Moves all frames to `out`, which grows so that a stream can still write after them. There may be a reset for every stream. */
   moveTo(out: FrameWriter): void {
     if (this.#frames.length === 0) return;
     out.reserve(this.#frames.length + writeSpaceBytes);
-    this.#frames.moveTo(out);
+    out.raw(this.#frames.bytes, 0, this.#frames.length);
+    this.clear();
   }
 
   clear(): void {
@@ -43,8 +43,7 @@ export class ControlFrames {
       [settingIds.initialWindowSize, streamWindowBytes],
       [settingIds.maxHeaderListSize, headerListBytesMax],
     ];
-    this.#frames.reserve(frameHeaderBytes + settings.length * settingBytes);
-    this.#frames.header(settings.length * settingBytes, frameTypes.settings, 0, 0);
+    this.#begin(settings.length * settingBytes, frameTypes.settings, 0, 0);
     for (const [id, value] of settings) {
       this.#frames.byte(id >>> 8);
       this.#frames.byte(id);
@@ -56,15 +55,13 @@ export class ControlFrames {
   /** Queues a DATA frame with the first `bytes` of `view`. Returns false if the queue is too long. */
   tryData(stream: number, view: DataView, bytes: number): boolean {
     if (this.#frames.length + frameHeaderBytes + bytes > inlineDataBytesMax) return false;
-    this.#frames.reserve(frameHeaderBytes + bytes);
-    this.#frames.header(bytes, frameTypes.data, 0, stream);
+    this.#begin(bytes, frameTypes.data, 0, stream);
     this.#frames.copyView(view, bytes);
     return true;
   }
 
   settingsAck(): void {
-    this.#frames.reserve(frameBytesMax);
-    this.#frames.header(0, frameTypes.settings, flags.ack, 0);
+    this.#begin(0, frameTypes.settings, flags.ack, 0);
   }
 
   /** Queues a keepalive PING, or one that confirms the arrival of a GOAWAY. */
@@ -83,27 +80,28 @@ export class ControlFrames {
   }
 
   windowUpdate(stream: number, bytes: number): void {
-    this.#frames.reserve(frameBytesMax);
-    this.#frames.header(4, frameTypes.windowUpdate, 0, stream);
+    this.#begin(4, frameTypes.windowUpdate, 0, stream);
     this.#frames.uint32(bytes);
   }
 
   resetStream(stream: number, code: number): void {
-    this.#frames.reserve(frameBytesMax);
-    this.#frames.header(4, frameTypes.resetStream, 0, stream);
+    this.#begin(4, frameTypes.resetStream, 0, stream);
     this.#frames.uint32(code);
   }
 
   goAway(lastStream: number, code: number): void {
-    this.#frames.reserve(frameBytesMax);
-    this.#frames.header(goAwayBytes, frameTypes.goAway, 0, 0);
+    this.#begin(goAwayBytes, frameTypes.goAway, 0, 0);
     this.#frames.uint32(lastStream);
     this.#frames.uint32(code);
   }
 
   #ping(frameFlags: number, bytes: Uint8Array, from: number): void {
-    this.#frames.reserve(frameBytesMax);
-    this.#frames.header(8, frameTypes.ping, frameFlags, 0);
+    this.#begin(8, frameTypes.ping, frameFlags, 0);
     this.#frames.raw(bytes, from, from + 8);
+  }
+
+  #begin(payloadBytes: number, type: number, frameFlags: number, stream: number): void {
+    this.#frames.reserve(frameHeaderBytes + payloadBytes);
+    this.#frames.header(payloadBytes, type, frameFlags, stream);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Rate-limits, per connection, actions that are cheap for a client but costly for the server: frames without effect, SETTINGS and rapid
- * resets. Exceeding a limit is a connection error.
+ * Rate-limits, per connection, actions that are cheap for a client but costly for the server: idle frames (those that carry no request
+ * data, such as PING), SETTINGS and rapid resets. Exceeding a limit is a connection error.
  */
 import {
   cancelledCallsMax,
@@ -33,7 +33,6 @@ export class FloodGuard {
     this.#idleFrames = 0;
   }
 
-  /** Counts a frame without effect. */
   countIdleFrame(): void {
     if (++this.#idleFrames > idleFramesPerSecondMax) throw floodError();
   }

@@ -9,6 +9,7 @@ import {
   framePayloadBytesMax,
   frameTypes,
   preface,
+  protocolError,
 } from './protocol.ts';
 
 export interface FrameSink {
@@ -43,7 +44,7 @@ export class FrameReader {
   push(chunk: Uint8Array, workMax = Number.POSITIVE_INFINITY): number {
     let left = workMax;
     let offset = this.#prefaceOffset < preface.length ? this.#readPreface(chunk) : 0;
-    if (this.#partial !== undefined) offset = this.#complete(this.#partial, chunk, offset);
+    if (this.#partial !== undefined) offset = this.#complete(chunk, offset);
     while (chunk.length - offset >= frameHeaderBytes && !this.#sink.ended) {
       const end = offset + frameHeaderBytes + readPayloadLength(chunk, offset);
       if (end > chunk.length) break;
@@ -60,25 +61,24 @@ export class FrameReader {
   #readPreface(chunk: Uint8Array): number {
     let offset = 0;
     for (; offset < chunk.length && this.#prefaceOffset < preface.length; offset++, this.#prefaceOffset++) {
-      if (chunk[offset] !== preface.charCodeAt(this.#prefaceOffset))
-        throw new ConnectionError(errorCodes.protocol, 'invalid connection preface');
+      if (chunk[offset] !== preface.charCodeAt(this.#prefaceOffset)) throw protocolError('invalid connection preface');
     }
     return offset;
   }
 
   /** Adds the missing bytes to the partial frame, and emits it when complete. Returns the offset at which the chunk continues. */
-  #complete(partial: Buffer, chunk: Uint8Array, from: number): number {
+  #complete(chunk: Uint8Array, from: number): number {
     let offset = from;
     if (this.#partialBytes < frameHeaderBytes) {
       offset = Math.min(chunk.length, from + frameHeaderBytes - this.#partialBytes);
       this.#buffer(chunk, from, offset);
       if (this.#partialBytes < frameHeaderBytes) return offset;
     }
-    const needed = frameHeaderBytes + readPayloadLength(this.#partial ?? partial, 0);
+    const needed = frameHeaderBytes + readPayloadLength(this.#partial as Buffer, 0);
     const end = Math.min(chunk.length, offset + needed - this.#partialBytes);
     this.#buffer(chunk, offset, end);
     if (this.#partialBytes < needed) return end;
-    const frame = this.#partial ?? partial;
+    const frame = this.#partial as Buffer;
     this.#partial = undefined;
     this.#partialBytes = 0;
     this.#emit(frame, 0, needed);
@@ -97,15 +97,9 @@ export class FrameReader {
   }
 
   #emit(bytes: Uint8Array, offset: number, end: number): void {
-    const stream = readUint31(bytes, offset + 5);
-    this.#sink.onFrame(
-      bytes[offset + 3] as number,
-      bytes[offset + 4] as number,
-      stream,
-      bytes,
-      offset + frameHeaderBytes,
-      end,
-    );
+    const type = bytes[offset + 3] as number;
+    const flags = bytes[offset + 4] as number;
+    this.#sink.onFrame(type, flags, readUint31(bytes, offset + 5), bytes, offset + frameHeaderBytes, end);
   }
 }
 

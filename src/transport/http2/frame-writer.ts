@@ -3,11 +3,11 @@
  * call `reserve` first.
  */
 import { copyWords, toDataView } from '../../base/binary/buffer-view.ts';
-import { frameHeaderBytes, frameTypes } from './protocol.ts';
+import { frameHeaderBytes } from './protocol.ts';
 
 /** Up to these sizes a loop copies faster than `set`: for a whole array, and for a range that would need a subarray. */
 const loopBytesMax = 12;
-const loopPartBytesMax = 40;
+const loopRangeBytesMax = 40;
 
 export class FrameWriter {
   #bytes: Buffer;
@@ -30,12 +30,6 @@ export class FrameWriter {
     this.#bytes.copy(larger, 0, 0, this.length);
     this.#bytes = larger;
     this.#view = toDataView(larger);
-  }
-
-  /** Moves all frames to the end of `other`, which must have enough space. */
-  moveTo(other: FrameWriter): void {
-    other.raw(this.#bytes, 0, this.length);
-    this.length = 0;
   }
 
   /** The whole buffer, which begins with the written bytes. */
@@ -89,7 +83,7 @@ export class FrameWriter {
 
   raw(source: Uint8Array, from: number, to: number): void {
     const count = to - from;
-    if (count <= (count === source.length ? loopBytesMax : loopPartBytesMax)) {
+    if (count <= (count === source.length ? loopBytesMax : loopRangeBytesMax)) {
       const bytes = this.#bytes;
       let offset = this.length;
       for (let next = from; next < to; next++) bytes[offset++] = source[next] as number;
@@ -107,15 +101,5 @@ export class FrameWriter {
     this.#bytes[headerOffset] = payloadBytes >>> 16;
     this.#bytes[headerOffset + 1] = payloadBytes >>> 8;
     this.#bytes[headerOffset + 2] = payloadBytes;
-  }
-
-  resetStream(stream: number, code: number): void {
-    this.header(4, frameTypes.resetStream, 0, stream);
-    this.uint32(code);
-  }
-
-  windowUpdate(stream: number, bytes: number): void {
-    this.header(4, frameTypes.windowUpdate, 0, stream);
-    this.uint32(bytes);
   }
 }

@@ -1,32 +1,36 @@
 /**
- * Assembles HEADERS and CONTINUATION frames into header blocks (RFC 9113 §6.2, §6.10) and decodes them. Limits the bytes and frames of a
- * block.
+ * Assembles HEADERS and CONTINUATION frames into header blocks (RFC 9113 §6.2, §6.10) and passes their decoded fields to `Streams`.
+ * Limits the bytes and frames of a block.
  */
 import { continuationsMax, headerBlockBytesMax } from '../../base/limits.ts';
 import { readUint31 } from './frame-reader.ts';
-import { ConnectionError, errorCodes, flags } from './protocol.ts';
-import { type RequestHeaders, RequestHeadersReader } from './request-headers.ts';
+import { FrameWriter } from './frame-writer.ts';
+import { ConnectionError, errorCodes, flags, protocolError } from './protocol.ts';
+import { RequestHeadersReader } from './request-headers.ts';
+import type { Streams } from './streams.ts';
 
 const priorityBytes = 5;
 
 /** Priorities are ignored, but a stream must not depend on itself (RFC 7540 §5.3.1). */
 export function checkDependency(id: number, bytes: Uint8Array, offset: number): void {
-  if (readUint31(bytes, offset) === id) throw new ConnectionError(errorCodes.protocol, 'a stream depends on itself');
+  if (readUint31(bytes, offset) === id) throw protocolError('a stream depends on itself');
 }
 
 export class HeaderBlocks {
+  readonly #streams: Streams;
   readonly #reader = new RequestHeadersReader();
   /** Stream of the incomplete block; 0 if there is none. */
   stream = 0;
-  /** The result of the last complete block. */
-  headers: RequestHeaders | undefined;
-  endStream = false;
-  #fragments: Buffer | undefined;
-  #bytes = 0;
+  #endStream = false;
+  /** The incomplete block, and the number of its CONTINUATION frames. */
+  #partial: FrameWriter | undefined;
   #frames = 0;
 
-  /** Returns whether the block is complete. */
-  onHeaders(frameFlags: number, id: number, bytes: Uint8Array, start: number, end: number): boolean {
+  constructor(streams: Streams) {
+    this.#streams = streams;
+  }
+
+  onHeaders(frameFlags: number, id: number, bytes: Uint8Array, start: number, end: number): void {
     let from = start;
     let to = end;
     if ((frameFlags & flags.padded) !== 0) {
@@ -34,41 +38,32 @@ export class HeaderBlocks {
       from++;
     }
     if ((frameFlags & flags.priority) !== 0) from += priorityBytes;
-    if (from > to) throw new ConnectionError(errorCodes.protocol, 'HEADERS too short for its flags');
+    if (from > to) throw protocolError('HEADERS too short for its flags');
     if ((frameFlags & flags.priority) !== 0) checkDependency(id, bytes, from - priorityBytes);
-    this.endStream = (frameFlags & flags.endStream) !== 0;
-    if ((frameFlags & flags.endHeaders) !== 0) {
-      this.headers = this.#reader.read(bytes, from, to);
-      return true;
-    }
     this.stream = id;
-    this.#bytes = 0;
-    this.#frames = 0;
-    this.#append(bytes, from, to);
-    return false;
-  }
-
-  /** Returns whether the block is complete. */
-  onContinuation(frameFlags: number, bytes: Uint8Array, from: number, to: number): boolean {
-    if (this.stream === 0) throw new ConnectionError(errorCodes.protocol, 'unexpected CONTINUATION');
-    if (++this.#frames > continuationsMax || this.#bytes + to - from > headerBlockBytesMax)
-      throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
-    this.#append(bytes, from, to);
-    if ((frameFlags & flags.endHeaders) === 0) return false;
-    this.stream = 0;
-    this.headers = this.#reader.read(this.#fragments ?? bytes, 0, this.#bytes);
-    this.#fragments = undefined;
-    return true;
-  }
-
-  #append(bytes: Uint8Array, from: number, to: number): void {
-    const length = this.#bytes + to - from;
-    if (this.#fragments === undefined || length > this.#fragments.length) {
-      const larger = Buffer.allocUnsafe(2 * length);
-      this.#fragments?.copy(larger, 0, 0, this.#bytes);
-      this.#fragments = larger;
+    this.#endStream = (frameFlags & flags.endStream) !== 0;
+    if ((frameFlags & flags.endHeaders) !== 0) this.#complete(bytes, from, to);
+    else {
+      this.#partial = new FrameWriter(to - from);
+      this.#partial.raw(bytes, from, to);
+      this.#frames = 0;
     }
-    this.#fragments.set(bytes.subarray(from, to), this.#bytes);
-    this.#bytes = length;
+  }
+
+  onContinuation(frameFlags: number, bytes: Uint8Array, from: number, to: number): void {
+    const partial = this.#partial;
+    if (partial === undefined) throw protocolError('unexpected CONTINUATION');
+    if (++this.#frames > continuationsMax || partial.length + to - from > headerBlockBytesMax)
+      throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
+    partial.reserve(to - from);
+    partial.raw(bytes, from, to);
+    if ((frameFlags & flags.endHeaders) !== 0) this.#complete(partial.bytes, 0, partial.length);
+  }
+
+  #complete(bytes: Uint8Array, from: number, to: number): void {
+    const id = this.stream;
+    this.stream = 0;
+    this.#partial = undefined;
+    this.#streams.onHeaders(this.#reader.read(bytes, from, to), id, this.#endStream);
   }
 }

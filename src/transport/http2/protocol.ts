@@ -61,3 +61,7 @@ export class ConnectionError extends Error {
     this.code = code;
   }
 }
+
+export function protocolError(text: string): ConnectionError {
+  return new ConnectionError(errorCodes.protocol, text);
+}

@@ -18,18 +18,15 @@ export class RequestHeaders implements FieldSink {
   malformed = false;
   /** Trailers must not have pseudo-header fields. */
   hasPseudoFields = false;
-  #scheme = '';
-  #bytes = 0;
-  readonly #fields: HeaderField[] = [];
-
   /** The header list size, as HPACK counts it. */
-  get bytes(): number {
-    return this.#bytes;
-  }
+  bytes = 0;
+  /** Regular fields, in the order received. */
+  readonly fields: HeaderField[] = [];
+  #scheme = '';
 
   /** Exceeds our limit. Fields beyond it were dropped. */
   get tooLarge(): boolean {
-    return this.#bytes > headerListBytesMax;
+    return this.bytes > headerListBytesMax;
   }
 
   /** Whether it is a request that HTTP/2 allows. */
@@ -37,26 +34,21 @@ export class RequestHeaders implements FieldSink {
     return !this.malformed && this.method !== '' && this.#scheme !== '' && this.path !== '';
   }
 
-  /** Regular fields, in the order received. */
-  get fields(): readonly HeaderField[] {
-    return this.#fields;
-  }
-
   /** First value of a regular field. */
   get(name: string): string | undefined {
-    for (const field of this.#fields) if (field.name === name) return field.value;
+    for (const field of this.fields) if (field.name === name) return field.value;
     return undefined;
   }
 
   field(field: HeaderField): void {
-    this.#bytes += field.bytes;
+    this.bytes += field.bytes;
     if (this.tooLarge) return;
     const { kind, value } = field;
     if (kind >= fieldKinds.method && kind <= fieldKinds.authority) {
       this.#addPseudoField(kind, value);
       return;
     }
-    this.#fields.push(field);
+    this.fields.push(field);
     switch (kind) {
       case fieldKinds.malformed:
         this.malformed = true;
@@ -79,7 +71,7 @@ export class RequestHeaders implements FieldSink {
   /** Each pseudo-header field may occur once, before all regular fields. Only `:authority` may be empty. */
   #addPseudoField(kind: number, value: string): void {
     this.hasPseudoFields = true;
-    if (this.#fields.length > 0) this.malformed = true;
+    if (this.fields.length > 0) this.malformed = true;
     if (kind === fieldKinds.method) {
       this.malformed ||= this.method !== '' || value === '';
       this.method = value;

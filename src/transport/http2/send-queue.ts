@@ -19,6 +19,7 @@ export class SendQueue {
   #ready: Stream[] = [];
   /** Index of the next stream in `#ready`. */
   #next = 0;
+  /** Streams that wait for the connection window, oldest first. */
   #blocked: Stream[] = [];
   /** Streams closed while queued, since the last cleanup. */
   #closedCount = 0;

@@ -50,7 +50,7 @@ export interface StreamOwner {
  * - `idle`: it has nothing to send, or its own window is exhausted.
  * - `full`: the writer is full.
  * - `connection`: the connection window is exhausted.
- * - `yield`: it has used its quantum.
+ * - `yield`: it has written `framesPerQuantum` frames, and other streams go next.
  */
 export type StopReason = 'idle' | 'full' | 'connection' | 'yield';
 
@@ -62,7 +62,7 @@ interface HttpOutput {
   complete: boolean;
 }
 
-const noMessage = new Uint8Array(0);
+/** gRPC's message prefix: a compressed flag and the length. */
 const prefixBytes = 5;
 /** DATA frames that a stream may write before it yields to the next queued stream. */
 const framesPerQuantum = 4;
@@ -85,6 +85,8 @@ export class Stream {
   uncreditedBytes = 0;
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
+  headersSent = false;
+  /** END_STREAM was received, and was sent. */
   remoteEnded = false;
   localEnded = false;
   /** Removed from its connection. */
@@ -94,14 +96,13 @@ export class Stream {
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;
   #drainThreshold = -1;
-  /** Also counts one that is partly written. */
+  /** Includes a message that is partly written. */
   unsentMessages = 0;
   /** The first unsent message, the length of the prefix to add (0 if it has one), and the bytes already written. */
-  #first: Uint8Array = noMessage;
+  #first: Uint8Array = emptyBytes;
   #prefix = 0;
   #written = 0;
   #backlog: MessageQueue | undefined;
-  #headersSent = false;
   #status: GrpcStatus | undefined;
   #http: HttpOutput | undefined;
 
@@ -111,10 +112,6 @@ export class Stream {
     this.weight = weight;
     this.receiveWindow = receiveWindow;
     this.sendWindow = sendWindow;
-  }
-
-  get headersSent(): boolean {
-    return this.#headersSent;
   }
 
   /** The response is complete, though it may not have been sent yet. */
@@ -134,7 +131,7 @@ export class Stream {
 
   /** Copies the first `bytes` of `view`, which hold length-prefixed messages, to the output. Returns false if they would have to wait. */
   trySend(view: DataView, bytes: number): boolean {
-    const isOpen = this.#headersSent && !this.closed && !this.ending;
+    const isOpen = this.headersSent && !this.closed && !this.ending;
     if (!isOpen || bytes > this.sendWindow || !this.#owner.trySend(this, view, bytes)) return false;
     this.sendWindow -= bytes;
     return true;
@@ -170,7 +167,7 @@ export class Stream {
 
   /** Responds with only an HTTP status. Ignored after a message. */
   reject(httpStatus: number): void {
-    if (this.closed || this.ending || this.#headersSent || this.unsentBytes > 0) return;
+    if (this.closed || this.ending || this.headersSent || this.unsentBytes > 0) return;
     this.respond(httpStatus);
     this.endBody();
   }
@@ -227,14 +224,14 @@ export class Stream {
     if (!this.localEnded) this.#owner.addBuffered(-(this.#status?.text.length ?? 0));
     this.unsentBytes = 0;
     this.unsentMessages = 0;
-    this.#first = noMessage;
+    this.#first = emptyBytes;
     this.#backlog = undefined;
   }
 
   #writeGrpc(out: FrameWriter, encoder: HpackEncoder): StopReason {
     for (let frames = 0; ; ) {
       if (out.freeBytes < writeSpaceBytes) return 'full';
-      if (!this.#headersSent && !this.#writeHeaders(out, encoder)) return 'idle';
+      if (!this.headersSent && !this.#writeHeaders(out, encoder)) return 'idle';
       if (this.unsentBytes === 0) {
         if (this.#status !== undefined && !this.localEnded) {
           encoder.writeTrailers(out, this.id, this.#status);
@@ -262,7 +259,7 @@ export class Stream {
       if (block === undefined) this.#writeData(out, bytes, endStream ? flags.endStream : 0);
       else {
         encoder.writeHttpHeaders(out, this.id, block.status, block.fields, endStream);
-        this.#headersSent = block.status >= 200;
+        this.headersSent = block.status >= 200;
       }
       if (endStream) this.#endLocal();
     }
@@ -274,7 +271,7 @@ export class Stream {
     if (this.unsentBytes > 0) encoder.writeHeaders(out, this.id, this.extraHeader);
     else if (this.#status !== undefined) encoder.writeTrailersOnly(out, this.id, this.#status, this.extraHeader);
     else return false;
-    this.#headersSent = true;
+    this.headersSent = true;
     if (this.unsentBytes > 0) return true;
     this.#endLocal();
     return false;
@@ -316,7 +313,7 @@ export class Stream {
   #shift(): void {
     this.#written = 0;
     if (--this.unsentMessages === 0 || this.#backlog === undefined) {
-      this.#first = noMessage;
+      this.#first = emptyBytes;
       this.#backlog = undefined;
     } else {
       this.#prefix = this.#backlog.prefix;

@@ -9,16 +9,13 @@ import {
 import type { Account } from '../../base/shared-limit.ts';
 import type { ControlFrames } from './control-frames.ts';
 import type { FloodGuard } from './flood-guard.ts';
-import { ConnectionError, errorCodes, flags, int31Max, windowBytesDefault } from './protocol.ts';
+import { ConnectionError, errorCodes, flags, int31Max, protocolError, windowBytesDefault } from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamOwner } from './stream.ts';
 
-/**
- * Serves the requests of a connection. `Connection` (`connection.ts`) implements it and forwards to `GrpcConnection`
- * (`src/transport/grpc/connection.ts`).
- */
-export interface StreamsHost {
+/** Owns the socket and serves the requests. `GrpcConnection` (`src/transport/grpc/connection.ts`) implements it. */
+export interface ConnectionHost {
   /** A request has arrived. The host must set the stream's handler or respond. */
   onRequest(stream: Stream, headers: RequestHeaders): void;
   /** There is something to send. */
@@ -30,14 +27,18 @@ export interface StreamsHost {
 }
 
 export class Streams implements StreamOwner {
-  readonly #host: StreamsHost;
+  readonly #host: ConnectionHost;
   readonly #max: number;
+  /** The client's share of the server-wide stream limit. */
   readonly #account: Account;
   readonly #control: ControlFrames;
   readonly #floodGuard: FloodGuard;
   readonly #open = new AscendingMap<Stream>();
   readonly queue = new SendQueue();
-  #lingering: Stream[] = [];
+  /** The connection has stopped reading. Only its queue of control frames is still sent. */
+  ended = false;
+  /** Streams whose response has ended while the client is still sending. */
+  readonly #lingering: Stream[] = [];
   /** The highest id that the client has used, and the highest that the server has processed. */
   #lastUsedId = 0;
   lastProcessedId = 0;
@@ -56,7 +57,7 @@ export class Streams implements StreamOwner {
   /** Response bytes not yet written into frames. */
   bufferedBytes = 0;
 
-  constructor(host: StreamsHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
+  constructor(host: ConnectionHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
     this.#host = host;
     this.#max = max;
     this.#account = account;
@@ -74,8 +75,7 @@ export class Streams implements StreamOwner {
     const stream = this.#open.get(id);
     if (stream !== undefined) this.#onTrailers(stream, headers, endStream);
     else if (id > this.#lastUsedId) this.#onRequest(headers, id, endStream);
-    else if (!endStream || headers.hasPseudoFields)
-      throw new ConnectionError(errorCodes.protocol, 'a stream id is used again');
+    else if (!endStream || headers.hasPseudoFields) throw protocolError('a stream id is used again');
     else if (id > this.#highestResetId)
       throw new ConnectionError(errorCodes.streamClosed, 'HEADERS on a closed stream');
     // These are the trailers of a stream that the server has reset.
@@ -86,7 +86,7 @@ export class Streams implements StreamOwner {
     const length = to - from;
     const padded = (frameFlags & flags.padded) !== 0;
     const padding = padded ? 1 + (from < to ? (bytes[from] as number) : length) : 0;
-    if (padding > length) throw new ConnectionError(errorCodes.protocol, 'padding is longer than its frame');
+    if (padding > length) throw protocolError('padding is longer than its frame');
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
     this.#refillWindow();
@@ -166,15 +166,13 @@ export class Streams implements StreamOwner {
     this.acceptedIdMax = this.lastProcessedId;
   }
 
-  /** Resets streams whose response has ended while the client is still sending. */
   resetLingering(): void {
-    const streams = this.#lingering;
-    this.#lingering = [];
-    for (const stream of streams) if (!stream.closed) this.reset(stream, errorCodes.noError);
+    if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
   }
 
-  /** Closes at most `streamsMax` streams when the connection ends. Returns whether any are left. */
-  end(streamsMax: number): boolean {
+  /** Ends the connection and closes at most `streamsMax` streams. Returns whether any are left. */
+  abort(streamsMax = Number.POSITIVE_INFINITY): boolean {
+    this.ended = true;
     let left = streamsMax;
     for (const stream of this.#open.values()) {
       if (--left < 0) return true;
@@ -273,12 +271,14 @@ export class Streams implements StreamOwner {
     this.#refillWindow();
   }
 
+  /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
   addBacklog(bytes: number): void {
+    if (this.ended) return;
     this.#backlogBytes += bytes;
     this.#refillWindow();
   }
 
-  /** Bytes are credited on arrival, so that paused streams do not stall others, unless too many of them wait on this connection. */
+  /** Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still unprocessed. */
   #refillWindow(): void {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;
     if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
@@ -289,8 +289,7 @@ export class Streams implements StreamOwner {
 
   /** Throws if the stream is idle: only HEADERS may start one. */
   #checkNotIdle(id: number): void {
-    if (id > this.#lastUsedId || id % 2 === 0)
-      throw new ConnectionError(errorCodes.protocol, 'frame on an idle stream');
+    if (id > this.#lastUsedId || id % 2 === 0) throw protocolError('frame on an idle stream');
   }
 
   #remove(stream: Stream, aborted: boolean): void {
@@ -300,7 +299,15 @@ export class Streams implements StreamOwner {
     stream.drop();
     if (aborted && stream.queued) this.queue.onStreamClosed();
     if (aborted) stream.handler?.onAbort();
-    if (this.#open.size === 0) this.#host.onIdle();
+    if (this.#open.size === 0) this.#onIdle();
+  }
+
+  /** After the final GOAWAY, the connection ends with its last stream, whose response may still be in the writer. */
+  #onIdle(): void {
+    this.#host.onIdle();
+    if (this.ended || this.acceptedIdMax === int31Max) return;
+    this.ended = true;
+    this.#host.scheduleSend();
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Records that a turn (one iteration of the Raft loop, which runs Raft and applies entries) was slow. Sockets and timers each have their
- * own time budget, and these would add up, so bulk work, such as large socket reads and writes, is kept to a minimum until the node has run
- * again.
+ * own time budget, and these would add up, so bulk work, such as large socket reads and writes, is kept to a minimum until the next turn
+ * has run.
  */
 import { stepsMsMax } from '../../base/steps.ts';
 

@@ -39,6 +39,7 @@ export class TlsAcceptor {
   readonly #scheduler = new HandshakeScheduler();
   /** Callbacks of the handshakes in progress, by `connectionKey`. */
   readonly #handshakes = new Map<string, (secure: TLSSocket) => void>();
+  /** The certificates, keys and CAs, and the serial numbers of revoked certificates. */
   readonly #material: Reloadable<TlsMaterial>;
   readonly #revoked: Reloadable<ReadonlySet<bigint>>;
   /** Connections rejected since the last log line about them. */

@@ -7,12 +7,6 @@ import type * as Schema from '@peculiar/asn1-schema';
 import type * as X509 from '@peculiar/asn1-x509';
 import type * as Asn1 from 'asn1js';
 
-interface Asn1Packages {
-  readonly asn1: typeof Asn1;
-  readonly schema: typeof Schema;
-  readonly x509: typeof X509;
-}
-
 const loaded = new Map<string, unknown>();
 
 function load<T>(name: string): T {
@@ -20,7 +14,7 @@ function load<T>(name: string): T {
   return loaded.get(name) as T;
 }
 
-export const asn1Packages: Asn1Packages = {
+export const asn1Packages = {
   get asn1() {
     return load<typeof Asn1>('asn1js');
   },

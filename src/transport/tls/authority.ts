@@ -18,7 +18,7 @@ export interface KeyPair {
   readonly key: string;
 }
 
-/** `host`: server and client authentication, because members connect to each other. */
+/** A `host` certificate is valid for both server and client authentication, because members connect to each other. */
 export type Purpose = 'host' | 'client';
 
 export interface CertificateRequest {
@@ -88,7 +88,7 @@ function issue(name: string, extensions: readonly Extension[], days: number, now
   const keyId = new x509.SubjectKeyIdentifier(createHash('sha1').update(publicKeyInfo).digest());
   const subject = buildSubject(name);
   const issuer = ca ?? { name: subject, key: privateKey, extensions: [] };
-  const { signatureAlgorithm, hash } = selectAlgorithm(issuer.key);
+  const { algorithm: signatureAlgorithm, hash } = selectAlgorithm(issuer.key);
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
     // The first byte keeps the number positive and its encoding minimal.
@@ -124,20 +124,14 @@ function parseIssuer({ cert, key }: KeyPair): Issuer {
   return { ...issuer, extensions: [extension(x509.id_ce_authorityKeyIdentifier, reference)] };
 }
 
-function selectAlgorithm(key: KeyObject): {
-  readonly signatureAlgorithm: AlgorithmIdentifier;
-  readonly hash: string | null;
-} {
+function selectAlgorithm(key: KeyObject): { readonly algorithm: AlgorithmIdentifier; readonly hash: string | null } {
   const { x509 } = asn1Packages;
   const type = key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '';
   const found = algorithms.get(type);
   if (found === undefined)
     throw new Error(`keys of type ${type} are not supported; use a CA with an RSA, P-256, P-384, P-521 or Ed25519 key`);
   const parameters = type === 'rsa' ? { parameters: null } : {};
-  return {
-    signatureAlgorithm: new x509.AlgorithmIdentifier({ algorithm: found.oid, ...parameters }),
-    hash: found.hash,
-  };
+  return { algorithm: new x509.AlgorithmIdentifier({ algorithm: found.oid, ...parameters }), hash: found.hash };
 }
 
 function buildSubject(commonName: string): Name {

@@ -111,7 +111,8 @@ export class CertificateFolder {
   async verify(): Promise<void> {
     for (const { kind, pair } of this.#issued) {
       const authority = `${this.#authorityPath(kind.authority)}.crt`;
-      for (const [ca, path] of this.#distinctCas([authority, ...this.#caCopies(kind.authority)])) {
+      const copies = this.#findExisting(kindsIssuedBy(kind.authority).map(({ caFile }) => caFile));
+      for (const [ca, path] of this.#distinctCas([authority, ...copies])) {
         const options = { ...trustOptions(ca), ...pair };
         const asServer = kind.purpose === 'host' ? await verifyCertificate(options, 'server') : undefined;
         const rejection = asServer ?? (await verifyCertificate(options, 'client'));
@@ -177,10 +178,6 @@ export class CertificateFolder {
 
   #readIdentity(path: string): Identity {
     return readIdentity(this.#files.read(`${path}.crt`), this.#files.read(`${path}.key`));
-  }
-
-  #caCopies(name: AuthorityName): readonly string[] {
-    return this.#findExisting(kindsIssuedBy(name).map(({ caFile }) => caFile));
   }
 
   /** Maps the contents of CA files to the first path that has them. */

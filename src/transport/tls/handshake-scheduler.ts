@@ -8,7 +8,8 @@ import type { Socket } from 'node:net';
 const batchSizeMax = 8;
 const batchMsMax = 2;
 /**
- * Concurrent handshakes per address. The clients' replies may arrive together, and processing one costs as much as starting a handshake.
+ * Concurrent handshakes per client address. Their second messages may all arrive together, and each costs as much to process as the
+ * ClientHello.
  */
 const perAddressMax = 16;
 

@@ -75,9 +75,9 @@ async function parseMaterial(sources: Sources, settings: TlsSettings, strict: bo
   // During a rotation the file also holds the old CA, whose expiry is harmless, so the latest one counts.
   if (cas !== undefined) expiryTimesMs.set(`${prefix}trusted-ca-file`, Math.max(...cas.list.map(expiryMs)));
   if (client !== undefined) expiryTimesMs.set(`${prefix}client-cert-file`, Math.min(...client.chain.map(expiryMs)));
-  const warnings = settings.selfSigned === undefined ? await check(server, 'server', settings, strict) : [];
+  const warnings = settings.selfSigned === undefined ? await verifyOwn(server, 'server', settings, strict) : [];
   if (prefix === 'peer-' && settings.requiresClientCert)
-    warnings.push(...(await check(client ?? server, 'client', settings, strict)));
+    warnings.push(...(await verifyOwn(client ?? server, 'client', settings, strict)));
   return {
     incoming: server.options,
     outgoing: (client ?? server).context,
@@ -102,8 +102,11 @@ function loadOwnCertificate(
   }
 }
 
-/** Returns warnings. Other members probably have the same CA file and allowed names as this one; those of clients are unknown. */
-async function check(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
+/**
+ * Returns warnings if others may reject a certificate of this member. Other members are assumed to have the same CA file and allowed names.
+ * The CAs that clients trust are unknown.
+ */
+async function verifyOwn(own: OwnCertificate, role: Role, settings: TlsSettings, strict: boolean): Promise<string[]> {
   // Cipher suites restrict only the key type of the server.
   const options = role === 'server' ? own.options : { ...own.options, ciphers: undefined };
   const rejection = await verifyCertificate(options, role);

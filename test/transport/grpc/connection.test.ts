@@ -2,7 +2,6 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import { clientSocketBytesMax } from '../../../src/base/limits.ts';
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
 import { GrpcConnection, type GrpcHost } from '../../../src/transport/grpc/connection.ts';
 import type { AcceptedConnection } from '../../../src/transport/grpc/listener/protocol-server.ts';
@@ -60,6 +59,6 @@ test('stops writing when the send budget destroys its socket', () => {
   const windows = [settings([4, large]), windowUpdate(0, large)];
   socket.emit('data', Buffer.concat([preface, emptySettings, ...windows, headers(1)]));
   streams[0]?.sendMessage(Buffer.alloc(8 * writerBytes));
-  connection.send(new FrameWriter(writerBytes), clientSocketBytesMax);
+  connection.send(new FrameWriter(writerBytes));
   expect([socket.destroyed, socket.writesAfterDestroy]).toEqual([true, 0]);
 });

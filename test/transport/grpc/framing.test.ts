@@ -31,7 +31,7 @@ test('yields the same messages however the bytes are split', () => {
         offset = Math.min(bytes.length, offset + cut);
       }
       expect(messages).toEqual(sent.map((each) => Buffer.from(each).toString('hex')));
-      expect(parser.hasPartialMessage).toBe(false);
+      expect(parser.partialBytes).toBe(0);
     }),
   );
 });
@@ -42,7 +42,7 @@ test('rejects an excessive length or an invalid flag from the prefix alone', () 
   );
   const { parser } = createReader(10);
   pushAll(parser, Buffer.from([0, 0, 0]));
-  expect(parser.hasPartialMessage).toBe(true);
+  expect(parser.partialBytes).toBeGreaterThan(0);
   expect(() => pushAll(parser, Buffer.from([0, 11]))).toThrow('(11 vs. 10)');
   expect(() => pushAll(createReader().parser, Buffer.from([1, 0, 0, 0, 0]))).toThrow(
     'grpc: compressed flag set with identity or empty encoding',

@@ -1,11 +1,12 @@
 /** An in-memory HTTP/2 client that sends arbitrary frames and records the server's output. */
 
 import { SharedLimit } from '../../../src/base/shared-limit.ts';
-import { Connection, type ConnectionHost, writerBytes } from '../../../src/transport/http2/connection.ts';
+import { Connection, writerBytes } from '../../../src/transport/http2/connection.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import { HpackDecoder } from '../../../src/transport/http2/hpack/decoder.ts';
 import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
 import type { Stream, StreamHandler } from '../../../src/transport/http2/stream.ts';
+import type { ConnectionHost } from '../../../src/transport/http2/streams.ts';
 import { http2Frame } from '../../cluster/support/helpers.ts';
 
 export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');

@@ -125,7 +125,9 @@ describe('requests', () => {
       '1 grpc-status: 0',
       '1 grpc-message: ',
     ]);
-    expect([client.connection.streamCount, client.connection.bufferedBytes, client.idleCount]).toEqual([0, 0, 1]);
+    expect([client.connection.streams.count, client.connection.streams.bufferedBytes, client.idleCount]).toEqual([
+      0, 0, 1,
+    ]);
     expect(call.isAborted).toBe(false);
   });
 
@@ -151,14 +153,14 @@ describe('requests', () => {
     client.send(headers(1), data(1, Buffer.from('a')));
     lastCall(client).stream.end(ok);
     client.receive();
-    expect([client.lingerCount, client.connection.streamCount]).toEqual([1, 1]);
+    expect([client.lingerCount, client.connection.streams.count]).toEqual([1, 1]);
     client.send(data(1, Buffer.from('more')));
     expect(lastCall(client).requestBody.toString()).toBe('a');
-    client.connection.resetLingering();
+    client.connection.streams.resetLingering();
     client.receive();
     expect(client.resets).toEqual([[1, codes.none]]);
     client.send(data(1, Buffer.from('late'), true), reset(1));
-    expect([client.connection.ended, client.connection.streamCount]).toEqual([false, 0]);
+    expect([client.connection.ended, client.connection.streams.count]).toEqual([false, 0]);
   });
 
   test('there is no reset if the client ends its request in time', () => {
@@ -167,7 +169,7 @@ describe('requests', () => {
     lastCall(client).stream.end(ok);
     client.receive();
     client.send(data(1, Buffer.alloc(0), true));
-    client.connection.resetLingering();
+    client.connection.streams.resetLingering();
     client.receive();
     expect(client.resets).toEqual([]);
   });
@@ -176,17 +178,17 @@ describe('requests', () => {
     const client = Http2Client.connect();
     client.send(settings([4, 0]), headers(1));
     lastCall(client).stream.sendMessage(message(1_000));
-    expect(client.connection.bufferedBytes).toBe(1_005 + waitingMessageBytes);
+    expect(client.connection.streams.bufferedBytes).toBe(1_005 + waitingMessageBytes);
     client.send(reset(1));
-    expect([lastCall(client).isAborted, client.connection.bufferedBytes, client.connection.streamCount]).toEqual([
-      true,
-      0,
-      0,
-    ]);
+    expect([
+      lastCall(client).isAborted,
+      client.connection.streams.bufferedBytes,
+      client.connection.streams.count,
+    ]).toEqual([true, 0, 0]);
     lastCall(client).stream.sendMessage(message(1));
     lastCall(client).stream.end(ok);
     client.receive();
-    expect(client.connection.bufferedBytes).toBe(0);
+    expect(client.connection.streams.bufferedBytes).toBe(0);
   });
 
   test('client trailers half-close the stream', () => {
@@ -236,7 +238,7 @@ describe('the server-wide stream limit', () => {
     other.send(headers(5), headers(7));
     one.send(reset(1), headers(5), headers(7));
     expect([one.resets, other.resets.slice(1)]).toEqual([[[7, codes.refused]], [[7, codes.refused]]]);
-    one.connection.abortStreams();
+    one.connection.streams.abort();
     other.send(headers(9), reset(1), reset(5), reset(9));
     expect(limit.used).toBe(0);
   });
@@ -255,7 +257,7 @@ describe('the server-wide stream limit', () => {
     const fields = Buffer.concat([Buffer.of(0x40), text('a'), text('v'.repeat(4_000)), Buffer.alloc(14, 0xbe)]);
     client.send(headers(1, false, Buffer.concat([requestBlock, fields])));
     expect(limit.used).toBe(30);
-    client.connection.abortStreams();
+    client.connection.streams.abort();
     expect(limit.used).toBe(0);
   });
 });
@@ -292,9 +294,9 @@ describe('the connection window', () => {
 
   test('is not refilled while too many bytes wait for admission', () => {
     const { client, upload } = uploader(true);
-    client.connection.addBacklog(connectionBacklogBytesMax);
+    client.connection.streams.addBacklog(connectionBacklogBytesMax);
     expect(upload(300)).toBe(256);
-    client.connection.addBacklog(-1);
+    client.connection.streams.addBacklog(-1);
     expect(upload(300)).toBe(300);
   });
 });
@@ -415,7 +417,11 @@ describe('connection errors', () => {
     const call = lastCall(client);
     client.send(...frames, ping('unheard!'));
     expect(client.goAwayCode).toBe(code);
-    expect([call.isAborted, client.connection.streamCount, client.connection.bufferedBytes]).toEqual([true, 0, 0]);
+    expect([call.isAborted, client.connection.streams.count, client.connection.streams.bufferedBytes]).toEqual([
+      true,
+      0,
+      0,
+    ]);
     expect(client.takeFrames().join('\n')).not.toContain(Buffer.from('unheard!').toString('hex'));
     client.send(headers(9));
     expect(client.takeFrames()).toEqual([]);
@@ -453,7 +459,7 @@ describe('flow control', () => {
       for (const each of sent) each.used = client.responseBody(each.id).length;
       let all = 65_535;
       let window = first;
-      for (let step = 0; step < 400 && client.connection.streamCount > 0; step++) {
+      for (let step = 0; step < 400 && client.connection.streams.count > 0; step++) {
         const increment = 1 + random.below(random.chance(0.2) ? 30_000 : 500);
         const which = random.pick(sent);
         if (random.chance(0.3)) {
@@ -481,7 +487,7 @@ describe('flow control', () => {
       }
       client.send(windowUpdate(0, 10_000_000), settings([4, 1_000_000]));
       for (const { id, bytes } of sent) expect(client.responseBody(id).equals(bytes), `round ${round}`).toBe(true);
-      expect([client.connection.streamCount, client.connection.bufferedBytes]).toEqual([0, 0]);
+      expect([client.connection.streams.count, client.connection.streams.bufferedBytes]).toEqual([0, 0]);
       expect(client.received.filter(({ type, payload }) => type === 0 && payload.length > 16_384)).toEqual([]);
     }
   });
@@ -556,7 +562,7 @@ describe('flow control', () => {
 
   test('exceeding the connection window is a connection error', () => {
     const client = Http2Client.connect();
-    client.connection.addBacklog(connectionBacklogBytesMax);
+    client.connection.streams.addBacklog(connectionBacklogBytesMax);
     for (let id = 1; !client.connection.ended; id += 2) {
       expect(id).toBeLessThan(40);
       client.send(headers(id));
@@ -719,7 +725,7 @@ describe('limits', () => {
   test('a setting repeated in one frame is applied to the streams once', () => {
     const client = Http2Client.connect(10_000);
     for (let id = 1; id < 20_000; id += 2) client.connection.read(headers(id), client.nowMs);
-    expect(client.connection.streamCount).toBe(10_000);
+    expect(client.connection.streams.count).toBe(10_000);
     let sendableReads = 0;
     for (const { stream } of client.calls)
       Object.defineProperty(stream, 'sendable', {
@@ -736,11 +742,11 @@ describe('limits', () => {
     const client = Http2Client.connect();
     client.onCall = ({ stream }) => stream.end({ code: 12, text: 'x'.repeat(1_000) });
     client.connection.read(Buffer.concat([1, 3, 5].map((id) => headers(id, true))), client.nowMs);
-    expect(client.connection.bufferedBytes).toBe(3_000);
+    expect(client.connection.streams.bufferedBytes).toBe(3_000);
     client.connection.read(reset(3), client.nowMs);
-    expect(client.connection.bufferedBytes).toBe(2_000);
+    expect(client.connection.streams.bufferedBytes).toBe(2_000);
     client.receive();
-    expect([client.connection.bufferedBytes, client.received.length]).toEqual([0, 2]);
+    expect([client.connection.streams.bufferedBytes, client.received.length]).toEqual([0, 2]);
   });
 
   test('each pending message is charged an overhead until it is written or its stream closes', () => {
@@ -750,13 +756,13 @@ describe('limits', () => {
     for (let n = 0; n < 200; n++) first?.stream.sendMessage(message(1));
     second?.stream.sendMessage(message(1));
     const each = 6 + waitingMessageBytes;
-    expect([client.connection.bufferedBytes, first?.stream.bufferedBytes]).toEqual([201 * each, 200 * each]);
+    expect([client.connection.streams.bufferedBytes, first?.stream.bufferedBytes]).toEqual([201 * each, 200 * each]);
     client.receive();
-    expect(client.connection.bufferedBytes).toBe(199 * each - 4);
+    expect(client.connection.streams.bufferedBytes).toBe(199 * each - 4);
     client.send(windowUpdate(1, 500));
-    expect(client.connection.bufferedBytes).toBe(115 * each);
+    expect(client.connection.streams.bufferedBytes).toBe(115 * each);
     client.send(reset(1));
-    expect(client.connection.bufferedBytes).toBe(0);
+    expect(client.connection.streams.bufferedBytes).toBe(0);
   });
 
   test('a written message is not retained by the queue', async () => {
@@ -782,10 +788,10 @@ describe('limits', () => {
     client.onCall = ({ stream }) => stream.reject(405);
     for (let id = 1; id < 2 * streams; id += 2) client.connection.read(headers(id), client.nowMs);
     client.receive();
-    client.connection.resetLingering();
+    client.connection.streams.resetLingering();
     client.receive();
     expect(client.resets.length).toBe(streams);
-    expect([client.connection.ended, client.connection.streamCount]).toEqual([false, 0]);
+    expect([client.connection.ended, client.connection.streams.count]).toEqual([false, 0]);
   });
 
   test('too many unread PING acknowledgements end the connection', () => {
@@ -853,13 +859,13 @@ test('30,000 random frames cause no exception or leak', {
         i = end;
         if (random.chance(0.5)) client.receive();
       }
-      if (random.chance(0.1)) client.connection.resetLingering();
+      if (random.chance(0.1)) client.connection.streams.resetLingering();
     }
     responses += client.received.filter(({ type }) => type === 1).length;
     if (client.connection.ended) ended++;
-    else client.connection.abortStreams();
+    else client.connection.streams.abort();
     expect(
-      [client.connection.streamCount, client.connection.bufferedBytes],
+      [client.connection.streams.count, client.connection.streams.bufferedBytes],
       `seed ${seed}, connection ${connection}`,
     ).toEqual([0, 0]);
     for (const call of client.calls) expect(call.stream.closed, `seed ${seed}, connection ${connection}`).toBe(true);
@@ -890,5 +896,5 @@ test('each chunk of an HTTP body has its own DATA frame, and the last one ends t
   stream.endBody();
   client.receive();
   expect(client.takeFrames().slice(1)).toEqual(['0/0 1: 01', '0/1 1: 02']);
-  expect([client.connection.streamCount, client.connection.bufferedBytes]).toEqual([0, 0]);
+  expect([client.connection.streams.count, client.connection.streams.bufferedBytes]).toEqual([0, 0]);
 });

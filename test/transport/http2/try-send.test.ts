@@ -28,7 +28,7 @@ test('the message is copied and sent with the next write', () => {
   const [bytes, sendRequestsBefore] = [Buffer.of(7, 8), client.sendRequests];
   expect(trySend(stream, bytes)).toBe(true);
   bytes.fill(0);
-  expect([client.sendRequests - sendRequestsBefore, client.connection.bufferedBytes]).toEqual([1, 0]);
+  expect([client.sendRequests - sendRequestsBefore, client.connection.streams.bufferedBytes]).toEqual([1, 0]);
   client.receive();
   expect(client.takeFrames()).toEqual(['0/0 1: 0708']);
 });

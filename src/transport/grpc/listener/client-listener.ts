@@ -2,6 +2,8 @@
  * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket to a `ProtocolServer`
  * with all its bytes still unread. It enforces the connection limit, connection deadlines and the limit on buffered output (`SendBudget`).
  */
+
+import { once } from 'node:events';
 import { type AddressInfo, createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import {
   clientSocketBytesMax,
@@ -12,6 +14,7 @@ import {
 } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
 import { clientConnectionLimit } from '../../../ops/open-files.ts';
+import { peek } from '../../socket/peek.ts';
 import { remoteHost } from '../../socket/remote-host.ts';
 import type { TlsAcceptor } from '../../tls/acceptor.ts';
 import { CloseQueue } from './close-queue.ts';
@@ -28,9 +31,10 @@ export interface ListenerOptions {
   readonly connectionsMax?: number;
   /** The time allowed from accepting a connection to its first request. */
   readonly firstRequestMs?: number;
+  /** Limits on buffered output that clients have not read, per connection and in total. */
   readonly unreadBytesPerConnectionMax?: number;
   readonly unreadBytesMax?: number;
-  /** Called with the client's host when a connection is refused. */
+  /** Called with the client's host when a connection is rejected. */
   readonly onRejected?: (host: string) => void;
 }
 
@@ -39,11 +43,11 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   socket: Socket;
   /** Undefined until it has been detected. */
   protocol: Protocol | undefined;
-  estimate = 0;
+  estimatedBytes = 0;
+  bufferedBytes = (): number => 0;
   #deadlineMs = 0;
   #onTimeout: (() => void) | undefined;
   readonly #sendBudget: SendBudget;
-  #countBufferedBytes: () => number = () => 0;
 
   constructor(socket: Socket, sendBudget: SendBudget) {
     this.#sendBudget = sendBudget;
@@ -59,7 +63,7 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   }
 
   trackBufferedBytes(count: () => number): void {
-    this.#countBufferedBytes = count;
+    this.bufferedBytes = count;
     this.#sendBudget.add(this);
   }
 
@@ -69,10 +73,6 @@ class Connection implements AcceptedConnection, BudgetedConnection {
 
   get full(): boolean {
     return this.#sendBudget.isFull(this);
-  }
-
-  bufferedBytes(): number {
-    return this.#countBufferedBytes();
   }
 
   destroy(): void {
@@ -114,7 +114,7 @@ export class ClientListener {
   readonly #limit: SharedLimit;
   readonly #firstRequestMs: number;
   readonly #sendBudget: SendBudget;
-  readonly #sweeper: NodeJS.Timeout;
+  readonly #timer: NodeJS.Timeout;
   readonly #closeQueue = new CloseQueue();
   readonly #rejector = new ConnectionRejector();
 
@@ -126,8 +126,7 @@ export class ClientListener {
       perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
       bytesMax: options.unreadBytesMax ?? unreadBytesMax,
     });
-    this.#sweeper = setInterval(() => this.#sweep(), Math.min(1_000, this.#firstRequestMs / 4));
-    this.#sweeper.unref();
+    this.#timer = setInterval(() => this.#checkDeadlines(), Math.min(1_000, this.#firstRequestMs / 4)).unref();
   }
 
   get count(): number {
@@ -151,15 +150,9 @@ export class ClientListener {
 
   async #open(address: ListenOptions): Promise<Server> {
     const server = createServer(socketOptions, (socket) => this.#accept(socket));
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(address, () => {
-        server.off('error', reject);
-        // An accept error, such as too many open files, affects only one connection.
-        server.on('error', () => {});
-        resolve();
-      });
-    });
+    await once(server.listen(address), 'listening');
+    // An accept error, such as too many open files, affects only one connection.
+    server.on('error', () => {});
     this.#servers.push(server);
     return server;
   }
@@ -176,7 +169,7 @@ export class ClientListener {
     }, graceMs);
     await Promise.all(closed);
     clearTimeout(graceTimer);
-    clearInterval(this.#sweeper);
+    clearInterval(this.#timer);
     for (const server of servers) server.close();
   }
 
@@ -210,7 +203,7 @@ export class ClientListener {
     socket.once('end', () => {
       if (connection.protocol !== 'http1') this.#closeQueue.add(socket);
     });
-    detectProtocol(socket, (detected) => {
+    peek(socket, detectProtocol, (detected) => {
       if (detected === 'tls' && tls !== undefined && !isSecure)
         tls.acceptor.accept(socket, (secure) => this.#onSecure(connection, secure));
       else if (detected === 'tls' || detected === 'invalid') socket.destroy();
@@ -228,7 +221,7 @@ export class ClientListener {
     this.#dispatch(connection, true);
   }
 
-  #sweep(): void {
+  #checkDeadlines(): void {
     const nowMs = performance.now();
     for (const connection of this.#connections.values()) connection.checkDeadline(nowMs);
   }

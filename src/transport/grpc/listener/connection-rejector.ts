@@ -4,18 +4,17 @@
  */
 import type { Socket } from 'node:net';
 import { clientConnectionLimit } from '../../../ops/open-files.ts';
+import { FrameWriter } from '../../http2/frame-writer.ts';
+import { errorCodes, frameHeaderBytes, frameTypes } from '../../http2/protocol.ts';
+import { peek } from '../../socket/peek.ts';
 import { detectProtocol } from './detect-protocol.ts';
 
-/** Rejected sockets may use this fraction of the connection capacity, in addition to it. */
+/** How many rejected sockets may stay open: as a fraction of the connection limit, and at most. */
 const lingeringShare = 1 / 16;
 const lingeringMax = 100;
 /** gRPC clients reconnect without backoff once they receive the server's preface, so the preface and the GOAWAY are delayed. */
 const goAwayAfterMs = 1_000;
 const lingerMsMax = 2_000;
-
-const settingsType = 4;
-const goAwayType = 7;
-const enhanceYourCalm = 0xb;
 
 export class ConnectionRejector {
   readonly #sockets = new Set<Socket>();
@@ -32,7 +31,7 @@ export class ConnectionRejector {
       this.#sockets.delete(socket);
       for (const timer of timers) clearTimeout(timer);
     });
-    detectProtocol(socket, (protocol) => {
+    peek(socket, detectProtocol, (protocol) => {
       // Closing a socket with unread input resets it, which discards the response.
       socket.resume();
       if (protocol === 'http1') socket.end(formatUnavailable(cause));
@@ -55,15 +54,13 @@ function formatUnavailable(cause: string): string {
 /** The server preface, a SETTINGS frame, must come first. */
 function encodeGoAway(cause: string): Buffer {
   const reason = Buffer.from(`leasehold: too many connections: ${cause}`);
-  const codes = Buffer.alloc(8);
-  codes.writeUInt32BE(enhanceYourCalm, 4);
-  return Buffer.concat([encodeFrame(settingsType), encodeFrame(goAwayType, codes, reason)]);
-}
-
-function encodeFrame(type: number, ...parts: readonly Buffer[]): Buffer {
-  const payload = Buffer.concat(parts);
-  const header = Buffer.alloc(9);
-  header.writeUIntBE(payload.length, 0, 3);
-  header[3] = type;
-  return Buffer.concat([header, payload]);
+  const payloadBytes = 8 + reason.length;
+  const out = new FrameWriter(2 * frameHeaderBytes + payloadBytes);
+  out.header(0, frameTypes.settings, 0, 0);
+  out.header(payloadBytes, frameTypes.goAway, 0, 0);
+  // The id of the last processed stream.
+  out.uint32(0);
+  out.uint32(errorCodes.enhanceYourCalm);
+  out.raw(reason, 0, reason.length);
+  return out.written;
 }

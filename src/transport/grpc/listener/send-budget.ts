@@ -5,9 +5,9 @@
  */
 
 export interface BudgetedConnection {
-  /** The last exact count plus all bytes admitted since. It starts at 0, and only `SendBudget` changes it. */
-  estimate: number;
-  /** Returns the exact count. */
+  /** The last result of `bufferedBytes` plus all bytes admitted since. It starts at 0, and only `SendBudget` changes it. */
+  estimatedBytes: number;
+  /** Counts its buffered bytes exactly. */
   bufferedBytes(): number;
   destroy(): void;
 }
@@ -23,7 +23,7 @@ const reservedShare = 1 / 4;
 export class SendBudget {
   readonly #limits: SendLimits;
   readonly #connections = new Set<BudgetedConnection>();
-  #estimate = 0;
+  #estimatedBytes = 0;
 
   constructor(limits: SendLimits) {
     this.#limits = limits;
@@ -41,37 +41,37 @@ export class SendBudget {
   /** Whether `bytes` more may be buffered. A connection with an empty buffer is always admitted, whatever the size. */
   admit(connection: BudgetedConnection, bytes: number): boolean {
     const { perConnectionBytesMax, bytesMax } = this.#limits;
-    const estimate = connection.estimate + bytes;
+    const estimate = connection.estimatedBytes + bytes;
     if (estimate > perConnectionBytesMax) {
       const bufferedBytes = connection.bufferedBytes();
       if (bufferedBytes > 0 && bufferedBytes + bytes > perConnectionBytesMax) {
-        connection.estimate = bufferedBytes;
+        connection.estimatedBytes = bufferedBytes;
         return false;
       }
-      connection.estimate = bufferedBytes + bytes;
-    } else connection.estimate = estimate;
-    this.#estimate += bytes;
-    if (this.#estimate > bytesMax) this.#evict(bytes);
+      connection.estimatedBytes = bufferedBytes + bytes;
+    } else connection.estimatedBytes = estimate;
+    this.#estimatedBytes += bytes;
+    if (this.#estimatedBytes > bytesMax) this.#evict(bytes);
     return true;
   }
 
   /** Whether the connection is so near its limit that its next response need not be produced. */
   isFull(connection: BudgetedConnection): boolean {
     const threshold = (1 - reservedShare) * this.#limits.perConnectionBytesMax;
-    if (connection.estimate <= threshold) return false;
-    connection.estimate = connection.bufferedBytes();
-    return connection.estimate > threshold;
+    if (connection.estimatedBytes <= threshold) return false;
+    connection.estimatedBytes = connection.bufferedBytes();
+    return connection.estimatedBytes > threshold;
   }
 
   /** Counts exactly, then destroys the connections with the largest buffers until the total fits. */
   #evict(bytes: number): void {
     const all = [...this.#connections].map((connection) => ({ connection, bufferedBytes: connection.bufferedBytes() }));
     all.sort((a, b) => b.bufferedBytes - a.bufferedBytes);
-    this.#estimate = bytes;
-    for (const { bufferedBytes } of all) this.#estimate += bufferedBytes;
+    this.#estimatedBytes = bytes;
+    for (const { bufferedBytes } of all) this.#estimatedBytes += bufferedBytes;
     for (const { connection, bufferedBytes } of all) {
-      if (this.#estimate <= this.#limits.bytesMax || bufferedBytes === 0) break;
-      this.#estimate -= bufferedBytes;
+      if (this.#estimatedBytes <= this.#limits.bytesMax || bufferedBytes === 0) break;
+      this.#estimatedBytes -= bufferedBytes;
       this.#connections.delete(connection);
       connection.destroy();
     }

@@ -1,5 +1,5 @@
 /** Decodes the HPACK header blocks (RFC 7541 §6) of one connection into fields, without interpreting them. */
-import { emptyBytes } from '../../../base/bytes.ts';
+import { asBuffer, emptyBytes } from '../../../base/bytes.ts';
 import { ConnectionError, errorCodes } from '../protocol.ts';
 import { HeaderField } from './header-field.ts';
 import { HeaderTable } from './header-table.ts';
@@ -32,6 +32,7 @@ export class HpackDecoder {
     let first = true;
     while (this.#offset < to) {
       const octet = bytes[this.#offset] as number;
+      // The high bits select an indexed field (1), a literal to index (01), another literal (000) or a table size update (001).
       if (octet >= 0x80) sink.field(this.#lookup(this.#readInteger(7)));
       else if (octet >= 0x40) {
         const field = this.#readLiteral(6);
@@ -80,7 +81,7 @@ export class HpackDecoder {
     const to = from + length;
     if (to > this.#end) throw compressionError();
     this.#offset = to;
-    const text = isHuffman ? decodeHuffman(this.#bytes, from, to) : decodeLatin1(this.#bytes, from, to);
+    const text = isHuffman ? decodeHuffman(this.#bytes, from, to) : asBuffer(this.#bytes).toString('latin1', from, to);
     if (text === undefined) throw compressionError();
     return text;
   }
@@ -89,10 +90,6 @@ export class HpackDecoder {
     if (this.#offset >= this.#end) throw compressionError();
     return this.#bytes[this.#offset++] as number;
   }
-}
-
-function decodeLatin1(bytes: Uint8Array, from: number, to: number): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString('latin1');
 }
 
 function compressionError(): ConnectionError {

@@ -14,6 +14,7 @@ export interface GrpcStatus {
 /** A lower-case field name and its value. */
 export type ResponseField = readonly [string, string];
 
+/** Indexes in the static table. With the bit 0x80, an index stands for the whole field. */
 const staticContentType = 31;
 const staticStatus = 8;
 const staticStatus200 = 0x80 | staticStatus;
@@ -26,8 +27,6 @@ const tableSizeZero = 0x20;
 const lengthPrefixMax = 127;
 /** The first octet and the two lengths of a literal field. */
 const literalOverheadMax = 11;
-const okStatus: GrpcStatus = { code: 0, text: '' };
-const headersFlags = flags.endHeaders;
 const trailersFlags = flags.endHeaders | flags.endStream;
 
 export class HpackEncoder {
@@ -46,7 +45,7 @@ export class HpackEncoder {
 
   /** Writes the headers of a gRPC response that has messages. */
   writeHeaders(out: FrameWriter, stream: number, field?: ResponseField): void {
-    const offset = this.#beginFrame(out, stream, headersFlags);
+    const offset = this.#beginFrame(out, stream, flags.endHeaders);
     this.#writeResponseFields(out, field);
     out.finishFrame(offset);
   }
@@ -128,7 +127,7 @@ export class HpackEncoder {
   }
 
   #writeStatus(out: FrameWriter, status: GrpcStatus): void {
-    const isOk = status.code === okStatus.code && status.text === okStatus.text;
+    const isOk = status.code === 0 && status.text === '';
     if (isOk && this.#usesDynamicTable && this.#contentTypeIndexed && this.#statusIndexed) {
       out.byte(0x80 | (dynamicFirst + 1));
       out.byte(0x80 | dynamicFirst);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { type BudgetedConnection, SendBudget } from '../../../../src/transport/grpc/listener/send-budget.ts';
 
 class FakeConnection implements BudgetedConnection {
-  estimate = 0;
+  estimatedBytes = 0;
   bytes = 0;
   exactCounts = 0;
   destroyed = false;
