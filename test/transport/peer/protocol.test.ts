@@ -25,7 +25,7 @@ function receivedHello(raw: RawPeer): Hello {
 
 /** Emulates member 2 of release 0.1, which rejects protocol 2. */
 async function startRelease01Member() {
-  const types: string[] = [];
+  const messages: Buffer[] = [];
   const protocols: number[] = [];
   const server = createServer((socket: Socket) => {
     const parser = new FrameParser(4096);
@@ -34,7 +34,7 @@ async function startRelease01Member() {
       parser.push(chunk);
       for (let frame = parser.next(); frame !== undefined && typeof frame !== 'string'; frame = parser.next()) {
         if (frame.type !== 'hello') {
-          types.push(frame.type);
+          if (frame.type === 'message') messages.push(frame.body);
           continue;
         }
         const protocol = frame.body[8] as number;
@@ -48,7 +48,7 @@ async function startRelease01Member() {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void server.close());
   const { port } = server.address() as { port: number };
-  return { types, protocols, address: { member: 2n, url: `http://127.0.0.1:${port}` } };
+  return { messages, protocols, address: { member: 2n, url: `http://127.0.0.1:${port}` } };
 }
 
 test('current members advertise their formats and receive every message', async () => {
@@ -80,7 +80,8 @@ test('the dialer falls back to protocol 1 in the same attempt, and skips unsuppo
   expect(old.protocols).toEqual([2, 1]);
   a.peers.send(2n, format2Message);
   a.sendNumber(2n, 1);
-  await until('the other message', () => old.types.filter((type) => type === 'message').length > 0);
+  await until('the other message', () => old.messages.length > 0);
+  expect(old.messages).toEqual([encodePeerMessage({ ...format2Message, type: 'roundRequest', boot: 1, context: 1 })]);
   expect(a.outgoing(2n)).toMatchObject({ queuedBytes: 0, droppedMessages: 0 });
   expect(a.rejections).toEqual([]);
 });
@@ -129,7 +130,7 @@ test('raising the data format disconnects members that do not support it', async
   a.sendNumber(2n, 1);
   await until('a local rejection', () => a.rejections.some(({ address }) => address === old.address.url));
   expect(a.outgoing(2n).up).toBe(false);
-  expect([a.messages, old.types.filter((type) => type === 'message')]).toEqual([[], []]);
+  expect([a.messages, old.messages]).toEqual([[], []]);
 });
 
 test('release 0.1 gets wrongTarget instead of clusterMismatch, which would stop it', async () => {
