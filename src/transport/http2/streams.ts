@@ -96,7 +96,7 @@ export class Streams implements StreamOwner {
     const stream = this.#open.get(id);
     if (stream === undefined) {
       this.#checkNotIdle(id);
-      if (id > this.#highestResetId) this.#sendReset(id, errorCodes.streamClosed);
+      if (id > this.#highestResetId) this.#reject(id, errorCodes.streamClosed);
       else this.#floodGuard.countIdleFrame();
       return;
     }
@@ -105,7 +105,7 @@ export class Streams implements StreamOwner {
     this.unconsumedBytes += length;
     const errorCode = validateData(stream, body, endStream);
     if (errorCode !== errorCodes.noError) {
-      this.reset(stream, errorCode);
+      this.#onStreamError(stream, errorCode);
       return;
     }
     if (padding > 0) stream.consume(padding);
@@ -133,8 +133,8 @@ export class Streams implements StreamOwner {
     this.#checkNotIdle(id);
     const stream = this.#open.get(id);
     if (stream === undefined) return;
-    if (increment === 0) this.reset(stream, errorCodes.protocol);
-    else if (stream.sendWindow + increment > int31Max) this.reset(stream, errorCodes.flowControl);
+    if (increment === 0) this.#onStreamError(stream, errorCodes.protocol);
+    else if (stream.sendWindow + increment > int31Max) this.#onStreamError(stream, errorCodes.flowControl);
     else {
       stream.sendWindow += increment;
       this.schedule(stream);
@@ -218,24 +218,29 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
+  /** Not counted by the flood guard, which may throw only while frames are being read. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, true);
     this.#sendReset(stream.id, code);
   }
 
+  #onStreamError(stream: Stream, code: number): void {
+    this.#remove(stream, true);
+    this.#reject(stream.id, code);
+  }
+
   #onRequest(headers: RequestHeaders, id: number, endStream: boolean): void {
     this.#lastUsedId = id;
     if (id > this.acceptedIdMax) {
-      this.#sendReset(id, errorCodes.refusedStream);
+      this.#reject(id, errorCodes.refusedStream);
       return;
     }
     this.lastProcessedId = id;
     const weight = Math.ceil(headers.bytes / streamHeaderBytes);
-    if (headers.tooLarge) this.#sendReset(id, errorCodes.enhanceYourCalm);
+    if (headers.tooLarge) this.#reject(id, errorCodes.enhanceYourCalm);
     else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0))
-      this.#sendReset(id, errorCodes.protocol);
-    else if (this.#open.size >= this.#max || !this.#account.acquire(weight))
-      this.#sendReset(id, errorCodes.refusedStream);
+      this.#reject(id, errorCodes.protocol);
+    else if (this.#open.size >= this.#max || !this.#account.acquire(weight)) this.#reject(id, errorCodes.refusedStream);
     else {
       const stream = new Stream(id, this, weight, streamWindowBytes, this.#initialWindowSize);
       stream.remainingBodyBytes = headers.contentLength;
@@ -245,18 +250,22 @@ export class Streams implements StreamOwner {
     }
   }
 
-  /** Sends a reset for a stream that is refused or closed. */
+  /** Responds to a frame of the client with a reset. */
+  #reject(id: number, code: number): void {
+    this.#floodGuard.countIdleFrame();
+    this.#sendReset(id, code);
+  }
+
   #sendReset(id: number, code: number): void {
-    if (code !== errorCodes.noError) this.#floodGuard.countIdleFrame();
     this.#highestResetId = Math.max(this.#highestResetId, id);
     this.#control.resetStream(id, code);
     this.#host.scheduleSend();
   }
 
   #onTrailers(stream: Stream, headers: RequestHeaders, endStream: boolean): void {
-    if (stream.remoteEnded) this.reset(stream, errorCodes.streamClosed);
+    if (stream.remoteEnded) this.#onStreamError(stream, errorCodes.streamClosed);
     else if (!endStream || headers.hasPseudoFields || headers.malformed || (stream.remainingBodyBytes ?? 0) > 0)
-      this.reset(stream, errorCodes.protocol);
+      this.#onStreamError(stream, errorCodes.protocol);
     else this.#endRemote(stream);
   }
 

@@ -665,6 +665,15 @@ describe('limits', () => {
     expect(flood(3 * idleFramesPerSecondMax, true).connection.ended).toBe(false);
   });
 
+  test('a handler can reset its stream when the client is at the limit of idle frames', () => {
+    const client = Http2Client.connect();
+    client.send(headers(1));
+    client.send(...Array.from({ length: idleFramesPerSecondMax }, () => windowUpdate(0, 1)));
+    client.calls[0]?.stream.reset(8);
+    client.receive();
+    expect([client.resets, client.connection.ended]).toEqual([[[1, 8]], false]);
+  });
+
   test('SETTINGS frames are rate-limited', () => {
     const client = Http2Client.connect();
     for (let left = settingsPerSecondMax; left > 1; left--) client.send(settings([4, left]));
