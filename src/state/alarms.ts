@@ -9,20 +9,17 @@ import type { MemberId } from '../storage/format/entry.ts';
 import type { Alarm, AlarmKind, Command } from './commands/command.ts';
 import type { DoneResult, RejectionReason } from './commands/outcome.ts';
 import { type Rejection, rejectWith } from './mvcc/kv-store.ts';
-import { isSumOf } from './mvcc/memory-check.ts';
 import { isReadOnly } from './mvcc/txn.ts';
 import { mayGrowState } from './quota.ts';
 import type { RaisedAlarm } from './schema/alarm-record.ts';
 import type { RawRecord } from './schema/fields.ts';
 import { alarmsRecord } from './schema/records.ts';
-import { WriteQueue } from './schema/write-queue.ts';
+import { SmallStore } from './schema/small-store.ts';
 
-export class Alarms {
-  /** Ascending by member, then by kind. */
+export class Alarms extends SmallStore {
   #raised: readonly RaisedAlarm[] = [];
+  /** All alarms share one backend record, which exists from the first alarm on. */
   #hasRecord = false;
-  /** Pending backend writes. All alarms share one record. */
-  readonly records = new WriteQueue();
 
   /** Ascending by member, then by kind. */
   list(): readonly RaisedAlarm[] {
@@ -47,6 +44,7 @@ export class Alarms {
     return { type: 'done', touched: 1 };
   }
 
+  /** Disarms the alarms of all other members. */
   retain(memberIds: ReadonlySet<MemberId>): void {
     const remaining = this.#raised.filter(({ member }) => memberIds.has(member));
     if (remaining.length < this.#raised.length) this.#set(remaining);
@@ -60,11 +58,6 @@ export class Alarms {
     return undefined;
   }
 
-  /** Whether the alarms in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
-  get matchesDigest(): boolean {
-    return isSumOf(this.records.sum, this.allRecords());
-  }
-
   allRecords(): RawRecord[] {
     return this.#hasRecord ? [alarmsRecord(this.#raised)] : [];
   }
@@ -76,10 +69,10 @@ export class Alarms {
   }
 
   #set(raised: readonly RaisedAlarm[]): void {
-    if (this.#hasRecord) this.records.subtractFromSum(alarmsRecord(this.#raised));
+    const [previous] = this.allRecords();
     this.#hasRecord = true;
-    this.#raised = [...raised].sort(compareAlarms);
-    this.records.putRecord(alarmsRecord(this.#raised));
+    this.#raised = raised.toSorted(compareAlarms);
+    this.records.putRecord(alarmsRecord(this.#raised), previous);
   }
 }
 

@@ -1,15 +1,12 @@
 /** The names and client URLs that members have published. Membership itself is defined by the Raft configuration. */
 import type { MemberId } from '../storage/format/entry.ts';
 import type { Publish } from './commands/command.ts';
-import { isSumOf } from './mvcc/memory-check.ts';
 import type { RawRecord } from './schema/fields.ts';
 import { type MemberRecord, memberRecord } from './schema/records.ts';
-import { WriteQueue } from './schema/write-queue.ts';
+import { SmallStore } from './schema/small-store.ts';
 
-export class MemberAttributes {
+export class MemberAttributes extends SmallStore {
   readonly #byId = new Map<MemberId, MemberRecord>();
-  /** Pending backend writes. */
-  readonly records = new WriteQueue();
 
   /** Ascending by id. */
   list(): MemberRecord[] {
@@ -19,9 +16,8 @@ export class MemberAttributes {
   publish(command: Publish): void {
     const record = { id: command.member, name: command.name, clientUrls: command.clientUrls };
     const previous = this.#byId.get(record.id);
-    if (previous !== undefined) this.records.subtractFromSum(memberRecord(previous));
     this.#byId.set(record.id, record);
-    this.records.putRecord(memberRecord(record));
+    this.records.putRecord(memberRecord(record), previous && memberRecord(previous));
   }
 
   retain(memberIds: ReadonlySet<MemberId>): void {
@@ -30,11 +26,6 @@ export class MemberAttributes {
       this.#byId.delete(record.id);
       this.records.removeRecord(memberRecord(record));
     }
-  }
-
-  /** Whether the attributes in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
-  get matchesDigest(): boolean {
-    return isSumOf(this.records.sum, this.allRecords());
   }
 
   allRecords(): RawRecord[] {

@@ -5,10 +5,9 @@
  */
 
 import { bumpDataFormat, extrasDataFormat } from '../base/data-format.ts';
-import { isSumOf } from './mvcc/memory-check.ts';
 import type { RawRecord } from './schema/fields.ts';
 import { scalarRecord } from './schema/records.ts';
-import { WriteQueue } from './schema/write-queue.ts';
+import { SmallStore } from './schema/small-store.ts';
 
 /** These ids are stored in the backend. Never reuse one. */
 const ids = {
@@ -28,10 +27,8 @@ export function dataFormatOfScalar(id: number): number {
   return id === ids.bumpPending ? bumpDataFormat : extrasDataFormat;
 }
 
-export class Scalars {
+export class Scalars extends SmallStore {
   readonly #values = new Map<number, number>();
-  /** Pending backend writes. */
-  readonly records = new WriteQueue();
 
   get(name: keyof typeof ids): number {
     return this.#values.get(ids[name]) ?? 0;
@@ -39,21 +36,15 @@ export class Scalars {
 
   set(name: keyof typeof ids, value: number): void {
     const id = ids[name];
-    const previous = this.#values.get(id);
-    if (value === (previous ?? 0)) return;
+    const previous = this.get(name);
+    if (value === previous) return;
     if (value === 0) {
       this.#values.delete(id);
-      this.records.removeRecord(scalarRecord(id, previous ?? 0));
-      return;
+      this.records.removeRecord(scalarRecord(id, previous));
+    } else {
+      this.records.putRecord(scalarRecord(id, value), this.#values.has(id) ? scalarRecord(id, previous) : undefined);
+      this.#values.set(id, value);
     }
-    if (previous !== undefined) this.records.subtractFromSum(scalarRecord(id, previous));
-    this.#values.set(id, value);
-    this.records.putRecord(scalarRecord(id, value));
-  }
-
-  /** Whether the values in memory still match the hash that `records` updates at each change. A mismatch means corrupt memory. */
-  get matchesDigest(): boolean {
-    return isSumOf(this.records.sum, this.allRecords());
   }
 
   allRecords(): RawRecord[] {

@@ -5,17 +5,13 @@
  * Invariants (docs/internals/invariants.md): D3 (replay is idempotent), S10 (safe disk repair from memory).
  */
 
-import { BufferView } from '../base/binary/buffer-view.ts';
 import { compareBytes } from '../base/bytes.ts';
 import type { PagesSnapshot } from '../lessor/pages.ts';
 import type { BackendRecord, RecordOrPack } from '../storage/format/backend.ts';
-import { RecordPack, SIZE_BYTES } from '../storage/format/record-pack.ts';
 import type { Blocks } from './mvcc/memory/blocks.ts';
 import { BlocksSnapshot } from './mvcc/memory/blocks-snapshot.ts';
-import { versionRecordBytes, writeVersionRecord } from './schema/records.ts';
+import { packVersions } from './schema/version-pack.ts';
 
-/** Size of a pack, a buffer of consecutive version records. A larger version gets a pack of its own. */
-const packBytes = 64 * 1024;
 const recordsPerChunk = 64;
 
 export class StateSnapshot {
@@ -35,38 +31,17 @@ export class StateSnapshot {
     blocks.snapshots.add(this.#versions);
   }
 
-  /** All records in key order. Each chunk is a short step of work, and may be empty. The caller may keep them. */
+  /** All records in key order, in chunks that each take little time to build and may be empty. Their memory is not reused. */
   *chunks(): Generator<RecordOrPack[]> {
     yield [this.#meta];
     yield* toChunks(this.#leases.records());
-    yield* this.#packs();
+    for (const pack of packVersions(this.#versions.versions())) yield pack === undefined ? [] : [pack];
     yield* toChunks(this.#trailing);
   }
 
   close(): void {
     this.#leases.close();
     this.#blocks.snapshots.delete(this.#versions);
-  }
-
-  *#packs(): Generator<RecordPack[]> {
-    let buffer = new BufferView(Buffer.alloc(0));
-    let [end, count] = [0, 0];
-    for (const version of this.#versions.versions()) {
-      if (version === undefined) {
-        yield [];
-        continue;
-      }
-      const size = versionRecordBytes(version);
-      if (end + size > buffer.bytes.length) {
-        if (count > 0) yield [new RecordPack(buffer, 0, end, count)];
-        [buffer, end, count] = [new BufferView(Buffer.allocUnsafeSlow(Math.max(packBytes, size))), 0, 0];
-      }
-      buffer.view.setUint32(end, size);
-      writeVersionRecord(buffer, end + SIZE_BYTES, version);
-      end += size;
-      count++;
-    }
-    if (count > 0) yield [new RecordPack(buffer, 0, end, count)];
   }
 }
 

@@ -21,7 +21,7 @@ import type { LeaseObserver } from '../lessor/apply.ts';
 import { Lessor } from '../lessor/lessor.ts';
 import { allLeases, listLeaseKeys, listLeases } from '../lessor/list.ts';
 import { type LeaseSearch, searchLeases } from '../lessor/search.ts';
-import { type BackendBatch, backendWriteBytesMax } from '../storage/format/backend.ts';
+import { type BackendBatch, type BackendRecord, backendWriteBytesMax } from '../storage/format/backend.ts';
 import type { Entry, Index, Term } from '../storage/format/entry.ts';
 import { decodeMembership } from '../storage/format/membership.ts';
 import { Alarms } from './alarms.ts';
@@ -63,8 +63,9 @@ export class StateMachine {
   readonly #revisions = new Revisions();
   readonly #kv: KvStore;
   readonly memberAttributes = new MemberAttributes();
+  readonly #smallStores = [this.memberAttributes, this.alarms, this.users, this.scalars];
   readonly #openReads = new Set<OpenRead<unknown>>();
-  /** The write queues of all parts except the lessor, and the digest sums of all parts. */
+  /** The write queues of all parts except the lessor, and each part's sum of record hashes. */
   readonly #queues: readonly WriteQueue[];
   readonly #sums: readonly RecordSum[];
   readonly #parts: StateParts;
@@ -82,7 +83,7 @@ export class StateMachine {
     this.authorizer = new Authorizer(this.users, this.lessor);
     const { lessor, memberAttributes: members, alarms, users, authorizer, scalars } = this;
     this.#parts = { lessor, kv: this.#kv, members, alarms, users, authorizer, scalars, openReads: this.#openReads };
-    this.#queues = [this.#kv, members, alarms, users, scalars].map(({ records }) => records);
+    this.#queues = [this.#kv, ...this.#smallStores].map(({ records }) => records);
     this.#sums = [lessor.sum, ...this.#queues.map(({ sum }) => sum)];
   }
 
@@ -221,8 +222,7 @@ export class StateMachine {
 
   /** Starts a new check of the keys in memory, replacing any previous one. Returns undefined if another part of the state is corrupt. */
   startMemoryCheck(): MemoryCheck | undefined {
-    if (![this.alarms, this.memberAttributes, this.users, this.scalars].every(({ matchesDigest }) => matchesDigest))
-      return undefined;
+    if (!this.#smallStores.every(({ matchesDigest }) => matchesDigest)) return undefined;
     const kv = this.#kv;
     kv.memoryCheck = new MemoryCheck(kv.index, this.revision, kv.records.sum);
     return kv.memoryCheck;
@@ -240,10 +240,11 @@ export class StateMachine {
   takeBackendBatch(): BackendBatch | undefined {
     if (this.#appliedIndex === this.#lastBatch.index) return undefined;
     assert(this.isBetweenEntries, 'D3: a backend batch holds whole entries');
-    const { appliedIndex, appliedTerm } = this;
+    const { appliedIndex } = this;
+    // A batch that exceeds one write names its first new key version, so that a partly written batch can be undone after a crash.
     const newFrom =
       this.pendingBackendBytes > backendWriteBytesMax ? revisionStartKey(this.#lastBatch.revision + 1) : undefined;
-    const meta = sealRecord(metaRecord({ appliedIndex, appliedTerm, digest: this.digest(), ...this.#counters() }));
+    const meta = this.#metaRecord();
     const queued = this.#queues.map((queue) => queue.drain());
     const ops = new PackedOps([toOpsPart(this.lessor.drainBackendOps()), ...queued, toOpsPart([meta])]);
     this.#lastBatch = { index: appliedIndex, revision: this.revision };
@@ -253,10 +254,13 @@ export class StateMachine {
   /** Returns a point-in-time snapshot without copying keys or leases. The caller must close it. */
   snapshot(): StateSnapshot {
     assert(this.isBetweenEntries, 'D3: a snapshot holds whole entries');
-    const { appliedIndex, appliedTerm, lessor } = this;
-    const meta = metaRecord({ ...this.#counters(), appliedIndex, appliedTerm, digest: this.digest() });
-    const others = [this.memberAttributes, this.alarms, this.users, this.scalars].flatMap((part) => part.allRecords());
-    return new StateSnapshot(sealRecord(meta), lessor.snapshot(), lessor.keys.blocks, others.map(sealRecord));
+    const others = this.#smallStores.flatMap((store) => store.allRecords()).map(sealRecord);
+    return new StateSnapshot(this.#metaRecord(), this.lessor.snapshot(), this.lessor.keys.blocks, others);
+  }
+
+  #metaRecord(): BackendRecord {
+    const { appliedIndex, appliedTerm } = this;
+    return sealRecord(metaRecord({ appliedIndex, appliedTerm, digest: this.digest(), ...this.#counters() }));
   }
 
   /** Restores the meta record for `StateLoader`. Returns false if the sweep position is invalid. */

@@ -11,7 +11,7 @@
 
 import { int, pack, type Tuple, text } from '../commands/msgpack.ts';
 import { Cursor, TupleReader } from '../commands/tuple-reader.ts';
-import { CRC_BYTES, type RawRecord } from '../schema/fields.ts';
+import { type RawRecord, rawRecord } from '../schema/fields.ts';
 import { type Access, accessTypes } from './change.ts';
 
 export const AUTH_FAMILY = 5;
@@ -74,8 +74,7 @@ export function authRecord(record: AuthRecord): RawRecord {
 }
 
 function encodeRecord(subtype: number, name: string, body: Tuple): RawRecord {
-  const key = Buffer.concat([Uint8Array.of(AUTH_FAMILY, subtype), Buffer.from(name, 'utf8')]);
-  return { bytes: Buffer.concat([key, pack(body), Buffer.alloc(CRC_BYTES)]), keyLength: key.length };
+  return rawRecord(Buffer.concat([Uint8Array.of(AUTH_FAMILY, subtype), Buffer.from(name, 'utf8')]), pack(body));
 }
 
 /** Decodes the key and body in `bytes[0, end)`. Returns undefined if they are malformed. Does not retain `bytes`. */

@@ -6,13 +6,13 @@ import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes, emptyBytes } from '../../base/bytes.ts';
 import type { DoneResult } from '../commands/outcome.ts';
 import { type Rejection, rejectWith } from '../mvcc/kv-store.ts';
-import { isSumOf } from '../mvcc/memory-check.ts';
 import type { RawRecord } from '../schema/fields.ts';
-import { WriteQueue } from '../schema/write-queue.ts';
+import { SmallStore } from '../schema/small-store.ts';
 import { type AuthChange, authGrowthBytes, authQuotaBytes } from './change.ts';
 import {
   type AuthRecord,
   type AuthSettings,
+  authRecord,
   type Permission,
   type Role,
   roleRecord,
@@ -25,7 +25,7 @@ import { isValidPermissionRange, permittedRanges, type Ranges } from './ranges.t
 /** The name of the superuser and of its role. The role can be granted without being created. */
 export const root = 'root';
 
-/** `roleBytesMax` limits `roleQuotaBytes`. It is needed because a role is stored as one record. */
+/** Exceeding any of these is reported as `tooManyUsers`. A role's size (`roleQuotaBytes`) is limited because it is one record. */
 export const authLimits = {
   usersMax: 100_000,
   rolesMax: 10_000,
@@ -39,7 +39,7 @@ export type UserPermissions = Readonly<Record<'read' | 'write', Ranges>>;
 const done: DoneResult = { type: 'done', touched: 1 };
 const ignored: DoneResult = { type: 'done', touched: 0 };
 
-export class AuthStore {
+export class AuthStore extends SmallStore {
   #settings: AuthSettings = { enabled: false, revision: 1, tokenKey: emptyBytes };
   /** The settings have no backend record until the first change. */
   #hasRecord = false;
@@ -48,8 +48,6 @@ export class AuthStore {
   /** Cached by user name. */
   readonly #permissionCache = new Map<string, UserPermissions>();
   #sizeBytes = 0;
-  /** Pending backend writes. */
-  readonly records = new WriteQueue();
 
   get settings(): AuthSettings {
     return this.#settings;
@@ -83,16 +81,12 @@ export class AuthStore {
 
   /** Returns the union of the permissions of the user's roles. The object's identity changes whenever the permissions do. */
   effectivePermissions(user: User): UserPermissions {
-    let effectivePermissions = this.#permissionCache.get(user.name);
-    if (effectivePermissions === undefined) {
-      const permissions = user.roles.flatMap((role) => this.#roles.get(role)?.permissions ?? []);
-      effectivePermissions = {
-        read: permittedRanges(permissions, 'read'),
-        write: permittedRanges(permissions, 'write'),
-      };
-      this.#permissionCache.set(user.name, effectivePermissions);
-    }
-    return effectivePermissions;
+    const cached = this.#permissionCache.get(user.name);
+    if (cached !== undefined) return cached;
+    const permissions = user.roles.flatMap((role) => this.#roles.get(role)?.permissions ?? []);
+    const effective = { read: permittedRanges(permissions, 'read'), write: permittedRanges(permissions, 'write') };
+    this.#permissionCache.set(user.name, effective);
+    return effective;
   }
 
   apply(change: AuthChange): DoneResult | Rejection {
@@ -122,29 +116,22 @@ export class AuthStore {
     }
   }
 
-  /** Whether the data in memory still matches the hash that `records` updates at each change. A mismatch means corrupt memory. */
-  get matchesDigest(): boolean {
-    return isSumOf(this.records.sum, this.allRecords());
-  }
-
   allRecords(): RawRecord[] {
     const settings = this.#hasRecord ? [settingsRecord(this.#settings)] : [];
     return [...settings, ...[...this.#users.values()].map(userRecord), ...[...this.#roles.values()].map(roleRecord)];
   }
 
   restore(record: AuthRecord): void {
+    this.records.addToSum(authRecord(record));
     if ('settings' in record) {
       this.#settings = record.settings;
       this.#hasRecord = true;
-      this.records.addToSum(settingsRecord(record.settings));
     } else if ('user' in record) {
       this.#users.set(record.user.name, record.user);
       this.#sizeBytes += authQuotaBytes(record.user.name);
-      this.records.addToSum(userRecord(record.user));
     } else {
       this.#roles.set(record.role.name, record.role);
       this.#sizeBytes += roleQuotaBytes(record.role);
-      this.records.addToSum(roleRecord(record.role));
     }
   }
 
@@ -165,7 +152,7 @@ export class AuthStore {
     if (name === '') return rejectWith('userEmpty');
     if (this.#users.has(name)) return rejectWith('userExists');
     if (this.#users.size >= authLimits.usersMax || isNameTooLong(name)) return rejectWith('tooManyUsers');
-    const since = this.#nextRevision();
+    const since = this.#incrementRevision();
     const withoutPassword = action === 'addUserWithoutPassword';
     this.#putUser({ name, hash: Uint8Array.from(secret), withoutPassword, since, roles: [] });
     return done;
@@ -177,22 +164,22 @@ export class AuthStore {
     const user = this.#users.get(name);
     if (user === undefined) return rejectWith('userNotFound');
     if (action === 'deleteUser') {
-      this.#nextRevision();
+      this.#incrementRevision();
       this.#users.delete(name);
       this.#permissionCache.delete(name);
       this.#sizeBytes -= authQuotaBytes(name);
       this.records.removeRecord(userRecord(user));
     } else if (action === 'changePassword') {
       const hash = user.withoutPassword ? user.hash : Uint8Array.from(secret);
-      this.#putUser({ ...user, hash, since: this.#nextRevision() });
+      this.#putUser({ ...user, hash, since: this.#incrementRevision() });
     } else if (action === 'grantRole') {
       if (role !== root && !this.#roles.has(role)) return rejectWith('roleNotFound');
       if (user.roles.includes(role)) return ignored;
-      this.#nextRevision();
+      this.#incrementRevision();
       this.#putUser({ ...user, roles: sortNames([...user.roles, role]) });
     } else {
       if (!user.roles.includes(role)) return rejectWith('roleNotGranted');
-      this.#nextRevision();
+      this.#incrementRevision();
       this.#putUser({ ...user, roles: user.roles.filter((each) => each !== role) });
     }
     return done;
@@ -202,7 +189,7 @@ export class AuthStore {
     if (name === '') return rejectWith('roleEmpty');
     if (this.#roles.has(name)) return rejectWith('roleExists');
     if (this.#roles.size >= authLimits.rolesMax || isNameTooLong(name)) return rejectWith('tooManyUsers');
-    this.#nextRevision();
+    this.#incrementRevision();
     this.#putRole({ name, permissions: [] });
     return done;
   }
@@ -214,14 +201,11 @@ export class AuthStore {
       return rejectWith('badAuthChange');
     const role = this.#roles.get(name);
     if (role === undefined) return rejectWith('roleNotFound');
-    if (action === 'deleteRole') {
-      this.#deleteRole(role);
-      return done;
-    }
+    if (action === 'deleteRole') return this.#deleteRole(role);
     const others = role.permissions.filter((each) => compareRanges(each, change) !== 0);
     if (action === 'revokePermission') {
       if (others.length === role.permissions.length) return rejectWith('permissionNotGranted');
-      this.#nextRevision();
+      this.#incrementRevision();
       this.#putRole({ name, permissions: others });
       return done;
     }
@@ -229,13 +213,13 @@ export class AuthStore {
     if (others.length >= authLimits.permissionsPerRoleMax || bytes > authLimits.roleBytesMax)
       return rejectWith('tooManyUsers');
     const [key, rangeEnd] = [Uint8Array.from(change.key), Uint8Array.from(change.rangeEnd)];
-    this.#nextRevision();
+    this.#incrementRevision();
     this.#putRole({ name, permissions: [...others, { key, rangeEnd, access }].sort(compareRanges) });
     return done;
   }
 
-  #deleteRole(role: Role): void {
-    this.#nextRevision();
+  #deleteRole(role: Role): DoneResult {
+    this.#incrementRevision();
     this.#roles.delete(role.name);
     this.#sizeBytes -= roleQuotaBytes(role);
     this.records.removeRecord(roleRecord(role));
@@ -243,23 +227,24 @@ export class AuthStore {
       if (user.roles.includes(role.name))
         this.#putUser({ ...user, roles: user.roles.filter((each) => each !== role.name) });
     }
+    return done;
   }
 
-  #nextRevision(): number {
+  #incrementRevision(): number {
     const revision = this.#settings.revision + 1;
     this.#putSettings({ ...this.#settings, revision });
     return revision;
   }
 
   #putSettings(settings: AuthSettings): void {
-    this.#replace(this.#hasRecord ? settingsRecord(this.#settings) : undefined, settingsRecord(settings));
+    this.records.putRecord(settingsRecord(settings), this.#hasRecord ? settingsRecord(this.#settings) : undefined);
     this.#hasRecord = true;
     this.#settings = settings;
   }
 
   #putUser(user: User): void {
     const previous = this.#users.get(user.name);
-    this.#replace(previous && userRecord(previous), userRecord(user));
+    this.records.putRecord(userRecord(user), previous && userRecord(previous));
     if (previous === undefined) this.#sizeBytes += authQuotaBytes(user.name);
     this.#users.set(user.name, user);
     this.#permissionCache.delete(user.name);
@@ -267,15 +252,10 @@ export class AuthStore {
 
   #putRole(role: Role): void {
     const previous = this.#roles.get(role.name);
-    this.#replace(previous && roleRecord(previous), roleRecord(role));
+    this.records.putRecord(roleRecord(role), previous && roleRecord(previous));
     this.#sizeBytes += roleQuotaBytes(role) - (previous === undefined ? 0 : roleQuotaBytes(previous));
     this.#roles.set(role.name, role);
     this.#permissionCache.clear();
-  }
-
-  #replace(previous: RawRecord | undefined, record: RawRecord): void {
-    if (previous !== undefined) this.records.subtractFromSum(previous);
-    this.records.putRecord(record);
   }
 }
 

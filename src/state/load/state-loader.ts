@@ -10,7 +10,6 @@ import type { BackendRecord, RecordOrPack, RecordStream } from '../../storage/fo
 import { countRecords, recordsByteLength } from '../../storage/format/contiguous-record.ts';
 import { RecordPack } from '../../storage/format/record-pack.ts';
 import { RecordSum } from '../schema/record-sum.ts';
-import type { MemberRecord } from '../schema/records.ts';
 import { BackendCorruption, BackendVerifier } from '../schema/verifier.ts';
 import { StateMachine } from '../state-machine.ts';
 import { LoadedVersions } from './loaded-versions.ts';
@@ -27,7 +26,6 @@ export class StateLoader {
   readonly #verifier = new BackendVerifier();
   /** The first inconsistency between records. It is reported last, because errors from the verifier take precedence. */
   #inconsistency: BackendCorruption | undefined;
-  readonly #members: MemberRecord[] = [];
 
   /** `seed` is passed to `StateMachine`, and `runSize` to `LoadedVersions`. */
   constructor(seed?: number, runSize?: number) {
@@ -60,7 +58,7 @@ export class StateLoader {
         return new BackendCorruption('a lease is out of bounds, or appears twice');
     } else if (decoded.type === 'version') {
       if (!this.#versions.add(decoded)) this.#inconsistency = inconsistentKeys;
-    } else if (decoded.type === 'member') this.#members.push(decoded);
+    } else if (decoded.type === 'member') this.#machine.memberAttributes.restore(decoded);
     else if (decoded.type === 'alarms') this.#machine.alarms.restore(decoded.raised);
     else if (decoded.type === 'auth') this.#machine.users.restore(decoded);
     else if (decoded.type === 'scalar') this.#machine.scalars.restore(decoded);
@@ -83,7 +81,6 @@ export class StateLoader {
     if (!machine.lessor.finishRestore(meta.stamps, sums.lease))
       return new BackendCorruption('a lease has a stamp that was never issued');
     if (!(yield* machine.restoreKeys(this.#versions, sums.version))) return inconsistentKeys;
-    for (const member of this.#members) machine.memberAttributes.restore(member);
     assert(machine.digest() === meta.digest, 'D3: a restored state matches the stored digest');
     return machine;
   }
@@ -112,10 +109,5 @@ export function* loadStateInSteps(
 }
 
 export function loadState(records: Iterable<BackendRecord>, seed?: number): StateMachine | BackendCorruption {
-  const loader = new StateLoader(seed);
-  for (const record of records) {
-    const corruption = loader.add(record);
-    if (corruption !== undefined) return corruption;
-  }
-  return loader.finish();
+  return runToCompletion(loadStateInSteps(records, seed));
 }

@@ -8,9 +8,9 @@
 import { BufferView, ensureCapacity } from '../../base/binary/buffer-view.ts';
 import type { ByteString } from '../../base/bytes.ts';
 import { valueCost } from '../../base/steps.ts';
-import { CRC_BYTES, type RawRecord } from '../schema/fields.ts';
+import { CRC_BYTES } from '../schema/fields.ts';
 import { RecordSum } from '../schema/record-sum.ts';
-import { hashedLength, versionRecordBytes, writeVersionRecord } from '../schema/records.ts';
+import { versionRecordBytes, writeVersionRecord } from '../schema/records.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 
@@ -86,11 +86,4 @@ export class MemoryCheck {
     writeVersionRecord(this.#scratch, 0, version);
     this.#actual.add(this.#scratch.bytes, 0, length - CRC_BYTES, this.#scratch.view);
   }
-}
-
-/** Whether `sum` covers exactly these records. */
-export function isSumOf(sum: RecordSum, records: readonly RawRecord[]): boolean {
-  const actual = new RecordSum();
-  for (const record of records) actual.add(record.bytes, 0, hashedLength(record));
-  return actual.hex() === sum.hex();
 }

@@ -8,17 +8,14 @@ export interface RaisedAlarm {
 }
 
 const ALARM_BYTES = 9;
-const codeByKind: Readonly<Record<AlarmKind, number>> = { noSpace: 1, corrupt: 2 };
-const kindByCode: ReadonlyMap<number, AlarmKind> = new Map([
-  [1, 'noSpace'],
-  [2, 'corrupt'],
-]);
+/** Indexed by etcd's AlarmType, in which 0 is NONE. */
+const alarmTypes = [undefined, 'noSpace', 'corrupt'] as const;
 
 export function encodeAlarms(raised: readonly RaisedAlarm[]): Uint8Array {
   const bytes = Buffer.alloc(raised.length * ALARM_BYTES);
   raised.forEach(({ member, kind }, i) => {
     bytes.writeBigUInt64BE(member, i * ALARM_BYTES);
-    bytes[i * ALARM_BYTES + 8] = codeByKind[kind];
+    bytes[i * ALARM_BYTES + 8] = alarmTypes.indexOf(kind);
   });
   return bytes;
 }
@@ -28,7 +25,7 @@ export function decodeAlarms(bytes: Buffer): readonly RaisedAlarm[] | undefined 
   if (bytes.length % ALARM_BYTES !== 0) return undefined;
   const raised: RaisedAlarm[] = [];
   for (let at = 0; at < bytes.length; at += ALARM_BYTES) {
-    const kind = kindByCode.get(bytes[at + 8] as number);
+    const kind = alarmTypes[bytes[at + 8] as number];
     if (kind === undefined) return undefined;
     raised.push({ member: bytes.readBigUInt64BE(at), kind });
   }

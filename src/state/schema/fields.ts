@@ -9,6 +9,10 @@ export interface RawRecord {
   readonly keyLength: number;
 }
 
+export function rawRecord(key: Uint8Array, body: Uint8Array): RawRecord {
+  return { bytes: Buffer.concat([key, body, Buffer.alloc(CRC_BYTES)]), keyLength: key.length };
+}
+
 /** Writes a signed or unsigned 32-bit integer. It is several times faster than `Buffer`'s methods, which check their arguments. */
 export function writeWord(bytes: Buffer, value: number, at: number): void {
   bytes[at] = value >>> 24;

@@ -9,7 +9,7 @@
  *
  * `BackendMeta` below explains the fields. All other records are the same in both formats. Format 2 did not support compaction.
  *
- * The message for an unknown format calls the backend by its former name, "image".
+ * The message for an unknown format calls the backend an "image".
  */
 import { unknownFormatMessage } from '../../base/data-format.ts';
 import type { Position } from '../mvcc/revision.ts';
@@ -85,22 +85,17 @@ export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownReco
     return { type: 'unknown', message: unknownFormatMessage('image format', format, BACKEND_FORMAT) };
   const headerBytes = isLegacy ? LEGACY_HEADER_BYTES : HEADER_BYTES;
   if (end < headerBytes) return 'a meta record of the wrong size';
-  const common = {
+  const sweepRevision = isLegacy ? 0 : readUint64(bytes, 59);
+  const meta: BackendMeta = {
     appliedIndex: readUint64(bytes, 3),
     appliedTerm: readUint64(bytes, 11),
     revision: readUint64(bytes, 19),
     stamps: readUint64(bytes, 35),
     digest: bytes.toString('hex', 43, 59),
     configuration: Uint8Array.from(bytes.subarray(headerBytes, end)),
-  };
-  if (isLegacy)
-    return { type: 'meta', format, meta: { ...common, compactRevision: -1, sweep: undefined, swept: emptySum } };
-  const sweepRevision = readUint64(bytes, 59);
-  const meta: BackendMeta = {
-    ...common,
-    compactRevision: Number(bytes.readBigInt64BE(27)),
+    compactRevision: isLegacy ? -1 : Number(bytes.readBigInt64BE(27)),
     sweep: sweepRevision === 0 ? undefined : { revision: sweepRevision, sub: bytes.readUInt32BE(67) },
-    swept: bytes.toString('hex', 71, HEADER_BYTES),
+    swept: isLegacy ? emptySum : bytes.toString('hex', 71, HEADER_BYTES),
   };
   return { type: 'meta', format, meta };
 }

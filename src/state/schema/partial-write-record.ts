@@ -4,14 +4,14 @@
  * written so far after a crash. Release 0.1.0 treats a backend with this marker as corrupt.
  */
 import type { BackendRecord } from '../../storage/format/backend.ts';
-import { CRC_BYTES } from './fields.ts';
+import { CRC_BYTES, rawRecord } from './fields.ts';
 import { RecordChecker } from './record-checker.ts';
 import { PARTIAL_WRITE_FAMILY, sealRecord } from './records.ts';
 
 export const partialWriteKey = Uint8Array.of(PARTIAL_WRITE_FAMILY);
 
 export function encodePartialWrite(from: Uint8Array): BackendRecord {
-  return sealRecord({ bytes: Buffer.concat([partialWriteKey, from, Buffer.alloc(CRC_BYTES)]), keyLength: 1 });
+  return sealRecord(rawRecord(partialWriteKey, from));
 }
 
 /** Returns the key stored in the marker, or undefined if the record is corrupt. */

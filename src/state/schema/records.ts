@@ -1,5 +1,5 @@
 /**
- * The backend schema. The first byte of a key is its record family. Integers are big-endian, so keys sort numerically, and have 64 bits
+ * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort, and have 64 bits
  * unless noted. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
  * contain golden copies. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D1 (replicas have identical state),
  * D3 (replay is idempotent).
@@ -31,7 +31,7 @@ import { decodeAttributes, encodeAttributes } from '../commands/codec.ts';
 import { keyStartAt } from '../mvcc/memory/block.ts';
 import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts';
-import { CRC_BYTES, type RawRecord, readUint64, setUint64, writeUint64, writeWord } from './fields.ts';
+import { CRC_BYTES, type RawRecord, rawRecord, readUint64, setUint64, writeUint64, writeWord } from './fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './meta-record.ts';
 import type { VerifiedRecord } from './record-checker.ts';
 import {
@@ -42,10 +42,9 @@ import {
   type VersionRecord,
 } from './version-record.ts';
 
-const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4 } as const;
+const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4, scalar: 7 } as const;
 /** Present only while a batch is partly written. */
 export const PARTIAL_WRITE_FAMILY = 6;
-const SCALAR_FAMILY = 7;
 /** Size of a scalar record without its checksum. */
 const SCALAR_BYTES = 10;
 /**
@@ -181,23 +180,19 @@ export function writeVersionRecord({ bytes, view }: BufferView, at: number, vers
 }
 
 export function memberRecord(member: MemberRecord): RawRecord {
-  const attributes = encodeAttributes(member.name, member.clientUrls);
-  const bytes = Buffer.allocUnsafe(9 + attributes.length + CRC_BYTES);
-  bytes[0] = FAMILY.member;
-  bytes.writeBigUInt64BE(member.id, 1);
-  bytes.set(attributes, 9);
-  return { bytes, keyLength: 9 };
+  const key = Buffer.alloc(9);
+  key[0] = FAMILY.member;
+  key.writeBigUInt64BE(member.id, 1);
+  return rawRecord(key, encodeAttributes(member.name, member.clientUrls));
 }
 
-/** The record of all raised alarms, in their order. */
 export function alarmsRecord(raised: readonly RaisedAlarm[]): RawRecord {
-  const bytes = Buffer.concat([Uint8Array.of(FAMILY.alarms), encodeAlarms(raised), Buffer.alloc(CRC_BYTES)]);
-  return { bytes, keyLength: 1 };
+  return rawRecord(Uint8Array.of(FAMILY.alarms), encodeAlarms(raised));
 }
 
 export function scalarRecord(id: number, value: number): RawRecord {
   const bytes = Buffer.alloc(SCALAR_BYTES + CRC_BYTES);
-  bytes[0] = SCALAR_FAMILY;
+  bytes[0] = FAMILY.scalar;
   bytes[1] = id;
   writeUint64(bytes, value, 2);
   return { bytes, keyLength: 2 };
@@ -232,13 +227,13 @@ export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRec
       return decodeAuthRecord(bytes, keyLength, end) ?? 'a record of users that cannot be read';
     case PARTIAL_WRITE_FAMILY:
       return 'a write that did not end';
-    case SCALAR_FAMILY:
+    case FAMILY.scalar:
       if (keyLength !== 2 || end !== SCALAR_BYTES) return 'a number of the wrong size';
       return { type: 'scalar', id: bytes[1] as number, value: readUint64(bytes, 2) };
     default:
       return {
         type: 'unknown',
-        message: unknownFormatMessage('records of unknown family', bytes[0] as number, SCALAR_FAMILY),
+        message: unknownFormatMessage('records of unknown family', bytes[0] as number, FAMILY.scalar),
       };
   }
 }

@@ -1,24 +1,49 @@
 /**
- * Parses, verifies and unpacks `RecordPack`s, which are contiguous runs of length-prefixed version records.
+ * Builds, parses, verifies and unpacks `RecordPack`s, which are buffers of consecutive length-prefixed version records.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
-import type { BufferView } from '../../base/binary/buffer-view.ts';
+import { BufferView } from '../../base/binary/buffer-view.ts';
 import type { LastKey } from '../../base/binary/key-order.ts';
 import type { BackendRecord, RecordOrPack } from '../../storage/format/backend.ts';
 import { RecordPack, SIZE_BYTES } from '../../storage/format/record-pack.ts';
+import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { CRC_BYTES } from './fields.ts';
 import type { RecordSum } from './record-sum.ts';
+import { versionRecordBytes, writeVersionRecord } from './records.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
 import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
 
 /** These limits let a pack be processed without yielding to the event loop. A single record may be larger. */
 const packRecordsMax = 500;
 const packBytesMax = 128 * 1024;
+const newPackBytes = 64 * 1024;
+
+/** Encodes versions into new packs. An undefined element, which marks a point where the caller may pause, is passed on. */
+export function* packVersions(versions: Iterable<KeyVersion | undefined>): Generator<RecordPack | undefined> {
+  let buffer = new BufferView(Buffer.alloc(0));
+  let [end, count] = [0, 0];
+  for (const version of versions) {
+    if (version === undefined) {
+      yield;
+      continue;
+    }
+    const size = versionRecordBytes(version);
+    if (end + size > buffer.bytes.length) {
+      if (count > 0) yield new RecordPack(buffer, 0, end, count);
+      [buffer, end, count] = [new BufferView(Buffer.allocUnsafeSlow(Math.max(newPackBytes, size))), 0, 0];
+    }
+    buffer.view.setUint32(end, size);
+    writeVersionRecord(buffer, end + SIZE_BYTES, version);
+    end += size;
+    count++;
+  }
+  if (count > 0) yield new RecordPack(buffer, 0, end, count);
+}
 
 /**
  * Returns the first pack in `buffer.bytes[start, end)`, or undefined if the range does not start with a complete version. The pack ends
- * before any other record, or one for whose key offset `shouldSkip` is true. A reader that never yields may raise `countMax`.
+ * before the first record that is not a version or that `shouldSkip` selects. A reader that never yields may raise `countMax`.
  */
 export function readPack(
   buffer: BufferView,

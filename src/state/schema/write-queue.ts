@@ -3,8 +3,8 @@
  * the state digest (see `RecordSum`).
  *
  * Records are encoded into a few large buffers, because thousands of small ones would dominate garbage collection. New versions are laid
- * out as packs (consecutive length-prefixed records), which the backend copies as they are. Other operations are split out lazily as the
- * batch is read, since splitting out all of them at once would block for 10 to 40 ms.
+ * out as packs (consecutive length-prefixed records), which the backend copies as they are. Each other operation gets its own
+ * object only as the batch is read, since creating all of them at once would block for 10 to 40 ms.
  */
 
 import { BufferView, copyWords, ensureCapacity } from '../../base/binary/buffer-view.ts';
@@ -17,12 +17,11 @@ import { type OpsPart, PackedOps } from './packed-ops.ts';
 import { RecordSum } from './record-sum.ts';
 import { hashedLength, versionRecordBytes, writeVersionRecord } from './records.ts';
 import { UnsealedRecord } from './unsealed-record.ts';
+import { packVersions } from './version-pack.ts';
 import { VERSION_KEY_BYTES } from './version-record.ts';
 
 /** A larger record gets a buffer of its own. */
 const CHUNK_BYTES = 256 * 1024;
-/** Bytes of deferred records encoded per step. */
-const DEFERRED_CHUNK_BYTES = 64 * 1024;
 const REUSED_CHUNKS_MAX = 16;
 /** Beyond this size, the queue stores version references instead of encoded records. A million encoded tombstones take 100 MB. */
 const ENCODED_BYTES_MAX = 8 * 1024 * 1024;
@@ -89,17 +88,8 @@ class DeferredVersions implements OpsPart {
     return this.versions.length;
   }
 
-  *packed(): Generator<BackendOp | RecordPack> {
-    let chunk = new Chunk(Buffer.alloc(0));
-    for (const version of this.versions) {
-      const size = versionRecordBytes(version);
-      if (!chunk.hasSpace(size)) {
-        yield* chunk.packed();
-        chunk = new Chunk(Buffer.allocUnsafeSlow(Math.max(DEFERRED_CHUNK_BYTES, size)));
-      }
-      chunk.addVersion(version, size);
-    }
-    yield* chunk.packed();
+  *packed(): Generator<RecordPack> {
+    for (const pack of packVersions(this.versions)) if (pack !== undefined) yield pack;
   }
 }
 
@@ -137,8 +127,9 @@ export class WriteQueue {
     this.#remove(this.#encodeToScratch(version, size), VERSION_KEY_BYTES, size, removedSum);
   }
 
-  /** Queues a complete record and adds it to the sum. */
-  putRecord(record: RawRecord): void {
+  /** Queues a complete record and adds it to the sum. `previous` is the record that it overwrites, if any. */
+  putRecord(record: RawRecord, previous?: RawRecord): void {
+    if (previous !== undefined) this.sum.subtract(previous.bytes, 0, hashedLength(previous));
     this.#chunkFor(record.bytes.length).addRecord(record);
     this.#bytes += record.bytes.length;
     this.addToSum(record);
@@ -152,11 +143,6 @@ export class WriteQueue {
   /** Adds a record to the sum without queueing a write. */
   addToSum(record: RawRecord): void {
     this.sum.add(record.bytes, 0, hashedLength(record));
-  }
-
-  /** Subtracts a record that is about to be overwritten. */
-  subtractFromSum(record: RawRecord): void {
-    this.sum.subtract(record.bytes, 0, hashedLength(record));
   }
 
   /** Returns the queued operations and empties the queue. They are valid until the next call, which reuses their memory. */
