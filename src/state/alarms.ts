@@ -1,12 +1,7 @@
-/**
- * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
- * every member rejects the same commands at apply time. An alarm stays active until it is disarmed, even if its cause is gone.
- * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), D1 (replicas have identical state).
- */
-import { unreachable } from '../base/assert.ts';
 import { alarmsMax } from '../base/limits.ts';
 import type { MemberId } from '../storage/format/entry.ts';
 import type { Alarm, AlarmKind, Command } from './commands/command.ts';
+import { commandTraits } from './commands/kinds.ts';
 import type { DoneResult, RejectionReason } from './commands/outcome.ts';
 import { type Rejection, rejectWith } from './mvcc/kv-store.ts';
 import { isReadOnly } from './mvcc/txn.ts';
@@ -86,30 +81,5 @@ function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
  * keep-alives continue.
  */
 function isBlockedWhenCorrupt(command: Command): boolean {
-  switch (command.type) {
-    case 'grant':
-    case 'revoke':
-    case 'put':
-    case 'deleteRange':
-    case 'expire':
-    case 'compact':
-      return true;
-    case 'txn':
-      return !isReadOnly(command);
-    // These change no live key and remove no lease. `commands/command.ts` describes them.
-    case 'checkpoint':
-    case 'clear':
-    case 'publish':
-    case 'alarm':
-    case 'sweep':
-    case 'changeMember':
-    case 'authChange':
-    case 'raise':
-    case 'bump':
-    case 'freeze':
-    case 'frozen':
-      return false;
-    default:
-      return unreachable(command);
-  }
+  return command.type === 'txn' ? !isReadOnly(command) : commandTraits[command.type].changesData;
 }

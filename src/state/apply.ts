@@ -23,7 +23,7 @@ import type { Term } from '../storage/format/entry.ts';
 import type { Alarms } from './alarms.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { AuthStore } from './auth/store.ts';
-import type { Bump, Command, DeleteRange, OriginatedCommand } from './commands/command.ts';
+import type { Command, DeleteRange, OriginatedCommand } from './commands/command.ts';
 import type { AppliedCommand, DoneResult, Outcome, Result } from './commands/outcome.ts';
 import type { MemberAttributes } from './member-attributes.ts';
 import { applyBump } from './mvcc/bump.ts';
@@ -56,12 +56,14 @@ export function* applyCommands(
   const applied: AppliedCommand[] = [];
   let pausedAt = index.work;
   for (const proposal of commands) {
-    // Count every command, including those that touch no keys.
+    // `index.work` grows with each key read or written. Add one per command, so that commands without keys also lead to a pause.
     if (++index.work - pausedAt > changesPerStep) {
       pausedAt = index.work;
       yield true;
     }
-    const result = applyCommand(parts, proposal, term, observer);
+    const result = parts.authorizer.enabled
+      ? applyWithAuth(parts, proposal, term, observer)
+      : dispatch(parts, proposal.command, term, observer);
     const outcome = finishCommand(parts, 'type' in result ? result : yield* result, observer);
     applied.push({ origin: proposal.origin, command: proposal.command, outcome });
   }
@@ -109,7 +111,7 @@ function dispatch(
     case 'sweep':
       return applySweep(kv, command, openReads);
     case 'bump':
-      return bumpRevision(kv, scalars, command, openReads);
+      return applyBump(kv, scalars, command, (to) => applySweep(kv, to, openReads));
     // A membership change takes effect only as a Raft configuration entry.
     case 'changeMember':
       return { type: 'done', touched: 0 };
@@ -135,17 +137,7 @@ function raiseFormat(scalars: Scalars, format: number): boolean {
   return isHigher;
 }
 
-/** If authentication is enabled, permissions are checked first, so that an error reveals nothing about the state (A2). */
-function applyCommand(
-  parts: StateParts,
-  proposal: OriginatedCommand,
-  term: Term,
-  observer: LeaseObserver | undefined,
-): Result | Rejection | Steps<Result | Rejection> {
-  const { enabled } = parts.authorizer;
-  return enabled ? applyWithAuth(parts, proposal, term, observer) : dispatch(parts, proposal.command, term, observer);
-}
-
+/** Permissions are checked first, so that an error reveals nothing about the state (A2). */
 function* applyWithAuth(
   parts: StateParts,
   { caller, command }: OriginatedCommand,
@@ -160,18 +152,10 @@ function* applyWithAuth(
   return result;
 }
 
+/** Removes compacted versions up to `to`, after the reads in progress that still need them have finished. */
 function* applySweep(kv: KvStore, to: Position, openReads: ReadonlySet<OpenRead<unknown>>): Steps<DoneResult> {
   for (const read of openReads) if (read.revision < kv.revisions.compacted) yield* read.drain();
   return { type: 'done', touched: yield* kv.compaction.sweep(to) };
-}
-
-function bumpRevision(
-  kv: KvStore,
-  scalars: Scalars,
-  command: Bump,
-  openReads: StateParts['openReads'],
-): Steps<DoneResult> {
-  return applyBump(kv, scalars, command, (to) => applySweep(kv, to, openReads));
 }
 
 function* applyDeleteRange(kv: KvStore, command: DeleteRange): Steps<Result | Rejection> {

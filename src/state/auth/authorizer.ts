@@ -4,12 +4,13 @@
  * Invariants (docs/internals/invariants.md): A1 (roles limit access), A2 (unauthorized commands change nothing).
  */
 import { unreachable } from '../../base/assert.ts';
-import { byteString } from '../../base/bytes.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import { keysPerStep, PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
 import type { Lessor } from '../../lessor/lessor.ts';
 import { type Keyed, listLeaseKeys } from '../../lessor/list.ts';
-import { type Command, type Compare, type LeaseId, NO_LEASE, type Range, type TxnOp } from '../commands/command.ts';
-import { toInterval } from '../mvcc/key-index.ts';
+import { type Command, type Compare, type LeaseId, NO_LEASE, type TxnOp } from '../commands/command.ts';
+import { commandTraits } from '../commands/kinds.ts';
+import { type RequestRange, requestInterval } from '../mvcc/key-index.ts';
 import { type Caller, type Denial, internalCaller } from './caller.ts';
 import type { User } from './codec.ts';
 import { containsInterval, type Ranges } from './ranges.ts';
@@ -18,8 +19,6 @@ import { type AuthStore, root } from './store.ts';
 /** Size of the lease permission cache, and the minimum number of keys for a lease to be cached. */
 const cachedLeasesMax = 10_000;
 const cachedLeaseKeysMin = 64;
-
-type RequestRange = Pick<Range, 'key' | 'rangeEnd'>;
 
 export class Authorizer {
   readonly #users: AuthStore;
@@ -44,12 +43,11 @@ export class Authorizer {
     return this.#users.enabled ? caller : undefined;
   }
 
-  /** Checks a command that is about to be applied. Only internal commands are allowed without a caller. */
+  /** Checks a command that is about to be applied. Only a member's own commands are allowed without a caller. */
   *checkCommand(caller: Caller | undefined, command: Command): Steps<Denial | undefined> {
-    if (caller === undefined && isInternal(command)) return undefined;
-    const user = this.resolveUser(caller);
-    if (typeof user === 'string') return user;
-    if (user === undefined || user.roles.includes(root)) return undefined;
+    if (caller === undefined && commandTraits[command.type].isInternal) return undefined;
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user;
     return (yield* this.#allows(user, command)) ? undefined : 'permissionDenied';
   }
 
@@ -80,25 +78,23 @@ export class Authorizer {
 
   /** Checks access to all keys of a lease. The state may change between steps. */
   *checkLease(caller: Caller | undefined, id: LeaseId, access: 'read' | 'write'): Steps<Denial | undefined> {
-    const user = this.resolveUser(caller);
-    if (typeof user === 'string') return user;
-    if (user === undefined || user.roles.includes(root)) return undefined;
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user;
     return (yield* this.#coversLease(this.#users.effectivePermissions(user)[access], id))
       ? undefined
       : 'permissionDenied';
   }
 
   *checkKeys(caller: Caller | undefined, keys: Iterable<Keyed>): Steps<Denial | undefined> {
-    const user = this.resolveUser(caller);
-    if (typeof user === 'string') return user;
-    if (user === undefined || user.roles.includes(root)) return undefined;
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user;
     return (yield* coversAll(this.#users.effectivePermissions(user).read, keys)) ? undefined : 'permissionDenied';
   }
 
   /** Checks read access to the keys of all the given leases. */
   *checkLeases(caller: Caller | undefined, ids: Iterable<LeaseId>): Steps<Denial | undefined> {
-    const denial = this.checkCaller(caller);
-    if (denial !== undefined || this.checkRoot(caller) === undefined) return denial;
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user;
     const pauses = new PauseCounter(keysPerStep);
     for (const id of ids) {
       const denied = yield* this.checkLease(caller, id, 'read');
@@ -120,39 +116,25 @@ export class Authorizer {
     return user?.since === caller.since ? user : 'authOldRevision';
   }
 
-  #check(caller: Caller | undefined, isAllowed: (user: User) => boolean): Denial | undefined {
+  /** Like `resolveUser`, but also returns undefined for a user with the root role, whose permissions need no check. */
+  #restrictedUser(caller: Caller | undefined): User | Denial | undefined {
     const user = this.resolveUser(caller);
-    if (typeof user === 'string') return user;
-    return user === undefined || user.roles.includes(root) || isAllowed(user) ? undefined : 'permissionDenied';
+    return typeof user === 'object' && user.roles.includes(root) ? undefined : user;
   }
 
+  #check(caller: Caller | undefined, isAllowed: (user: User) => boolean): Denial | undefined {
+    const user = this.#restrictedUser(caller);
+    if (typeof user !== 'object') return user;
+    return isAllowed(user) ? undefined : 'permissionDenied';
+  }
+
+  /** Any user may grant a lease. Commands that are not named here need the root role. */
   *#allows(user: User, command: Command): Steps<boolean> {
-    switch (command.type) {
-      case 'grant':
-        return true;
-      case 'revoke':
-        return yield* this.#coversLease(this.#users.effectivePermissions(user).write, command.id);
-      case 'put':
-      case 'deleteRange':
-      case 'txn':
-        return yield* this.#allowsOp(user, command, new PauseCounter(keysPerStep));
-      case 'compact':
-      case 'alarm':
-      case 'publish':
-      case 'changeMember':
-      case 'authChange':
-      case 'expire':
-      case 'checkpoint':
-      case 'clear':
-      case 'sweep':
-      case 'raise':
-      case 'bump':
-      case 'freeze':
-      case 'frozen':
-        return false;
-      default:
-        return unreachable(command);
-    }
+    const { type } = command;
+    if (type === 'put' || type === 'deleteRange' || type === 'txn')
+      return yield* this.#allowsOp(user, command, new PauseCounter(keysPerStep));
+    if (type === 'revoke') return yield* this.#coversLease(this.#users.effectivePermissions(user).write, command.id);
+    return type === 'grant';
   }
 
   *#allowsOp(user: User, op: TxnOp, pauses: PauseCounter): Steps<boolean> {
@@ -164,7 +146,7 @@ export class Authorizer {
         return this.#mayWrite(user, op) && (!op.prevKv || this.#mayRead(user, op));
       case 'put': {
         const { key, lease, prevKv } = op;
-        const range = { key, rangeEnd: emptyRangeEnd };
+        const range = { key, rangeEnd: emptyBytes };
         if (!this.#mayWrite(user, range) || (prevKv && !this.#mayRead(user, range))) return false;
         return lease === NO_LEASE || (yield* this.#coversLease(this.#users.effectivePermissions(user).write, lease));
       }
@@ -178,18 +160,12 @@ export class Authorizer {
     }
   }
 
-  #mayRead(user: User, { key, rangeEnd }: RequestRange): boolean {
-    return containsInterval(
-      this.#users.effectivePermissions(user).read,
-      toInterval(byteString(key), byteString(rangeEnd)),
-    );
+  #mayRead(user: User, range: RequestRange): boolean {
+    return containsInterval(this.#users.effectivePermissions(user).read, requestInterval(range));
   }
 
-  #mayWrite(user: User, { key, rangeEnd }: RequestRange): boolean {
-    return containsInterval(
-      this.#users.effectivePermissions(user).write,
-      toInterval(byteString(key), byteString(rangeEnd)),
-    );
+  #mayWrite(user: User, range: RequestRange): boolean {
+    return containsInterval(this.#users.effectivePermissions(user).write, requestInterval(range));
   }
 
   /** Whether the ranges cover all keys of the lease. An unknown lease has no keys. */
@@ -223,25 +199,4 @@ function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
     if (pauses.due()) yield true;
   }
   return true;
-}
-
-const emptyRangeEnd = new Uint8Array(0);
-
-/**
- * Commands that members propose on their own, never for a client. `clear` removes lease checkpoints, `sweep` removes compacted versions,
- * `raise` raises the data format, `bump` skips revisions, and `frozen` records how long lease expiry stays suspended.
- */
-const internalCommands: ReadonlySet<Command['type']> = new Set([
-  'expire',
-  'checkpoint',
-  'clear',
-  'sweep',
-  'publish',
-  'raise',
-  'bump',
-  'frozen',
-]);
-
-function isInternal({ type }: Command): boolean {
-  return internalCommands.has(type);
 }

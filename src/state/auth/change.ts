@@ -34,7 +34,7 @@ export interface AuthChange {
   readonly action: AuthAction;
   readonly user: string;
   readonly role: string;
-  /** The token key for `enable`. Otherwise a bcrypt hash, or empty if no password is valid. */
+  /** The token key for `enable`. Otherwise a bcrypt hash, or empty if the user cannot log in with a password. */
   readonly secret: Uint8Array;
   /** A permission's range, as in requests. */
   readonly key: Uint8Array;
@@ -43,15 +43,8 @@ export interface AuthChange {
 }
 
 export function authChange(action: AuthAction, fields: Partial<Omit<AuthChange, 'type' | 'action'>> = {}): AuthChange {
-  const defaults = {
-    user: '',
-    role: '',
-    secret: emptyBytes,
-    key: emptyBytes,
-    rangeEnd: emptyBytes,
-    access: 'read',
-  } as const;
-  return { type: 'authChange', action, ...defaults, ...fields };
+  const empty = { user: '', role: '', secret: emptyBytes, key: emptyBytes, rangeEnd: emptyBytes };
+  return { type: 'authChange', action, ...empty, access: 'read', ...fields };
 }
 
 /** Quota bytes of a user, role or permission. This approximates its memory use. */

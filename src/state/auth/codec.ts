@@ -10,7 +10,7 @@
  */
 
 import { int, pack, type Tuple, text } from '../commands/msgpack.ts';
-import { Cursor, TupleReader } from '../commands/tuple-reader.ts';
+import { decodeTuple, type TupleReader } from '../commands/tuple-reader.ts';
 import { type RawRecord, rawRecord } from '../schema/fields.ts';
 import { type Access, accessTypes } from './change.ts';
 
@@ -27,7 +27,7 @@ export interface AuthSettings {
 
 export interface User {
   readonly name: string;
-  /** A bcrypt hash, or empty if no password is valid. */
+  /** A bcrypt hash, or empty if the user cannot log in with a password. */
   readonly hash: Uint8Array;
   /** The user was created without a password. As in etcd, setting one later has no effect. */
   readonly withoutPassword: boolean;
@@ -79,15 +79,8 @@ function encodeRecord(subtype: number, name: string, body: Tuple): RawRecord {
 
 /** Decodes the key and body in `bytes[0, end)`. Returns undefined if they are malformed. Does not retain `bytes`. */
 export function decodeAuthRecord(bytes: Buffer, keyLength: number, end: number): AuthRecord | undefined {
-  try {
-    const cursor = new Cursor(Buffer.from(bytes.subarray(keyLength, end)));
-    const fields = new TupleReader(cursor);
-    const record = readBody(bytes[1], bytes.toString('utf8', 2, keyLength), fields);
-    cursor.finish();
-    return record;
-  } catch {
-    return undefined;
-  }
+  const name = bytes.toString('utf8', 2, keyLength);
+  return decodeTuple(Buffer.from(bytes.subarray(keyLength, end)), (fields) => readBody(bytes[1], name, fields));
 }
 
 function readBody(subtype: number | undefined, name: string, fields: TupleReader): AuthRecord | undefined {

@@ -2,27 +2,19 @@
  * Represents the keys that a user may read or write as sorted intervals. Permissions and requests are both converted by `toInterval`, so
  * they interpret a range in the same way.
  */
-import { byteString } from '../../base/bytes.ts';
-import { type Interval, toInterval } from '../mvcc/key-index.ts';
+import { compareByteStrings } from '../../base/bytes.ts';
+import { covers, type Interval, isNonEmpty, requestInterval, toInterval } from '../mvcc/key-index.ts';
 import type { Permission } from './codec.ts';
 
 /** Ascending; none is empty, overlaps or touches another. */
 export type Ranges = readonly Interval[];
 
 export function mergeIntervals(intervals: readonly Interval[]): Ranges {
-  const sorted = intervals.filter(({ from, to }) => to === undefined || from < to);
-  sorted.sort((a, b) => (a.from < b.from ? -1 : a.from > b.from ? 1 : 0));
   const union: Interval[] = [];
-  let last: Interval | undefined;
-  for (const next of sorted) {
-    if (last !== undefined && (last.to === undefined || next.from <= last.to)) {
-      if (last.to === undefined || (next.to !== undefined && next.to <= last.to)) continue;
-      last = { from: last.from, to: next.to };
-      union[union.length - 1] = last;
-    } else {
-      last = next;
-      union.push(next);
-    }
+  for (const next of intervals.filter(isNonEmpty).sort((a, b) => compareByteStrings(a.from, b.from))) {
+    const last = union.at(-1);
+    if (last === undefined || (last.to !== undefined && last.to < next.from)) union.push(next);
+    else if (last.to !== undefined && covers(next, last.to)) union[union.length - 1] = { from: last.from, to: next.to };
   }
   return union;
 }
@@ -30,7 +22,7 @@ export function mergeIntervals(intervals: readonly Interval[]): Ranges {
 /** Returns the keys for which the permissions grant `access`. */
 export function permittedRanges(permissions: readonly Permission[], access: 'read' | 'write'): Ranges {
   const matching = permissions.filter((each) => each.access === access || each.access === 'readWrite');
-  return mergeIntervals(matching.map(({ key, rangeEnd }) => toInterval(byteString(key), byteString(rangeEnd))));
+  return mergeIntervals(matching.map(requestInterval));
 }
 
 /** Whether `ranges` contain every key of the interval. An empty interval is treated as its start key. */
@@ -51,6 +43,5 @@ export function containsInterval(ranges: Ranges, { from, to }: Interval): boolea
 
 /** A permission needs a non-empty key and a non-empty range. */
 export function isValidPermissionRange(key: string, rangeEnd: string): boolean {
-  const { from, to } = toInterval(key, rangeEnd);
-  return key !== '' && (to === undefined || from < to);
+  return key !== '' && isNonEmpty(toInterval(key, rangeEnd));
 }

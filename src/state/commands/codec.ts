@@ -13,11 +13,11 @@ import { assert } from '../../base/assert.ts';
 import { allocLongLived, asBuffer } from '../../base/bytes.ts';
 import { entryFormats } from '../../base/data-format.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
-import type { Origin, OriginatedCommand, Txn } from './command.ts';
+import type { Origin, OriginatedCommand, Publish, Txn } from './command.ts';
 import { requiredEntryFormat } from './kinds.ts';
 import { pack, text } from './msgpack.ts';
-import { Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
-import { encodeTxnInSteps, packCommand, readCommand, readStrings } from './tuples.ts';
+import { Cursor, decodeTuple, MalformedCommand, TupleReader } from './tuple-reader.ts';
+import { encodeTxnInSteps, packCommand, readCommand, readOrigin, readStrings } from './tuples.ts';
 
 /** Commands or txn operations processed per step, that is, between two yields of a `Steps` generator. */
 const opsPerStep = 384;
@@ -44,7 +44,7 @@ export function decodeCommand(encoded: Uint8Array): OriginatedCommand | Malforme
   return runToCompletion(decodeInSteps(encoded, new PauseCounter(opsPerStep)));
 }
 
-/** Decodes commands in steps; undefined for malformed ones. */
+/** Decodes the commands that a follower has forwarded. A malformed one becomes undefined. */
 export function* decodeForwarded(encoded: readonly Uint8Array[]): Steps<(OriginatedCommand | undefined)[]> {
   const pauses = new PauseCounter(opsPerStep);
   const commands: (OriginatedCommand | undefined)[] = [];
@@ -67,15 +67,11 @@ function* decodeInSteps(encoded: Uint8Array, pauses: PauseCounter): Steps<Origin
 
 /** The command's origin, without decoding the rest; undefined if the bytes do not begin like a command. */
 export function peekOrigin(encoded: Uint8Array): Origin | undefined {
-  const bytes = asBuffer(encoded);
-  const first = bytes[0];
-  if (first === undefined || bytes.length < 12) return undefined;
-  const at = first >= 0x90 && first <= 0x9f ? 1 : first === 0xdc ? 3 : -1;
-  if (at < 0 || (bytes[at] !== 0xcf && bytes[at] !== 0xd3)) return undefined;
-  const boot = peekUint(bytes, at + 9);
-  const seq = boot === undefined ? undefined : peekUint(bytes, boot.end);
-  if (boot === undefined || seq === undefined) return undefined;
-  return { member: bytes.readBigUInt64BE(at + 1), boot: boot.value, seq: seq.value };
+  try {
+    return readOrigin(new TupleReader(new Cursor(encoded)));
+  } catch {
+    return undefined;
+  }
 }
 
 /** Joins encoded commands into the payload of one entry. */
@@ -132,8 +128,9 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
   return commands;
 }
 
-/** Returns the tag after the origin, which is a command kind or a caller tag. */
+/** Returns the tag after the origin, which is a command kind or announces an authenticated user (see `kinds.ts`). */
 function peekFirstTag(bytes: Uint8Array): number {
+  // Skip the array header and the member id.
   const boot = (bytes[0] === 0xdc ? 3 : 1) + 9;
   const seq = boot + uintLength(bytes[boot] as number);
   return bytes[seq + uintLength(bytes[seq] as number)] as number;
@@ -151,26 +148,6 @@ export function encodeAttributes(name: string, clientUrls: readonly string[]): U
 }
 
 /** Returns undefined if the bytes are malformed. */
-export function decodeAttributes(
-  bytes: Uint8Array,
-): { readonly name: string; readonly clientUrls: readonly string[] } | undefined {
-  try {
-    const cursor = new Cursor(bytes);
-    const [name, ...clientUrls] = readStrings(new TupleReader(cursor));
-    cursor.finish();
-    return name === undefined ? undefined : { name, clientUrls };
-  } catch {
-    return undefined;
-  }
-}
-
-/** A non-negative number as written by msgpackr, and the offset after it. */
-function peekUint(bytes: Buffer, at: number): { readonly value: number; readonly end: number } | undefined {
-  const first = bytes[at];
-  if (first === undefined) return undefined;
-  if (first < 0x80) return { value: first, end: at + 1 };
-  const width = first === 0xcc ? 1 : first === 0xcd ? 2 : first === 0xce ? 4 : first === 0xcb ? 8 : 0;
-  if (width === 0 || at + 1 + width > bytes.length) return undefined;
-  const value = width === 8 ? bytes.readDoubleBE(at + 1) : bytes.readUIntBE(at + 1, width);
-  return Number.isSafeInteger(value) && value >= 0 ? { value, end: at + 1 + width } : undefined;
+export function decodeAttributes(bytes: Uint8Array): Pick<Publish, 'name' | 'clientUrls'> | undefined {
+  return decodeTuple(bytes, (fields) => ({ name: fields.text(), clientUrls: readStrings(fields) }));
 }

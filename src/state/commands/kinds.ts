@@ -1,5 +1,5 @@
 /**
- * The log tag of each kind of command, and the data format that it requires. A command is never sent to a member that does not support its
+ * The log tag, traits and required data format of each kind of command. A command is never sent to a member that does not support its
  * format. Invariants (docs/internals/invariants.md): D4 (all releases decode commands identically), D5 (formats are declared before use).
  *
  * `command.ts` describes the commands, and `base/data-format.ts` the data and entry formats.
@@ -45,6 +45,34 @@ export const KIND = {
  */
 export const CALLER_TAG = 16;
 export const CALLER_TAG_EXTRAS = 17;
+
+interface CommandTraits {
+  /** Whether members propose it on their own, never for a client. It then needs no authenticated user. */
+  readonly isInternal: boolean;
+  /** Whether it may grant or remove leases, change keys or compact them. A CORRUPT alarm blocks such commands. */
+  readonly changesData: boolean;
+}
+
+export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
+  grant: { isInternal: false, changesData: true },
+  revoke: { isInternal: false, changesData: true },
+  put: { isInternal: false, changesData: true },
+  deleteRange: { isInternal: false, changesData: true },
+  txn: { isInternal: false, changesData: true },
+  compact: { isInternal: false, changesData: true },
+  alarm: { isInternal: false, changesData: false },
+  changeMember: { isInternal: false, changesData: false },
+  authChange: { isInternal: false, changesData: false },
+  freeze: { isInternal: false, changesData: false },
+  expire: { isInternal: true, changesData: true },
+  checkpoint: { isInternal: true, changesData: false },
+  clear: { isInternal: true, changesData: false },
+  publish: { isInternal: true, changesData: false },
+  sweep: { isInternal: true, changesData: false },
+  raise: { isInternal: true, changesData: false },
+  frozen: { isInternal: true, changesData: false },
+  bump: { isInternal: true, changesData: false },
+};
 
 /** Returns the entry format that a command requires, given the first tag after the fields that identify its proposer. */
 export function requiredEntryFormat(firstTag: number): number {

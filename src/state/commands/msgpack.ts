@@ -1,5 +1,5 @@
 /**
- * Encodes tuples with msgpackr, and normalizes their values so that `TupleReader` (`tuple-reader.ts`) accepts whatever is encoded. The
+ * Encodes tuples (msgpack arrays) with msgpackr, and normalizes values so that `TupleReader` (`tuple-reader.ts`) accepts them. The
  * bytes are stored and hashed, so the library's version is pinned and the tests contain golden copies.
  */
 import { Packr } from 'msgpackr/pack';

@@ -1,5 +1,5 @@
 /**
- * Decodes a tuple's values one by one and checks the type and length of each. It accepts only the forms that `msgpack.ts` writes.
+ * Decodes a tuple (a msgpack array) value by value, and checks each type and length. It accepts only the forms that `msgpack.ts` writes.
  * msgpackr's decoder does not fit here: it cannot pause within a large transaction, and it builds any value before that can be checked.
  */
 
@@ -16,7 +16,7 @@ const noBytes = Buffer.alloc(0);
 
 /** A read position in untrusted bytes. */
 export class Cursor extends BufferView {
-  at: number;
+  at = 0;
   /** Reads stay below this offset. */
   end: number;
 
@@ -26,7 +26,6 @@ export class Cursor extends BufferView {
 
   constructor(bytes: Uint8Array) {
     super(asBuffer(bytes));
-    this.at = 0;
     this.end = bytes.length;
   }
 
@@ -170,6 +169,7 @@ export class TupleReader {
     return first >= 0xc4 && first <= 0xc6 ? this.bytes() : this.int();
   }
 
+  /** Reads an index into `choices`. */
   choice<T>(choices: readonly T[]): T {
     const chosen = choices[this.count()];
     if (chosen === undefined) throw new MalformedCommand('an unknown choice');
@@ -207,6 +207,18 @@ export class TupleReader {
   #consumeField(): void {
     if (this.#remaining <= 0) throw new MalformedCommand('a field is missing');
     this.#remaining -= 1;
+  }
+}
+
+/** Decodes the tuple that fills `bytes` with `read`. Returns undefined if it is malformed. */
+export function decodeTuple<T>(bytes: Uint8Array, read: (fields: TupleReader) => T): T | undefined {
+  try {
+    const cursor = new Cursor(bytes);
+    const decoded = read(new TupleReader(cursor));
+    cursor.finish();
+    return decoded;
+  } catch {
+    return undefined;
   }
 }
 

@@ -12,15 +12,13 @@ import type { Caller } from '../auth/caller.ts';
 import { authChangeFields, readAuthChange } from '../auth/change.ts';
 import {
   type Alarm,
-  type AlarmKind,
   type ChangeMember,
   type Command,
   type Compare,
-  type CompareTarget,
   type DeleteRange,
   type NewLease,
+  type Origin,
   type OriginatedCommand,
-  type Publish,
   type Put,
   type Range,
   type StampedLease,
@@ -33,12 +31,12 @@ import { int, int64, pack, packPrefix, type Tuple, text, uint64 } from './msgpac
 import { type Cursor, MalformedCommand, TupleReader } from './tuple-reader.ts';
 
 /** The indexes of these lists are stored and sent to peers. Only append to them. */
-const compareTargets: readonly CompareTarget[] = ['version', 'create', 'mod', 'value', 'lease'];
+const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
 const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
 const sortOrders = ['none', 'ascend', 'descend'] as const;
 const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 const alarmActions = ['activate', 'deactivate'] as const;
-const alarmKinds: readonly AlarmKind[] = ['noSpace', 'corrupt'];
+const alarmKinds = ['noSpace', 'corrupt'] as const;
 
 /** Compares, success branch and failure branch. */
 const txnFieldCount = 3;
@@ -64,7 +62,7 @@ export function packCommand({ origin, command, caller }: OriginatedCommand): Uin
 /** Decodes the command that fills the cursor's range. Returns steps for a large txn. Throws `MalformedCommand`. */
 export function readCommand(cursor: Cursor, pauses: PauseCounter): OriginatedCommand | Steps<OriginatedCommand> {
   const fields = new TupleReader(cursor);
-  const origin = { member: fields.uint64(), boot: fields.count(), seq: fields.count() };
+  const origin = readOrigin(fields);
   let kind = fields.count();
   let caller: Caller | undefined;
   if (kind === CALLER_TAG || kind === CALLER_TAG_EXTRAS) {
@@ -77,6 +75,10 @@ export function readCommand(cursor: Cursor, pauses: PauseCounter): OriginatedCom
   if (kind === KIND.txn || kind === KIND.txnWithLeases)
     return readTxnCommand(cursor, fields, { origin, caller }, kind === KIND.txnWithLeases, pauses);
   return expectEnd(cursor, fields, { origin, command: readCommandFields(fields, kind), caller });
+}
+
+export function readOrigin(fields: TupleReader): Origin {
+  return { member: fields.uint64(), boot: fields.count(), seq: fields.count() };
 }
 
 function* readTxnCommand(
@@ -118,9 +120,11 @@ function commandFields(command: Command): Tuple {
         command.leases.flatMap(({ id, stamp, remainingMs }) => [int64(id), int(stamp), int(remainingMs)]),
       ];
     case 'publish':
+      return [uint64(command.member), text(command.name), command.clientUrls.map(text)];
     case 'alarm':
+      return [alarmActions.indexOf(command.action), uint64(command.member), alarmKinds.indexOf(command.kind)];
     case 'changeMember':
-      return memberFields(command);
+      return [memberActions.indexOf(command.action), uint64(command.member), command.peerUrls.map(text)];
     case 'authChange':
       return authChangeFields(command);
     case 'compact':
@@ -154,17 +158,12 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
       return readDeleteRange(fields);
     case KIND.expire:
       return { type: 'expire', term: fields.count(), leases: fields.inner().rest(readStampedLease) };
-    case KIND.checkpoint: {
-      const term = fields.count();
-      const leases = fields
-        .inner()
-        .rest((lease) => ({ id: lease.int64(), stamp: lease.count(), remainingMs: lease.int() }));
-      return { type: 'checkpoint', term, leases };
-    }
+    case KIND.checkpoint:
+      return { type: 'checkpoint', term: fields.count(), leases: fields.inner().rest(readCheckpointedLease) };
     case KIND.clear:
       return { type: 'clear', term: fields.count(), leases: fields.inner().rest(readStampedLease) };
     case KIND.publish:
-      return readPublish(fields);
+      return { type: 'publish', member: fields.uint64(), name: fields.text(), clientUrls: readStrings(fields.inner()) };
     case KIND.alarm:
       return readAlarm(fields);
     case KIND.compact:
@@ -190,6 +189,10 @@ function readCommandFields(fields: TupleReader, kind: number): Command {
 
 function readStampedLease(fields: TupleReader): StampedLease {
   return { id: fields.int64(), stamp: fields.count() };
+}
+
+function readCheckpointedLease(fields: TupleReader): StampedLease & { readonly remainingMs: number } {
+  return { id: fields.int64(), stamp: fields.count(), remainingMs: fields.int() };
 }
 
 /** Returns the extra field of a txn that grants leases. Other txns have none. */
@@ -308,16 +311,16 @@ function readCompares(fields: TupleReader, depth: number): Compare[] {
 
 /** Encodes the fields of a large txn in steps. `packCommand` later copies the bytes. */
 export function* encodeTxnInSteps(txn: Txn, pauses: PauseCounter): Steps<Txn> {
-  const chunks: Uint8Array[] = [];
+  const joined: Uint8Array[] = [];
   const parts: Uint8Array[] = [];
   for (const part of txnParts(txn)) {
     parts.push(part);
     if (!pauses.due()) continue;
     // Joining all parts at the end would be one long step.
-    chunks.push(Buffer.concat(parts.splice(0)));
+    joined.push(Buffer.concat(parts.splice(0)));
     yield false;
   }
-  return { ...txn, encoded: Buffer.concat(chunks.concat(parts)) };
+  return { ...txn, encoded: Buffer.concat(joined.concat(parts)) };
 }
 
 function* txnParts({ compares, success, failure }: Txn): Generator<Uint8Array> {
@@ -355,22 +358,6 @@ function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter)
   return ops.slice();
 }
 
-function memberFields(command: Publish | Alarm | ChangeMember): Tuple {
-  const member = uint64(command.member);
-  switch (command.type) {
-    case 'publish':
-      return [member, text(command.name), command.clientUrls.map(text)];
-    case 'alarm':
-      return [alarmActions.indexOf(command.action), member, alarmKinds.indexOf(command.kind)];
-    case 'changeMember':
-      return [memberActions.indexOf(command.action), member, command.peerUrls.map(text)];
-  }
-}
-
-function readPublish(fields: TupleReader): Publish {
-  return { type: 'publish', member: fields.uint64(), name: fields.text(), clientUrls: readStrings(fields.inner()) };
-}
-
 function readAlarm(fields: TupleReader): Alarm {
   const [action, member] = [fields.choice(alarmActions), fields.uint64()];
   return { type: 'alarm', action, member, kind: fields.choice(alarmKinds) };
@@ -381,7 +368,6 @@ function readChangeMember(fields: TupleReader): ChangeMember {
   return { type: 'changeMember', action, member, peerUrls: readStrings(fields.inner()) };
 }
 
-/** Reads a tuple of strings. Throws `MalformedCommand`. */
 export function readStrings(fields: TupleReader): string[] {
   return fields.rest((each) => each.text());
 }

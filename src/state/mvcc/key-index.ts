@@ -28,6 +28,19 @@ export function toInterval(key: ByteString, rangeEnd: ByteString): Interval {
   return { from: key, to: rangeEnd === '\0' ? undefined : rangeEnd };
 }
 
+export interface RequestRange {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
+
+export function requestInterval({ key, rangeEnd }: RequestRange): Interval {
+  return toInterval(byteString(key), byteString(rangeEnd));
+}
+
+export function isNonEmpty({ from, to }: Interval): boolean {
+  return to === undefined || from < to;
+}
+
 export function covers(interval: Interval, key: ByteString): boolean {
   return key >= interval.from && (interval.to === undefined || key < interval.to);
 }
