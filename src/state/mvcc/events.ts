@@ -1,25 +1,12 @@
 /** Presents the changes of a revision as watch events. Keys, values and previous values are copied lazily. */
 import type { ByteString } from '../../base/bytes.ts';
-import type { GrowingList, List } from '../../base/collections/paged-list.ts';
+import type { List } from '../../base/collections/paged-list.ts';
 import type { KeyValue } from '../commands/outcome.ts';
 import type { DeleteInfo } from './delete-cause.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeyVersion } from './memory/key-version.ts';
-import { VersionList } from './memory/version-list.ts';
 import { toKeyValue } from './results.ts';
 import type { Revisions } from './revision.ts';
-
-/** One change of one key. For a deletion, `kv` has only key and `modRevision`; its other fields are zero or empty. */
-export interface KvEvent {
-  readonly type: 'put' | 'delete';
-  /** The key as a byte string, for matching. */
-  readonly key: ByteString;
-  readonly kv: KeyValue;
-  /** The key before this revision, if it had a value that is not compacted. */
-  prevKv(): KeyValue | undefined;
-  /** The event as delivered to watchers. Equal calls return the same object, so that its encoded form can be shared too. */
-  view(withPrevKv: boolean): EventView;
-}
 
 /** An event as delivered; `prevKv` is undefined unless requested. */
 export interface EventView {
@@ -30,17 +17,7 @@ export interface EventView {
   readonly deleteInfo?: DeleteInfo;
 }
 
-export interface RevisionChanges {
-  readonly count: number;
-  /** `version` is 0 for a deletion. */
-  changeAt(index: number): KeyVersion;
-  /** The key's value before the change, if it had one that is not compacted. */
-  prevValue(index: number): KeyVersion | undefined;
-  eventAt(index: number): KvEvent;
-  /** Creates an empty list that stores versions compactly. */
-  newList(): GrowingList<KeyVersion | undefined>;
-}
-
+/** Implemented by `History` (`history.ts`). */
 interface VersionSource {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
@@ -50,42 +27,12 @@ interface VersionSource {
  * Returns the key's value at the revision before the change, as etcd does for prev_kv. Returns undefined if the key did not exist, that
  * revision is compacted, or the change creates the key.
  */
-function prevValue({ keys, revisions }: VersionSource, change: KeyVersion): KeyVersion | undefined {
+export function prevValue({ keys, revisions }: VersionSource, change: KeyVersion): KeyVersion | undefined {
   const { modRevision } = change;
   // At or below the compacted revision, earlier versions are unavailable and the key may have been removed, in which case another key may
   // have reused its slot (its index in `KeyTable`).
   if (modRevision <= revisions.compacted || change.createRevision === modRevision) return undefined;
   return keys.valueAt(change.slot, modRevision - 1);
-}
-
-export class Changes implements RevisionChanges {
-  readonly #versions: List<KeyVersion>;
-  readonly #source: VersionSource;
-
-  constructor(versions: List<KeyVersion>, source: VersionSource) {
-    this.#versions = versions;
-    this.#source = source;
-  }
-
-  get count(): number {
-    return this.#versions.length;
-  }
-
-  changeAt(index: number): KeyVersion {
-    return this.#versions.at(index) as KeyVersion;
-  }
-
-  prevValue(index: number): KeyVersion | undefined {
-    return prevValue(this.#source, this.changeAt(index));
-  }
-
-  eventAt(index: number): KvEvent {
-    return new VersionEvent(this.changeAt(index), this.#source);
-  }
-
-  newList(): GrowingList<KeyVersion | undefined> {
-    return new VersionList<KeyVersion | undefined>();
-  }
 }
 
 /** One watcher's events in a large revision, as references to immutable versions rather than copies. */
@@ -95,7 +42,7 @@ export interface LargeRevisionEvents {
   readonly prevValues: List<KeyVersion | undefined> | undefined;
 }
 
-/** Copies the events, for internal consumers. */
+/** Copies the events, for watchers inside the server, such as an election observer. */
 export function toEventViews({ changes, prevValues }: LargeRevisionEvents): EventView[] {
   return Array.from({ length: changes.length }, (_, at) => {
     const change = changes.at(at) as KeyVersion;
@@ -106,19 +53,16 @@ export function toEventViews({ changes, prevValues }: LargeRevisionEvents): Even
 
 function toEventView(version: KeyVersion, kv: KeyValue, prevKv: KeyValue | undefined): EventView {
   if (version.version > 0) return { type: 'put', kv, prevKv };
-  return { type: 'delete', kv, prevKv, ...deleteInfoField(version) };
+  const { deleteInfo } = version;
+  return deleteInfo === undefined ? { type: 'delete', kv, prevKv } : { type: 'delete', kv, prevKv, deleteInfo };
 }
 
-function deleteInfoField({ deleteInfo }: KeyVersion): Pick<EventView, 'deleteInfo'> {
-  return deleteInfo === undefined ? {} : { deleteInfo };
-}
-
-export class VersionEvent implements KvEvent {
+/** One change of one key. For a deletion, `kv` has only key and `modRevision`; its other fields are zero or empty. */
+export class KvEvent {
   readonly #version: KeyVersion;
   readonly #source: VersionSource;
   readonly key: ByteString;
   #kv: KeyValue | undefined;
-  #previous: KeyValue | undefined;
   #withoutPrevKv: EventView | undefined;
   #withPrevKv: EventView | undefined;
 
@@ -138,12 +82,11 @@ export class VersionEvent implements KvEvent {
   }
 
   prevKv(): KeyValue | undefined {
-    if (this.#previous !== undefined) return this.#previous;
     const previous = prevValue(this.#source, this.#version);
-    if (previous !== undefined) this.#previous = toKeyValue(previous);
-    return this.#previous;
+    return previous === undefined ? undefined : toKeyValue(previous);
   }
 
+  /** The event as delivered to watchers. Equal calls return the same object, so that its encoded form can be shared too. */
   view(withPrevKv: boolean): EventView {
     const { kv } = this;
     this.#withoutPrevKv ??= toEventView(this.#version, kv, undefined);

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import type { VersionRun } from '../load/version-run.ts';
-import { Changes, type KvEvent, type RevisionChanges, VersionEvent } from './events.ts';
+import { KvEvent } from './events.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeyVersion, VersionContent } from './memory/key-version.ts';
@@ -68,10 +68,6 @@ export class History {
     return modRevision === newest && sub === this.firstSubAt(newest) + this.changeCount(newest);
   }
 
-  #start(): Position {
-    return { revision: this.#firstRevision, sub: this.#firstSub };
-  }
-
   /** Returns the newest retained revision, or `#firstRevision - 1` if the history is empty. */
   #lastRevision(): number {
     return this.#baseRevision + this.#revisionStarts.end - 1;
@@ -98,8 +94,9 @@ export class History {
     this.#addresses.pushAll(addresses, from, to, base);
   }
 
+  /** Called when defragmentation has moved a version to a new address. */
   onMoved({ modRevision: revision, sub }: KeyVersion, address: VersionAddress): void {
-    if (!isBefore({ revision, sub }, this.#start()))
+    if (!isBefore({ revision, sub }, { revision: this.#firstRevision, sub: this.#firstSub }))
       this.#addresses.set(this.#indexOf(revision) + sub - this.firstSubAt(revision), address);
   }
 
@@ -161,10 +158,6 @@ export class History {
     this.#eventCacheBytes = 0;
   }
 
-  changesAt(revision: number): RevisionChanges {
-    return new Changes(this.versionsAt(revision), this);
-  }
-
   /** All events of a revision, in order of sub (W4). Empty for a future, unfinished or compacted one (W9). */
   eventsAt(revision: number): readonly KvEvent[] {
     if (revision > this.revision || revision < this.compactRevision) return [];
@@ -172,7 +165,7 @@ export class History {
     if (cached !== undefined) return cached;
     const changes = this.versionsAt(revision);
     if (changes.length === 0) return [];
-    const events = [...changes].map((version) => new VersionEvent(version, this));
+    const events = [...changes].map((version) => new KvEvent(version, this));
     for (const { keyLength, valueLength } of changes)
       this.#eventCacheBytes += eventWeightBytes + keyLength + valueLength;
     if (this.#eventCacheBytes > EVENT_CACHE_BYTES_MAX) this.clearEventCache();

@@ -1,5 +1,5 @@
 /**
- * Delivers applied revisions to watchers. `advance` runs after each apply and only wakes them. `pull` then reads events from the in-memory
+ * Delivers applied revisions to watchers. `advanceInSteps` runs after each apply and only wakes them. `pull` then reads events from the
  * history at the reader's pace, so a slow reader neither delays apply nor causes buffering (W12). Streams, encoding and progress timers
  * belong to the API layer.
  *
@@ -15,11 +15,13 @@ import { assert } from '../../base/assert.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../base/limits.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
-import type { EventView, KvEvent, LargeRevisionEvents } from '../mvcc/events.ts';
+import { type EventView, KvEvent, type LargeRevisionEvents } from '../mvcc/events.ts';
+import type { History } from '../mvcc/history.ts';
+import { covers } from '../mvcc/key-index.ts';
+import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { readLargeRevision, scansPerStep } from './large-revision.ts';
 import { RangeIndex } from './range-index.ts';
-import { type EventBatch, ReadCache } from './read-cache.ts';
-import { type EventHistory, toKeyRange, Watcher, type WatchSpec } from './watcher.ts';
+import { toKeyRange, Watcher, type WatchSpec } from './watcher.ts';
 
 /** Why a watch was rejected. `compacted` means that its start revision is below the compact revision (W9). */
 export type WatchRejection =
@@ -38,18 +40,35 @@ export type PullResult =
   /** The watcher's next revision has been compacted. The caller must cancel it. */
   | { readonly type: 'compacted'; readonly compacted: number };
 
+/** The result of one read from the history: the events of whole revisions, and the first revision not read. */
+interface EventBatch {
+  readonly events: readonly EventView[];
+  readonly next: number;
+}
+
+/** A batch and everything that it depends on. The compact revision is included because compaction may hide previous values. */
+interface CachedRead {
+  readonly watcher: Watcher;
+  readonly first: number;
+  readonly last: number;
+  readonly bytesMax: number;
+  readonly compactRevision: number;
+  readonly batch: EventBatch;
+}
+
 /** A pull starts no further revision once it has this many events, because each must be copied and encoded. */
 export const eventsPerPullMax = 512;
 
 /** All watchers of one member. */
 export class WatchHub {
-  #history: EventHistory;
+  #history: History;
   /** Every synced watcher has received all its events up to this revision. */
   #revision: number;
   readonly #ranges = new RangeIndex<Watcher>();
   readonly #watchers = new AscendingMap<Watcher>();
   #lastId = 0;
-  readonly #readCache = new ReadCache();
+  /** Lets many watchers of one prefix share one scan and one event list, which the response encoder recognizes by identity. */
+  #lastRead: CachedRead | undefined;
   /** Events delivered since this hub was created. */
   delivered = 0;
   /** Number of watchers with events to pull. */
@@ -61,7 +80,7 @@ export class WatchHub {
   /** The target revision while `advanceInSteps` is matching watchers. */
   #advancingTo: number | undefined;
 
-  constructor(history: EventHistory) {
+  constructor(history: History) {
     this.#history = history;
     this.#revision = history.revision;
   }
@@ -134,9 +153,9 @@ export class WatchHub {
     const pauses = new PauseCounter(this.scansPerStep);
     this.#advancingTo = to;
     for (let revision = from; revision <= to; revision++) {
-      const changes = this.#history.changesAt(revision);
-      for (let at = 0; at < changes.count; at++) {
-        const { key, version } = changes.changeAt(at);
+      const changes = this.#history.versionsAt(revision);
+      for (let at = 0; at < changes.length; at++) {
+        const { key, version } = changes.at(at) as KeyVersion;
         const type = version > 0 ? 'put' : 'delete';
         this.#ranges.forEach(key, (watcher) => {
           if (revision < watcher.nextRevision || !watcher.admits(type)) return;
@@ -177,7 +196,7 @@ export class WatchHub {
     const first = watcher.nextRevision;
     const largeRead = this.#isLarge(watcher, first) ? this.#readLarge(watcher, first) : undefined;
     const { events, next } =
-      largeRead === undefined ? this.#read(watcher, bytesMax, compactRevision) : noEvents(first + 1);
+      largeRead === undefined ? this.#read(watcher, bytesMax, compactRevision) : { events: [], next: first + 1 };
     watcher.nextRevision = next;
     if (watcher.nextRevision > watcher.lastRevision) {
       // No later revision matches, so skip ahead. The watcher may be ahead of the hub if an advance is in progress.
@@ -192,9 +211,9 @@ export class WatchHub {
 
   /** Captures the changes immediately, because compaction may remove them from the history before they are read. */
   #readLarge(watcher: Watcher, revision: number): Steps<LargeRevisionEvents> {
-    const changes = this.#history.changesAt(revision);
-    const span = watcher.matchSpan(revision, changes.count);
-    return this.#countDelivered(readLargeRevision(watcher, changes, span, this.scansPerStep));
+    const changes = this.#history.versionsAt(revision);
+    const span = watcher.matchSpan(revision, changes.length);
+    return this.#countDelivered(readLargeRevision(watcher, this.#history, changes, span, this.scansPerStep));
   }
 
   *#countDelivered(steps: Steps<LargeRevisionEvents>): Steps<LargeRevisionEvents> {
@@ -215,38 +234,41 @@ export class WatchHub {
   #eventsFor(watcher: Watcher, revision: number): readonly KvEvent[] {
     const count = this.#history.changeCount(revision);
     if (count <= this.scansPerStep) return this.#history.eventsAt(revision);
-    const changes = this.#history.changesAt(revision);
+    const changes = this.#history.versionsAt(revision);
     const [from, to] = watcher.matchSpan(revision, count);
-    return Array.from({ length: to - from }, (_, at) => changes.eventAt(from + at));
+    return Array.from(
+      { length: to - from },
+      (_, at) => new KvEvent(changes.at(from + at) as KeyVersion, this.#history),
+    );
   }
 
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
-    const last = Math.min(watcher.lastRevision, watcher.nextRevision + watchRevisionsPerPullMax - 1);
-    const cached = this.#readCache.get(watcher, last, bytesMax, compactRevision);
-    if (cached !== undefined) return cached;
+    const first = watcher.nextRevision;
+    const last = Math.min(watcher.lastRevision, first + watchRevisionsPerPullMax - 1);
+    const cached = this.#lastRead;
+    const hasSameBounds = cached?.first === first && cached.last === last && cached.bytesMax === bytesMax;
+    if (hasSameBounds && cached.compactRevision === compactRevision && watcher.hasSameQuery(cached.watcher))
+      return cached.batch;
     const events: EventView[] = [];
     let bytes = 0;
-    let next = watcher.nextRevision;
+    let next = first;
     let scanned = 0;
-    for (
-      ;
-      next <= last && bytes < bytesMax && events.length < eventsPerPullMax && scanned < watchRevisionsPerPullMax;
-      next++
-    ) {
-      if (next > watcher.nextRevision && this.#isLarge(watcher, next)) break;
+    for (; next <= last && bytes < bytesMax; next++) {
+      if (events.length >= eventsPerPullMax || scanned >= watchRevisionsPerPullMax) break;
+      if (next > first && this.#isLarge(watcher, next)) break;
       const candidates = this.#eventsFor(watcher, next);
       scanned += candidates.length;
       for (const event of candidates) {
-        if (!watcher.admits(event.type) || !watcher.covers(event.key)) continue;
+        if (!watcher.admits(event.type) || !covers(watcher.range, event.key)) continue;
         const view = event.view(watcher.spec.prevKv);
         events.push(view);
         bytes += eventBytes(view);
       }
     }
-    const read = { events, next };
-    if (bytes <= watchCachedBatchBytesMax) this.#readCache.set(watcher, last, bytesMax, compactRevision, read);
-    else this.#readCache.clear();
-    return read;
+    const batch = { events, next };
+    const isCacheable = bytes <= watchCachedBatchBytesMax;
+    this.#lastRead = isCacheable ? { watcher, first, last, bytesMax, compactRevision, batch } : undefined;
+    return batch;
   }
 
   /**
@@ -254,12 +276,12 @@ export class WatchHub {
    * get `compacted` on their next pull. If the old state was corrupt, the revision may decrease, and every watcher is woken because the
    * events it received are invalid.
    */
-  replaceHistory(history: EventHistory, wasCorrupt = false): void {
+  replaceHistory(history: History, wasCorrupt = false): void {
     if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
     assert(history.revision >= this.#revision, 'W2: a snapshot older than the state was installed');
     const from = this.#revision + 1;
     this.#history = history;
-    this.#readCache.clear();
+    this.#lastRead = undefined;
     this.#revision = history.revision;
     this.#markUnsynced(from);
     if (wasCorrupt) for (const watcher of this.#watchers.values()) if (!watcher.cancelled) watcher.wake(watcher);
@@ -283,8 +305,6 @@ export class WatchHub {
     for (const watcher of woken) if (!watcher.cancelled) watcher.wake(watcher);
   }
 }
-
-const noEvents = (next: number): EventBatch => ({ events: [], next });
 
 /** Approximate size of an event on the wire; only used to bound a pull. */
 export function eventBytes({ kv, prevKv }: EventView): number {

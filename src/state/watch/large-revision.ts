@@ -4,8 +4,14 @@
  * Invariants (docs/internals/invariants.md): W4 (a revision's events arrive together), W7 (only matching events), W8 (exact previous
  * values).
  */
+
+import type { List } from '../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import type { LargeRevisionEvents, RevisionChanges } from '../mvcc/events.ts';
+import { type LargeRevisionEvents, prevValue } from '../mvcc/events.ts';
+import type { History } from '../mvcc/history.ts';
+import { covers } from '../mvcc/key-index.ts';
+import type { KeyVersion } from '../mvcc/memory/key-version.ts';
+import { VersionList } from '../mvcc/memory/version-list.ts';
 import type { Watcher } from './watcher.ts';
 
 /** Changes scanned per step. */
@@ -14,22 +20,23 @@ export const scansPerStep = 512;
 const changeCost = 2;
 const changeWithPrevKvCost = 6;
 
-/** Collects the matching changes among the indexes [from, to). */
+/** Collects the watcher's changes among `versions[from, to)`, which were written in one revision. */
 export function* readLargeRevision(
   watcher: Watcher,
-  revision: RevisionChanges,
+  history: History,
+  versions: List<KeyVersion>,
   [from, to]: readonly [number, number],
   stepSize: number,
 ): Steps<LargeRevisionEvents> {
   const pauses = new PauseCounter(stepSize);
-  const changes = revision.newList();
-  const prevValues = revision.newList();
+  const changes = new VersionList();
+  const prevValues = new VersionList<KeyVersion | undefined>();
   const { prevKv } = watcher.spec;
   for (let at = from; at < to; at++) {
-    const change = revision.changeAt(at);
-    if (watcher.admits(change.version > 0 ? 'put' : 'delete') && watcher.covers(change.key)) {
+    const change = versions.at(at) as KeyVersion;
+    if (watcher.admits(change.version > 0 ? 'put' : 'delete') && covers(watcher.range, change.key)) {
       changes.push(change);
-      if (prevKv) prevValues.push(revision.prevValue(at));
+      if (prevKv) prevValues.push(prevValue(history, change));
     }
     if (pauses.due(prevKv ? changeWithPrevKvCost : changeCost)) yield true;
   }

@@ -6,87 +6,87 @@
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';
 import { ShardedMap } from '../../base/collections/sharded-map.ts';
-import type { KeyRange } from './watcher.ts';
+import type { Interval } from '../mvcc/key-index.ts';
 
-/** One distinct range. Its owners are the watchers registered for it. */
+/** One distinct range, and the watchers registered for it. */
 interface RangeNode<T> {
-  low: ByteString;
+  from: ByteString;
   /** Undefined if there is no upper bound. */
-  high: ByteString | undefined;
-  owners: Set<T>;
+  to: ByteString | undefined;
+  watchers: Set<T>;
   left: RangeNode<T> | undefined;
   right: RangeNode<T> | undefined;
   height: number;
-  /** The highest `high` in this subtree. */
-  highest: ByteString | undefined;
+  /** The highest `to` in this subtree. */
+  highestTo: ByteString | undefined;
 }
 
 export class RangeIndex<T> {
   readonly #exact = new ShardedMap<Set<T>>();
   #root: RangeNode<T> | undefined;
 
-  /** Adds an owner under a range; repeated calls with the same range have no effect. */
-  add(range: KeyRange, owner: T): void {
+  /** Adds a watcher under a range; repeated calls with the same range have no effect. */
+  add(range: Interval, watcher: T): void {
     if (isExact(range)) {
-      const owners = this.#exact.get(range.low);
-      if (owners === undefined) this.#exact.set(range.low, new Set([owner]));
-      else owners.add(owner);
+      const watchers = this.#exact.get(range.from);
+      if (watchers === undefined) this.#exact.set(range.from, new Set([watcher]));
+      else watchers.add(watcher);
       return;
     }
-    this.#root = insert(this.#root, range, owner);
+    this.#root = insert(this.#root, range, watcher);
   }
 
-  /** Removes an owner added under exactly this range. */
-  remove(range: KeyRange, owner: T): void {
+  /** Removes a watcher added under exactly this range. */
+  remove(range: Interval, watcher: T): void {
     if (isExact(range)) {
-      const owners = this.#exact.get(range.low);
-      assert(owners?.delete(owner) === true, 'W7: removes a watcher that was never added');
-      if (owners.size === 0) this.#exact.delete(range.low);
+      const watchers = this.#exact.get(range.from);
+      assert(watchers?.delete(watcher) === true, 'W7: removes a watcher that was never added');
+      if (watchers.size === 0) this.#exact.delete(range.from);
       return;
     }
     const node = find(this.#root, range);
-    assert(node?.owners.delete(owner) === true, 'W7: removes a watcher that was never added');
-    if (node.owners.size === 0) this.#root = remove(this.#root, range);
+    assert(node?.watchers.delete(watcher) === true, 'W7: removes a watcher that was never added');
+    if (node.watchers.size === 0) this.#root = remove(this.#root, range);
   }
 
-  /** Calls `visit` once for every owner whose range contains `key`. `visit` must not add or remove owners. */
-  forEach(key: ByteString, visit: (owner: T) => void): void {
-    for (const owner of this.#exact.get(key) ?? []) visit(owner);
+  /** Calls `visit` once for every watcher whose range contains `key`. `visit` must not add or remove watchers. */
+  forEach(key: ByteString, visit: (watcher: T) => void): void {
+    for (const watcher of this.#exact.get(key) ?? []) visit(watcher);
     visitMatches(this.#root, key, visit);
   }
 }
 
 /** Whether the range contains one key only: [k, k + "\0"). */
-function isExact(range: KeyRange): boolean {
-  const { low, high } = range;
-  return high !== undefined && high.length === low.length + 1 && high.endsWith('\0') && high.startsWith(low);
+function isExact(range: Interval): boolean {
+  const { from, to } = range;
+  return to !== undefined && to.length === from.length + 1 && to.endsWith('\0') && to.startsWith(from);
 }
 
-function visitMatches<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (owner: T) => void): void {
+function visitMatches<T>(node: RangeNode<T> | undefined, key: ByteString, visit: (watcher: T) => void): void {
   for (let at = node; at !== undefined; ) {
-    if (at.highest !== undefined && at.highest <= key) return;
+    if (at.highestTo !== undefined && at.highestTo <= key) return;
     visitMatches(at.left, key, visit);
     // All ranges to the right begin later still.
-    if (key < at.low) return;
-    if (at.high === undefined || key < at.high) for (const owner of at.owners) visit(owner);
+    if (key < at.from) return;
+    if (at.to === undefined || key < at.to) for (const watcher of at.watchers) visit(watcher);
     at = at.right;
   }
 }
 
 /** Order of nodes: by lower bound, then by upper bound, no bound last. */
-function compareRanges(a: KeyRange, b: KeyRange): number {
-  if (a.low !== b.low) return a.low < b.low ? -1 : 1;
-  return compareHighs(a.high, b.high);
+function compareRanges(a: Interval, b: Interval): number {
+  if (a.from !== b.from) return a.from < b.from ? -1 : 1;
+  return compareUpperBounds(a.to, b.to);
 }
 
-function compareHighs(a: ByteString | undefined, b: ByteString | undefined): number {
+function compareUpperBounds(a: ByteString | undefined, b: ByteString | undefined): number {
   if (a === b) return 0;
   if (a === undefined) return 1;
   if (b === undefined) return -1;
   return a < b ? -1 : 1;
 }
 
-function find<T>(root: RangeNode<T> | undefined, range: KeyRange): RangeNode<T> | undefined {
+function find<T>(root: RangeNode<T> | undefined, range: Interval): RangeNode<T> | undefined {
   let node = root;
   while (node !== undefined) {
     const order = compareRanges(range, node);
@@ -96,19 +96,19 @@ function find<T>(root: RangeNode<T> | undefined, range: KeyRange): RangeNode<T> 
   return undefined;
 }
 
-function insert<T>(node: RangeNode<T> | undefined, range: KeyRange, owner: T): RangeNode<T> {
+function insert<T>(node: RangeNode<T> | undefined, range: Interval, watcher: T): RangeNode<T> {
   if (node === undefined) {
-    const { low, high } = range;
-    return { low, high, owners: new Set([owner]), left: undefined, right: undefined, height: 1, highest: high };
+    const { from, to } = range;
+    return { from, to, watchers: new Set([watcher]), left: undefined, right: undefined, height: 1, highestTo: to };
   }
   const order = compareRanges(range, node);
-  if (order === 0) node.owners.add(owner);
-  else if (order < 0) node.left = insert(node.left, range, owner);
-  else node.right = insert(node.right, range, owner);
+  if (order === 0) node.watchers.add(watcher);
+  else if (order < 0) node.left = insert(node.left, range, watcher);
+  else node.right = insert(node.right, range, watcher);
   return balance(node);
 }
 
-function remove<T>(node: RangeNode<T> | undefined, range: KeyRange): RangeNode<T> | undefined {
+function remove<T>(node: RangeNode<T> | undefined, range: Interval): RangeNode<T> | undefined {
   assert(node !== undefined, 'W7: removes a range that is not in the tree');
   const order = compareRanges(range, node);
   if (order < 0) node.left = remove(node.left, range);
@@ -119,15 +119,15 @@ function remove<T>(node: RangeNode<T> | undefined, range: KeyRange): RangeNode<T
     // A node with two children is replaced by its successor.
     let next = node.right;
     while (next.left !== undefined) next = next.left;
-    node.low = next.low;
-    node.high = next.high;
-    node.owners = next.owners;
+    node.from = next.from;
+    node.to = next.to;
+    node.watchers = next.watchers;
     node.right = remove(node.right, next);
   }
   return balance(node);
 }
 
-/** Restores height, `highest` and the AVL shape of a node whose children are in order. */
+/** Restores height, `highestTo` and the AVL shape of a node whose children are in order. */
 function balance<T>(node: RangeNode<T>): RangeNode<T> {
   refresh(node);
   const balanceFactor = heightOf(node.left) - heightOf(node.right);
@@ -164,10 +164,12 @@ function rotateRight<T>(node: RangeNode<T>): RangeNode<T> {
 
 function refresh<T>(node: RangeNode<T>): void {
   node.height = 1 + Math.max(heightOf(node.left), heightOf(node.right));
-  let highest = node.high;
-  if (node.left !== undefined && compareHighs(node.left.highest, highest) > 0) highest = node.left.highest;
-  if (node.right !== undefined && compareHighs(node.right.highest, highest) > 0) highest = node.right.highest;
-  node.highest = highest;
+  let highestTo = node.to;
+  if (node.left !== undefined && compareUpperBounds(node.left.highestTo, highestTo) > 0)
+    highestTo = node.left.highestTo;
+  if (node.right !== undefined && compareUpperBounds(node.right.highestTo, highestTo) > 0)
+    highestTo = node.right.highestTo;
+  node.highestTo = highestTo;
 }
 
 function heightOf<T>(node: RangeNode<T> | undefined): number {

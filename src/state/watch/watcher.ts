@@ -1,25 +1,5 @@
-/**
- * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
- * `WatchHub` (`hub.ts`) delivers its events.
- * Invariants (docs/internals/invariants.md): W7 (only matching events), W8 (exact previous values).
- */
-import { type ByteString, byteString } from '../../base/bytes.ts';
-import type { KvEvent, RevisionChanges } from '../mvcc/events.ts';
-
-/** All events since the compact revision. `History` (`state/mvcc/history.ts`) implements it. */
-export interface EventHistory {
-  /** The newest revision; may grow between two calls of the hub. */
-  readonly revision: number;
-  /** The oldest revision that can be watched, as in etcd. */
-  readonly compactRevision: number;
-  /** The events of one revision in sub order; empty if it has none. */
-  eventsAt(revision: number): readonly KvEvent[];
-  /** Called when no watcher needs the cached events. */
-  clearEventCache(): void;
-  changeCount(revision: number): number;
-  /** Returns the changes of a revision, in the same order as its events. */
-  changesAt(revision: number): RevisionChanges;
-}
+import type { KvEvent } from '../mvcc/events.ts';
+import { type Interval, isNonEmpty, requestInterval } from '../mvcc/key-index.ts';
 
 /** A watch request for [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
 export interface WatchSpec {
@@ -33,19 +13,10 @@ export interface WatchSpec {
   readonly prevKv: boolean;
 }
 
-/** The keys in [low, high). An undefined `high` means no upper bound. */
-export interface KeyRange {
-  readonly low: ByteString;
-  readonly high: ByteString | undefined;
-}
-
 /** The range of a spec, or undefined if it can contain no key (etcd: an empty watcher range). */
-export function toKeyRange(spec: WatchSpec): KeyRange | undefined {
-  const low = byteString(spec.key);
-  if (spec.rangeEnd.length === 0) return { low, high: `${low}\0` };
-  const high = byteString(spec.rangeEnd);
-  if (high === '\0') return { low, high: undefined };
-  return low < high ? { low, high } : undefined;
+export function toKeyRange(spec: WatchSpec): Interval | undefined {
+  const range = requestInterval(spec);
+  return isNonEmpty(range) ? range : undefined;
 }
 
 /** The index range within a revision that contains all of a watcher's events. */
@@ -64,7 +35,7 @@ const noSpan: MatchSpan = { revision: 0, from: 0, to: 0 };
  */
 export class Watcher {
   readonly spec: WatchSpec;
-  readonly range: KeyRange;
+  readonly range: Interval;
   /** Called when a synced watcher has events to pull; not called again until it has synced. */
   readonly wake: (watcher: Watcher) => void;
   nextRevision: number;
@@ -73,7 +44,7 @@ export class Watcher {
   isUnsynced: boolean;
   cancelled = false;
   id = 0;
-  /** Set while the hub advances: the first and last matching revision, and the index range of the matches in the first. */
+  /** Set by `WatchHub.advanceInSteps`: the first and last new revision that match, and the index range of the matches in the first. */
   firstMatch = 0;
   lastMatch = 0;
   matchFrom = 0;
@@ -83,7 +54,7 @@ export class Watcher {
 
   constructor(
     spec: WatchSpec,
-    range: KeyRange,
+    range: Interval,
     wake: (watcher: Watcher) => void,
     nextRevision: number,
     hubRevision: number,
@@ -121,6 +92,7 @@ export class Watcher {
     this.#span = noSpan;
   }
 
+  /** Whether the request's filters let this type of event through. */
   admits(type: KvEvent['type']): boolean {
     return type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
   }
@@ -130,10 +102,6 @@ export class Watcher {
     const { noPut, noDelete, prevKv } = this.spec;
     const { spec, range } = other;
     if (noPut !== spec.noPut || noDelete !== spec.noDelete || prevKv !== spec.prevKv) return false;
-    return this.range.low === range.low && this.range.high === range.high;
-  }
-
-  covers(key: ByteString): boolean {
-    return this.range.low <= key && (this.range.high === undefined || key < this.range.high);
+    return this.range.from === range.from && this.range.to === range.to;
   }
 }

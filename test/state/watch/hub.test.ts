@@ -5,7 +5,7 @@ import { runToCompletion, type Steps } from '../../../src/base/steps.ts';
 import { type EventView, type LargeRevisionEvents, toEventViews } from '../../../src/state/mvcc/events.ts';
 import { eventsPerPullMax, type PullResult, WatchHub, type WatchRejection } from '../../../src/state/watch/hub.ts';
 import { Watcher, type WatchSpec } from '../../../src/state/watch/watcher.ts';
-import { FakeHistory, spec } from './fake-history.ts';
+import { spec, TestHistory } from './test-history.ts';
 
 function expectWatcher(result: Watcher | WatchRejection): Watcher {
   if (!(result instanceof Watcher)) throw new Error(`rejected: ${result.type}`);
@@ -39,12 +39,12 @@ function drain(hub: WatchHub, watcher: Watcher, bytesMax = 1e9): string[] {
 }
 
 test('the hub counts unsynced watchers, and clears the event cache only when there are none', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const clearEventCache = vi.spyOn(history, 'clearEventCache');
   const hub = new WatchHub(history);
   const prng = new Prng(7, 'lagging');
   const watchers: Watcher[] = [];
-  const append = (): void => void history.append({ type: 'put', key: prng.pick(['a', 'b']), value: '' });
+  const append = (): void => void history.write({ type: 'put', key: prng.pick(['a', 'b']), value: '' });
   for (let step = 0; step < 500; step++) {
     const choice = prng.below(8);
     const { unsyncedCount } = hub;
@@ -63,32 +63,32 @@ test('the hub counts unsynced watchers, and clears the event cache only when the
 });
 
 test('W11: a new watcher gets only later matching events, and is woken once per backlog', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  history.append({ type: 'put', key: 'a', value: 'old' });
+  history.write({ type: 'put', key: 'a', value: 'old' });
   hub.advance();
   const { watcher, wakes } = watch(hub, spec('a'));
   expect(hub.isSynced(watcher)).toBe(true);
-  history.append({ type: 'put', key: 'b' });
+  history.write({ type: 'put', key: 'b' });
   hub.advance();
   expect(wakes()).toBe(0);
-  history.append({ type: 'put', key: 'a', value: '1' });
-  history.append({ type: 'put', key: 'a', value: '2' });
+  history.write({ type: 'put', key: 'a', value: '1' });
+  history.write({ type: 'put', key: 'a', value: '2' });
   hub.advance();
-  history.append({ type: 'delete', key: 'a' });
+  history.write({ type: 'delete', key: 'a' });
   hub.advance();
   expect(wakes()).toBe(1);
   expect(drain(hub, watcher)).toEqual(['4 put a 1', '5 put a 2', '6 delete a ']);
-  history.append({ type: 'put', key: 'a', value: '3' });
+  history.write({ type: 'put', key: 'a', value: '3' });
   hub.advance();
   expect(wakes()).toBe(2);
   expect(drain(hub, watcher)).toEqual(['7 put a 3']);
 });
 
 test('a watch made between an apply and the advance starts after that apply', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  history.append({ type: 'put', key: 'a', value: 'applied' });
+  history.write({ type: 'put', key: 'a', value: 'applied' });
   const { watcher, wakes } = watch(hub, spec('a'));
   hub.advance();
   expect(wakes()).toBe(0);
@@ -96,9 +96,9 @@ test('a watch made between an apply and the advance starts after that apply', ()
 });
 
 test('W5: a start in the past is read from memory; W10: a future start delivers nothing earlier', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  for (let i = 2; i <= 6; i++) history.append({ type: 'put', key: 'a', value: `${i}` });
+  for (let i = 2; i <= 6; i++) history.write({ type: 'put', key: 'a', value: `${i}` });
   hub.advance();
   const past = watch(hub, spec('a', '', { startRevision: 4 }));
   expect(hub.isSynced(past.watcher)).toBe(false);
@@ -106,7 +106,7 @@ test('W5: a start in the past is read from memory; W10: a future start delivers 
   const future = watch(hub, spec('a', '', { startRevision: 9 }));
   expect(hub.isSynced(future.watcher)).toBe(true);
   for (let i = 7; i <= 10; i++) {
-    history.append({ type: 'put', key: 'a', value: `${i}` });
+    history.write({ type: 'put', key: 'a', value: `${i}` });
     hub.advance();
     expect(future.wakes()).toBe(i < 9 ? 0 : 1);
   }
@@ -114,11 +114,11 @@ test('W5: a start in the past is read from memory; W10: a future start delivers 
 });
 
 test('W4: a revision is delivered whole, however small the pull', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   const { watcher } = watch(hub, spec('k', 'l'));
-  history.append({ type: 'put', key: 'k1' }, { type: 'put', key: 'k2' }, { type: 'delete', key: 'k1' });
-  history.append({ type: 'put', key: 'k3' });
+  history.write({ type: 'put', key: 'k1' }, { type: 'put', key: 'k2' }, { type: 'delete', key: 'k1' });
+  history.write({ type: 'put', key: 'k3' });
   hub.advance();
   const first = hub.pull(watcher, 1);
   expect(first).toMatchObject({ type: 'events', revision: 2 });
@@ -129,12 +129,12 @@ test('W4: a revision is delivered whole, however small the pull', () => {
 });
 
 test('W7, W8: filtered events neither are delivered nor wake, and prev_kv is sent only on request', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   const noPut = watch(hub, spec('a', '', { noPut: true }));
   const noDelete = watch(hub, spec('a', '', { noDelete: true, prevKv: true }));
-  history.append({ type: 'put', key: 'a', value: '1' });
-  history.append({ type: 'put', key: 'a', value: '2' });
+  history.write({ type: 'put', key: 'a', value: '1' });
+  history.write({ type: 'put', key: 'a', value: '2' });
   hub.advance();
   expect(noPut.wakes()).toBe(0);
   const pulled = hub.pull(noDelete.watcher, 1e6);
@@ -142,7 +142,7 @@ test('W7, W8: filtered events neither are delivered nor wake, and prev_kv is sen
     pulled.type === 'events' &&
       pulled.events.map((event) => event.prevKv && Buffer.from(event.prevKv.value).toString()),
   ).toEqual([undefined, '1']);
-  history.append({ type: 'delete', key: 'a' });
+  history.write({ type: 'delete', key: 'a' });
   hub.advance();
   expect(noDelete.wakes()).toBe(1);
   const deletes = hub.pull(noPut.watcher, 1e6);
@@ -150,23 +150,23 @@ test('W7, W8: filtered events neither are delivered nor wake, and prev_kv is sen
 });
 
 test('W9: compaction rejects an older start and cancels a slow watcher, but does not affect an idle one', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   const slow = watch(hub, spec('a'));
   const idle = watch(hub, spec('z'));
-  for (let i = 2; i <= 9; i++) history.append({ type: 'put', key: 'a', value: `${i}` });
+  for (let i = 2; i <= 9; i++) history.write({ type: 'put', key: 'a', value: `${i}` });
   hub.advance();
   history.compact(6);
   expect(hub.watch(spec('a', '', { startRevision: 5 }), () => {})).toEqual({ type: 'compacted', compacted: 6 });
   expect(drain(hub, slow.watcher)).toEqual(['compacted 6']);
   expect(drain(hub, expectWatcher(hub.watch(spec('a', '', { startRevision: 6 }), () => {})))[0]).toBe('6 put a 6');
-  history.append({ type: 'put', key: 'z', value: 'new' });
+  history.write({ type: 'put', key: 'z', value: 'new' });
   hub.advance();
   expect(drain(hub, idle.watcher)).toEqual(['10 put z new']);
 });
 
 test('an empty range is rejected, and cancel is idempotent', () => {
-  const hub = new WatchHub(new FakeHistory());
+  const hub = new WatchHub(new TestHistory());
   expect(hub.watch(spec('b', 'a'), () => {})).toEqual({ type: 'emptyRange' });
   expect(hub.watch(spec('b', 'b'), () => {})).toEqual({ type: 'emptyRange' });
   const first = expectWatcher(hub.watch(spec('a'), () => {}));
@@ -179,9 +179,9 @@ test('an empty range is rejected, and cancel is idempotent', () => {
 });
 
 test('W7–W9, W12: only identical watchers share a batch, and not across a compaction or snapshot', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  history.append({ type: 'put', key: 'a', value: '1' });
+  history.write({ type: 'put', key: 'a', value: '1' });
   hub.advance();
   const alike = [watch(hub, spec('a', 'c')), watch(hub, spec('a', 'c')), watch(hub, spec('a', 'c'))];
   const others = [spec('a', 'd'), { ...spec('a', 'c'), prevKv: true }, { ...spec('a', 'c'), noDelete: true }];
@@ -192,7 +192,7 @@ test('W7–W9, W12: only identical watchers share a batch, and not across a comp
     return pulled.events;
   };
   const put = (value: string): void => {
-    history.append({ type: 'put', key: 'a', value });
+    history.write({ type: 'put', key: 'a', value });
     hub.advance();
   };
   const [first, second, third] = alike as [(typeof alike)[0], (typeof alike)[0], (typeof alike)[0]];
@@ -219,7 +219,7 @@ test('W7–W9, W12: only identical watchers share a batch, and not across a comp
 });
 
 test('W4, W8: a large revision is read in steps and yields the same events', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const [hub, plain] = [new WatchHub(history), new WatchHub(history)];
   hub.scansPerStep = 3;
   const specs = [
@@ -233,10 +233,10 @@ test('W4, W8: a large revision is read in steps and yields the same events', () 
   ];
   const watched = specs.map((each) => ({ slow: watch(hub, each), quick: watch(plain, each) }));
   const keys = Array.from({ length: 10 }, (_, at) => `k${at}`);
-  history.append(...keys.map((key) => ({ type: 'put' as const, key, value: `of ${key}` })));
+  history.write(...keys.map((key) => ({ type: 'put' as const, key, value: `of ${key}` })));
   for (const each of [hub, plain]) each.advance();
-  history.append({ type: 'put', key: 'x' });
-  history.append(...keys.map((key) => ({ type: key === 'k2' ? ('put' as const) : ('delete' as const), key })));
+  history.write({ type: 'put', key: 'x' });
+  history.write(...keys.map((key) => ({ type: key === 'k2' ? ('put' as const) : ('delete' as const), key })));
   for (const each of [hub, plain]) each.advance();
   let long = 0;
   for (const [at, { slow, quick }] of watched.entries()) {
@@ -258,11 +258,11 @@ test('W4, W8: a large revision is read in steps and yields the same events', () 
 });
 
 test('W2, W3: a watcher added and pulled while the hub advances gets each event once', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   hub.scansPerStep = 1;
   const other = watch(hub, spec('a', 'z'));
-  history.append({ type: 'put', key: 'a' }, { type: 'put', key: 'b' }, { type: 'put', key: 'c' });
+  history.write({ type: 'put', key: 'a' }, { type: 'put', key: 'b' }, { type: 'put', key: 'c' });
   const advancing = hub.advanceInSteps();
   advancing.next();
   const { watcher, wakes } = watch(hub, spec('a', 'z', { startRevision: 2 }));
@@ -277,12 +277,12 @@ test('W2, W3: a watcher added and pulled while the hub advances gets each event 
 });
 
 test('W12: a large batch is not cached', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   hub.advance();
   const [first, second] = [watch(hub, spec('a')), watch(hub, spec('a'))];
   const putAndPull = (bytes: number): readonly (readonly EventView[])[] => {
-    history.append({ type: 'put', key: 'a', value: 'v'.repeat(bytes) });
+    history.write({ type: 'put', key: 'a', value: 'v'.repeat(bytes) });
     hub.advance();
     return [first, second].map(({ watcher }) => {
       const pulled = hub.pull(watcher, 1);
@@ -297,10 +297,10 @@ test('W12: a large batch is not cached', () => {
 });
 
 test('one pull reads a bounded number of revisions', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  for (let i = 0; i < watchRevisionsPerPullMax + 10; i++) history.append({ type: 'put', key: 'other' });
-  history.append({ type: 'put', key: 'a', value: 'x' });
+  for (let i = 0; i < watchRevisionsPerPullMax + 10; i++) history.write({ type: 'put', key: 'other' });
+  history.write({ type: 'put', key: 'a', value: 'x' });
   hub.advance();
   const { watcher } = watch(hub, spec('a', '', { startRevision: 2 }));
   const first = hub.pull(watcher, 1e9);
@@ -310,9 +310,9 @@ test('one pull reads a bounded number of revisions', () => {
 });
 
 test('one pull has a bounded number of small events', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
-  for (let i = 0; i < eventsPerPullMax + 10; i++) history.append({ type: 'put', key: 'a', value: 'x' });
+  for (let i = 0; i < eventsPerPullMax + 10; i++) history.write({ type: 'put', key: 'a', value: 'x' });
   hub.advance();
   const { watcher } = watch(hub, spec('a', '', { startRevision: 2 }));
   expect(hub.pull(watcher, 1e9)).toMatchObject({ revision: eventsPerPullMax + 1 });
@@ -320,7 +320,7 @@ test('one pull has a bounded number of small events', () => {
 });
 
 test('a wake callback may cancel and add watchers', () => {
-  const history = new FakeHistory();
+  const history = new TestHistory();
   const hub = new WatchHub(history);
   let late = 0;
   const second: { watcher?: Watcher } = {};
@@ -331,7 +331,7 @@ test('a wake callback may cancel and add watchers', () => {
     }),
   );
   second.watcher = expectWatcher(hub.watch(spec('a'), () => late++));
-  history.append({ type: 'put', key: 'a' });
+  history.write({ type: 'put', key: 'a' });
   hub.advance();
   expect(late).toBe(0);
   expect(hub.count).toBe(2);
@@ -341,7 +341,7 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
   for (let seed = 1; seed <= 80; seed++) {
     const prng = new Prng(seed, 'hub');
     const label = `seed ${seed}`;
-    let history = new FakeHistory();
+    let history = new TestHistory();
     const hub = new WatchHub(history);
     // Every other seed reads revisions in steps.
     if (seed % 2 === 0) hub.scansPerStep = prng.between(1, 2);
@@ -379,12 +379,12 @@ test('W1–W4, W7, W9, W12: agrees with a naive model under slow readers, cancel
         reader.got.push(`${kv.modRevision} ${type} ${Buffer.from(kv.key).toString('latin1')}`);
     };
     const key = (): string => prng.pick(['a', 'a1', 'b', 'b\0', 'c']);
-    const append = (to: FakeHistory): void => {
+    const append = (to: TestHistory): void => {
       const changes = Array.from({ length: prng.between(1, 3) }, () => ({
         type: prng.chance(0.7) ? ('put' as const) : ('delete' as const),
         key: key(),
       }));
-      to.append(...changes);
+      to.write(...changes);
       for (const { type, key: changed } of changes) allEvents.push({ revision: to.revision, type, key: changed });
     };
     for (let step = 0; step < 200; step++) {
