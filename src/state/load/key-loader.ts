@@ -26,14 +26,14 @@ import { runBytes, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerWorkUnit = 512;
 const versionsPerWorkUnit = 2;
-/** Large enough for a step to span several `NumberQueue` (`base/collections/number-queue.ts`) chunks, which are appended in bulk. */
+/** Versions added to the history that count as one item of `visitInSteps`. It is high because the history appends them in bulk. */
 const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;
 const stepBytes = workPerStep * keyBytesPerWorkUnit;
 /** The headers of this many versions fit in the L1 cache. */
 const prefetchMax = 256;
-/** If versions are less than 512 bytes apart on average, the CPU prefetches them by itself. */
+/** The CPU prefetches versions by itself if their addresses are on average closer than this, which is 512 bytes. */
 const sequentialDistanceMax = 64;
 /** Each version starts at most one key, and one key is carried over from the previous step. */
 const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
@@ -138,7 +138,7 @@ export class KeyLoader {
     return bytes / keyBytesPerWorkUnit;
   }
 
-  /** Assigns the next merged versions to their keys. Returns the work in key bytes, or undefined if a version is inconsistent. */
+  /** Assigns the next merged versions to their keys. Returns the cost, in key bytes, or undefined if a version is inconsistent. */
   #addVersions(merge: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
     if (this.#at >= this.#prefetchedTo) this.#prefetch(merge);
     const { list } = merge;
@@ -166,20 +166,16 @@ export class KeyLoader {
         last = batch.count++;
         tombstoneBytes += deletionBytes(keyLength);
       } else keys.addOlder(first + last, previous);
+      // A version's first word is its key's slot.
       words[word] = first + last;
       newest[last] = address;
       batch.lastFlags = flags;
       bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
     }
-    this.#advance(at, tombstoneBytes);
-    return bytes;
-  }
-
-  /** Records progress up to index `at`. `tombstoneBytes` is the total `deletionBytes` of the new keys. */
-  #advance(at: number, tombstoneBytes: number): void {
-    this.#index.keys.reserveDeletionBytes(tombstoneBytes);
+    keys.reserveDeletionBytes(tombstoneBytes);
     this.#remaining -= at - this.#at;
     this.#at = at;
+    return bytes;
   }
 
   /** Reads the headers of the next versions, so that their cache misses overlap. */

@@ -25,7 +25,7 @@ export interface ObserveResult {
   readonly updates: readonly LeaderUpdate[];
   /** If true, pull again. Otherwise wait for `wake`. */
   readonly more: boolean;
-  /** Set after one step of scanning a long queue. The caller should yield before the next pull. */
+  /** Set while the search for the leader among many candidates is unfinished. The caller should yield before the next pull. */
   readonly shouldYield?: true;
 }
 

@@ -45,7 +45,7 @@ export interface JoinResult {
 
 export type QueuePosition =
   | 'first'
-  /** An older key exists; `wake` is called when the position may have changed. */
+  /** An older key exists; the `QueueWaiter` calls `wake` when the position may have changed. */
   | 'waiting'
   /** The key was deleted. A new key with the same name is a different candidate. */
   | 'gone';
@@ -63,12 +63,12 @@ export function candidateKey(prefix: Uint8Array, lease: LeaseId): Uint8Array {
 /** Builds a txn that creates the lease's key unless it exists, and reads the oldest key. See `parseJoinResult`. */
 export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Array): Txn {
   const key = candidateKey(prefix, lease);
-  const first = oldestKeyRange(prefix);
+  const oldest = oldestKeyRange(prefix);
   return {
     type: 'txn',
     compares: [createdAt(key, 0)],
-    success: [putCommand(key, value, lease), first],
-    failure: [defaultRange(key), first],
+    success: [putCommand(key, value, lease), oldest],
+    failure: [defaultRange(key), oldest],
   };
 }
 

@@ -70,9 +70,7 @@ export class Compaction {
     if (revision <= revisions.compacted) return 'compacted';
     if (revision > revisions.current) return 'futureRevision';
     // Start at the last compacted revision, whose deletions were kept, or at the position of an unfinished sweep.
-    const lastCompacted = { revision: Math.max(FIRST_REVISION, revisions.compacted), sub: 0 };
-    const start =
-      this.#position !== undefined && isBefore(this.#position, lastCompacted) ? this.#position : lastCompacted;
+    const { start } = this;
     revisions.compact(revision);
     history.onCompacted();
     this.#moveTo(start);

@@ -67,6 +67,7 @@ export class KeyIndex {
   readonly #lookup: KeyLookup;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
+  /** The keys of locks and elections, by create revision. */
   readonly queues = new QueueCache();
   /** A running count of work, used to decide when to yield. Writing a value of less than 2 KiB adds 1, and a read adds less. */
   work = 0;
@@ -209,7 +210,8 @@ export class KeyIndex {
       }
       return versions;
     };
-    const versions = mergeByKey(readValues(live), readValues(dead));
+    const [ofLive, ofDead] = [readValues(live), readValues(dead)];
+    const versions = ofDead.length === 0 ? ofLive : sortedByKey([...ofLive, ...ofDead]);
     this.work += (live.length + dead.length) / readsPerChange;
     return { versions, rest: end === undefined ? undefined : { from: `${end}\0`, to } };
   }
@@ -235,12 +237,6 @@ export function isValidSuccessor(
   const isLater = modRevision < next.modRevision || (modRevision === next.modRevision && previous.sub < next.sub);
   const expected = version > 0 && next.version > 0 ? version + 1 : 1;
   return isLater && (next.version === 0 ? version > 0 : next.version === expected);
-}
-
-/** Merges two sorted lists that have no key in common. */
-function mergeByKey(a: readonly KeyVersion[], b: readonly KeyVersion[]): readonly KeyVersion[] {
-  if (b.length === 0) return a;
-  return sortedByKey([...a, ...b]);
 }
 
 function sortedByKey(versions: readonly KeyVersion[]): KeyVersion[] {

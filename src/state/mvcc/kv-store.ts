@@ -16,7 +16,7 @@
  * delete keys atomically), L9 (the last put determines the lease).
  */
 import { assert } from '../../base/assert.ts';
-import { byteString, emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes } from '../../base/bytes.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { appendToList, type GrowingList } from '../../base/collections/paged-list.ts';
 import { extrasDataFormat } from '../../base/data-format.ts';
@@ -33,7 +33,7 @@ import { WriteQueue } from '../schema/write-queue.ts';
 import { Compaction } from './compaction.ts';
 import { type DeleteCause, deleteCauses } from './delete-cause.ts';
 import { History } from './history.ts';
-import { type Interval, KeyIndex, type Page, toInterval } from './key-index.ts';
+import { type Interval, KeyIndex, type Page, requestInterval } from './key-index.ts';
 import { wordsAt } from './memory/block.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './memory/key-version.ts';
 import { newVersionList } from './memory/version-list.ts';
@@ -51,7 +51,7 @@ export function rejectWith(reason: RejectionReason): Rejection {
   return { type: 'rejected', reason };
 }
 
-/** Moving this many versions costs as much as one change. */
+/** Steps are sized in changes (small puts). Moving this many versions during defragmentation costs as much as one. */
 const movesPerChange = 8;
 /** A deletion costs more because the key moves between trees and is detached from its lease. */
 const changesPerDeletion = 2;
@@ -60,9 +60,9 @@ export class KvStore {
   readonly revisions: Revisions;
   readonly index: KeyIndex;
   readonly history: History;
-  /** Pending backend writes, and the digest sum (the sum of the record hashes) of all retained versions. */
+  /** Pending backend writes, and the sum of the hashes of all retained versions, which goes into the state digest. */
   readonly records = new WriteQueue();
-  /** The digest sum of all versions removed by sweeps, the batched cleanup after a compaction. HashKV includes them. */
+  /** The sum of the hashes of all versions removed by sweeps, the batched cleanup after a compaction. HashKV includes them. */
   readonly swept = new RecordSum();
   readonly compaction: Compaction;
   /** The current or most recent scan for versions that were corrupted in memory. */
@@ -144,7 +144,7 @@ export class KvStore {
   *deleteRange(request: DeleteRange): Steps<DeleteRangeResult> {
     let previous: KeyVersion[] | GrowingList<KeyVersion> = [];
     let deleted = 0;
-    let rest: Interval | undefined = toInterval(byteString(request.key), byteString(request.rangeEnd));
+    let rest: Interval | undefined = requestInterval(request);
     while (rest !== undefined) {
       const page: Page = this.index.livePage(rest, Math.ceil(this.changesPerStep / changesPerDeletion));
       for (const version of page.versions) {
@@ -193,7 +193,7 @@ export class KvStore {
     this.index.removeOldest(slot, count);
   }
 
-  /** Moves the remaining versions out of sparse blocks, and releases those blocks. */
+  /** Moves the remaining versions out of mostly freed blocks, and releases those blocks. */
   *defragment(): Steps<void> {
     const { keys } = this.index;
     const pauses = new PauseCounter(this.changesPerStep * movesPerChange);
@@ -230,7 +230,7 @@ export class KvStore {
     return version;
   }
 
-  /** Adopts loaded versions and their digest sum. Returns false if they are inconsistent. Yields each step's cost. */
+  /** Adopts loaded versions and the sum of their hashes. Returns false if they are inconsistent. Yields each step's cost. */
   *restore(loaded: LoadedVersions, sum: RecordSum): Generator<number, boolean> {
     const loader = new KeyLoader(loaded, this.history, this.index, this.#lessor);
     if (!(yield* loader.load(this.compaction.start))) return false;

@@ -38,7 +38,7 @@ export class MemoryCheck {
 
   /**
    * Hashes about `versionsMax` key versions, counting each 2 KiB of a value as one more. Returns undefined until the scan is complete, and
-   * then whether the sums match.
+   * then whether the versions are intact.
    */
   step(versionsMax: number): boolean | undefined {
     const { keys } = this.#index;

@@ -19,7 +19,7 @@ export class OpenRead<T> {
     this.revision = oldestRevision(read, current);
     this.#openReads = openReads;
     this.#steps = steps;
-    this.#step();
+    this.step();
   }
 
   /** Undefined until the read has finished. */
@@ -27,13 +27,9 @@ export class OpenRead<T> {
     return this.#result;
   }
 
-  step(): void {
-    this.#step();
-  }
-
   /** Runs the read until it no longer needs the store or is closed. */
   *drain(): Steps<void> {
-    while (this.#openReads.has(this) && this.#step()) yield true;
+    while (this.#openReads.has(this) && this.step()) yield true;
   }
 
   /** Ends the read, finished or not. */
@@ -41,8 +37,8 @@ export class OpenRead<T> {
     this.#openReads.delete(this);
   }
 
-  /** Returns whether the remaining steps still read the store. */
-  #step(): boolean {
+  /** Runs one step. Returns whether the remaining steps still read the store. */
+  step(): boolean {
     if (this.#result !== undefined) return false;
     const step = this.#steps.next();
     if (step.done === true) {

@@ -10,12 +10,6 @@ import type { ByteString } from '../../base/bytes.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot, KeyVersion } from './memory/key-version.ts';
 
-/** Keys in [from, to). */
-interface Interval {
-  readonly from: ByteString;
-  readonly to: ByteString | undefined;
-}
-
 const queuesMax = 1_000;
 /** The limit across all queues. An entry uses about 50 bytes of heap, which the quota does not count. */
 const queuedKeysMax = 2 ** 20;
@@ -131,14 +125,14 @@ export class QueueCache {
   /** Tests lower it. */
   keysMax = queuedKeysMax;
 
-  get({ from }: Interval): Queue | undefined {
-    return this.#queues.get(from);
+  get(prefix: ByteString): Queue | undefined {
+    return this.#queues.get(prefix);
   }
 
-  /** Caches a queue, which must contain all live keys of the interval. */
-  set({ from }: Interval, queue: Queue): void {
-    this.#evict(from);
-    this.#queues.set(from, queue);
+  /** Caches a queue, which must contain all live keys with the prefix. */
+  set(prefix: ByteString, queue: Queue): void {
+    this.#evict(prefix);
+    this.#queues.set(prefix, queue);
     this.#count += queue.count;
     this.#trim();
   }
@@ -174,9 +168,4 @@ export class QueueCache {
     }
     return visited;
   }
-}
-
-/** Whether the interval is exactly a prefix that ends with a slash. */
-export function isQueuePrefix({ from, to }: Interval): boolean {
-  return from.endsWith('/') && to === `${from.slice(0, -1)}0`;
 }

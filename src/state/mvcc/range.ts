@@ -1,20 +1,13 @@
-/**
- * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
- * in the range. Ties are broken by key, so every member returns the same result.
- *
- * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead` in `open-read.ts`).
- */
-import { unreachable } from '../../base/assert.ts';
-import { byteString, compareByteStrings, emptyBytes } from '../../base/bytes.ts';
+import { compareByteStrings, emptyBytes } from '../../base/bytes.ts';
 import { appendToList, type GrowingList, type Sequence } from '../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps, sortInSteps } from '../../base/steps.ts';
 import type { Range } from '../commands/command.ts';
-import { type CountSource, countAtRevision } from './count-at.ts';
-import { type Interval, type Page, toInterval } from './key-index.ts';
+import { type Interval, type Page, requestInterval } from './key-index.ts';
+import type { KvStore } from './kv-store.ts';
+import { compareKeyAt } from './memory/block.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 import { newVersionList, VersionList } from './memory/version-list.ts';
-import { isQueuePrefix, Queue } from './queue-cache.ts';
-import type { Revisions } from './revision.ts';
+import { Queue } from './queue-cache.ts';
 
 /** The selected versions, before they are copied into a response. */
 export interface Selection {
@@ -41,7 +34,7 @@ export function defaultRange(key: Uint8Array, rangeEnd: Uint8Array = emptyBytes)
   };
 }
 
-/** Lock queues up to this length are scanned rather than cached. */
+/** A queue is the keys under the prefix of a lock or election. Up to this length, it is scanned rather than cached. */
 const shortQueueKeys = 16;
 const versionsMovedPerStep = 4_096;
 /** Comparing this many value bytes costs as much as one ordinary comparison. */
@@ -49,28 +42,23 @@ const valueBytesPerCompare = 512;
 /** Up to this limit, the top versions are selected in one pass instead of by a full sort. */
 const topLimitMax = 16;
 
-export interface RangeSource extends CountSource {
-  readonly revisions: Revisions;
-}
-
 /**
  * Selects the range at `revision`, which must be neither compacted nor in the future. 0 means the latest state, including the changes of
  * the command being applied. Any other revision is stable between steps until compaction removes its versions.
  */
-export function* selectRange(source: RangeSource, range: Range, revision = range.revision): Steps<Selection> {
-  const { index, revisions, keysPerStep } = source;
-  const isCurrent = (): boolean => revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges);
-  const interval = toInterval(byteString(range.key), byteString(range.rangeEnd));
-  const countLive = isCurrent() ? index.countLive(interval) : undefined;
+export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
+  const { index, revisions, keysPerStep } = kv;
+  const interval = requestInterval(range);
+  const countLive = revisions.isLatest(revision) ? index.countLive(interval) : undefined;
   if (countLive === 0 || (range.countOnly && countLive !== undefined))
     return { versions: [], more: false, count: countLive };
   if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
-    if (index.queues.get(interval) === undefined && countLive <= index.queues.keysMax) {
+    if (index.queues.get(interval.from) === undefined && countLive <= index.queues.keysMax) {
       // Sorting yields false, which means that the store is no longer needed. The code below may still read it, so yield true.
-      for (const steps = buildQueue(source, range, interval, revision); steps.next().done !== true; ) yield true;
+      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true; ) yield true;
     }
     // The cache reflects the current revision, which may have advanced during the previous steps.
-    const queue = isCurrent() ? index.queues.get(interval) : undefined;
+    const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;
     if (queue !== undefined) {
       const { version, more } = range.sortOrder === 'ascend' ? queue.first() : queue.lastUpTo(range.maxCreateRevision);
       return { versions: version === undefined ? [] : [version], more, count: countLive };
@@ -79,12 +67,12 @@ export function* selectRange(source: RangeSource, range: Range, revision = range
   let rest: Interval | undefined = interval;
   const collector = createCollector(range);
   const mayEndEarly = range.countOnly || collector.remaining < Number.POSITIVE_INFINITY;
-  const knownCount = countLive ?? (mayEndEarly ? yield* countAtRevision(source, interval, revision) : undefined);
+  const knownCount = countLive ?? (mayEndEarly ? yield* countAtRevision(kv, interval, revision) : undefined);
   if (range.countOnly && knownCount !== undefined) return { versions: [], more: false, count: knownCount };
   const hasFilters = isFiltered(range);
   let counted = 0;
   while (rest !== undefined) {
-    const page: Page = isCurrent()
+    const page: Page = revisions.isLatest(revision)
       ? index.livePage(rest, Math.min(keysPerStep, collector.remaining))
       : index.pageAt(rest, revision, keysPerStep);
     counted += page.versions.length;
@@ -101,26 +89,49 @@ export function* selectRange(source: RangeSource, range: Range, revision = range
   return { versions: more && sorted.length > range.limit ? takeFirst(sorted, range.limit) : sorted, more, count };
 }
 
+/**
+ * Counts the keys at a past revision by adjusting the current count for later changes. This speeds up pagination, where every page is read
+ * at one revision and reports the number of remaining keys. Returns undefined if a scan is cheaper, or while a command is partly applied.
+ */
+function* countAtRevision(kv: KvStore, interval: Interval, revision: number): Steps<number | undefined> {
+  const { index, history, keysPerStep } = kv;
+  const { current, hasPendingChanges } = history.revisions;
+  let count = index.countLive(interval);
+  if (hasPendingChanges || history.countAfter(revision) > count) return undefined;
+  const pauses = new PauseCounter(keysPerStep);
+  for (let later = revision + 1; later <= current; later++) {
+    for (let at = history.changeCount(later) - 1; at >= 0; at--) {
+      const change = history.changeAt(later, at);
+      // Undo each deletion (version 0) and creation (version 1).
+      if (change.version <= 1 && isInInterval(interval, change)) count += change.version === 0 ? 1 : -1;
+      if (pauses.due()) yield true;
+    }
+  }
+  return count;
+}
+
+function isInInterval({ from, to }: Interval, { block, at }: KeyVersion): boolean {
+  return compareKeyAt(block, at, from, 0) >= 0 && (to === undefined || compareKeyAt(block, at, to, 0) < 0);
+}
+
 /** Caches the interval's live keys in create revision order, unless the store changes in the meantime. */
-function* buildQueue(source: RangeSource, range: Range, interval: Interval, revision: number): Steps<void> {
-  const { index, revisions } = source;
+function* buildQueue(kv: KvStore, range: Range, interval: Interval, revision: number): Steps<void> {
+  const { index, revisions } = kv;
   const all: Range = { ...range, limit: 0, sortOrder: 'ascend', maxCreateRevision: 0 };
-  const { versions } = yield* selectRange(source, all, revision);
+  const { versions } = yield* selectRange(kv, all, revision);
   const queue = new Queue(index.keys);
   const pauses = new PauseCounter(versionsMovedPerStep);
   for (const version of versions) {
     queue.push(version);
     if (pauses.due()) yield false;
   }
-  if (revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges))
-    index.queues.set(interval, queue);
+  if (revisions.isLatest(revision)) index.queues.set(interval.from, queue);
 }
 
 /** Like `selectRange` for a single key, which needs no steps, sorting or limit. */
-export function selectKey({ index, revisions }: RangeSource, range: Range, revision: number): Selection {
+export function selectKey({ index, revisions }: KvStore, range: Range, revision: number): Selection {
   const { key } = range;
-  const isCurrent = revision <= 0 || (revision === revisions.current && !revisions.hasPendingChanges);
-  const version = isCurrent ? index.live(key) : index.valueAt(key, revision);
+  const version = revisions.isLatest(revision) ? index.live(key) : index.valueAt(key, revision);
   if (version === undefined) return { versions: [], more: false, count: 0 };
   const isIncluded = !range.countOnly && passesFilters(range, version);
   return { versions: isIncluded ? [version] : [], more: false, count: 1 };
@@ -148,6 +159,11 @@ function isQueueQuery(range: Range): boolean {
   return sortOrder === 'ascend' ? maxCreateRevision === 0 : sortOrder === 'descend' && maxCreateRevision > 0;
 }
 
+/** Whether the interval is exactly a prefix that ends with a slash, as those of locks and elections do. */
+function isQueuePrefix({ from, to }: Interval): boolean {
+  return from.endsWith('/') && to === `${from.slice(0, -1)}0`;
+}
+
 function isFiltered(range: Range): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = range;
   return minModRevision !== 0 || maxModRevision !== 0 || minCreateRevision !== 0 || maxCreateRevision !== 0;
@@ -161,6 +177,8 @@ function passesFilters(range: Range, { modRevision, createRevision }: KeyVersion
     (range.maxCreateRevision === 0 || createRevision <= range.maxCreateRevision)
   );
 }
+
+type Comparator = (a: KeyVersion, b: KeyVersion) => number;
 
 /** Receives the versions that pass the filters, in key order. */
 interface Collector {
@@ -187,7 +205,7 @@ class ListCollector implements Collector {
   #versions: KeyVersion[] | GrowingList<KeyVersion> = [];
   count = 0;
   /** Length of the longest value, if sorting by value. */
-  #longest = 0;
+  #longestValue = 0;
 
   constructor(range: Range, readMax: number) {
     this.#range = range;
@@ -201,19 +219,15 @@ class ListCollector implements Collector {
   add(version: KeyVersion): void {
     if (this.remaining <= 0) return;
     this.#versions = appendToList(this.#versions, version, newVersionList);
-    if (this.#range.sortTarget === 'value') this.#longest = Math.max(this.#longest, version.valueLength);
+    if (this.#range.sortTarget === 'value') this.#longestValue = Math.max(this.#longestValue, version.valueLength);
     this.count++;
   }
 
   ordered(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
     const versions = this.#versions;
+    const compareCost = 1 + this.#longestValue / valueBytesPerCompare;
     if (this.#range.sortTarget !== 'key')
-      return sortInSteps(
-        versions,
-        createComparator(this.#range),
-        newVersionList,
-        1 + this.#longest / valueBytesPerCompare,
-      );
+      return sortInSteps(versions, createComparator(this.#range), newVersionList, compareCost);
     if (this.#range.sortOrder !== 'descend') return versions;
     return Array.isArray(versions) ? versions.reverse() : reverseInSteps(versions);
   }
@@ -223,7 +237,7 @@ class ListCollector implements Collector {
 class TopCollector implements Collector {
   readonly remaining = Number.POSITIVE_INFINITY;
   readonly #limit: number;
-  readonly #compare: (a: KeyVersion, b: KeyVersion) => number;
+  readonly #compare: Comparator;
   readonly #versions: KeyVersion[] = [];
   count = 0;
 
@@ -249,24 +263,15 @@ class TopCollector implements Collector {
 }
 
 /** The sort is stable, so ties stay in key order. As in etcd, a sort target without an order means ascending. */
-function createComparator({ sortOrder, sortTarget }: Range): (a: KeyVersion, b: KeyVersion) => number {
-  const ascending = ascendingBy(sortTarget);
+function createComparator({ sortOrder, sortTarget }: Range): Comparator {
+  const ascending = ascendingBy[sortTarget];
   return sortOrder === 'descend' ? (a, b) => ascending(b, a) : ascending;
 }
 
-function ascendingBy(target: Range['sortTarget']): (a: KeyVersion, b: KeyVersion) => number {
-  switch (target) {
-    case 'key':
-      return (a, b) => compareByteStrings(a.key, b.key);
-    case 'version':
-      return (a, b) => a.version - b.version;
-    case 'create':
-      return (a, b) => a.createRevision - b.createRevision;
-    case 'mod':
-      return (a, b) => a.modRevision - b.modRevision;
-    case 'value':
-      return (a, b) => a.compareValue(b);
-    default:
-      return unreachable(target);
-  }
-}
+const ascendingBy: Readonly<Record<Range['sortTarget'], Comparator>> = {
+  key: (a, b) => compareByteStrings(a.key, b.key),
+  version: (a, b) => a.version - b.version,
+  create: (a, b) => a.createRevision - b.createRevision,
+  mod: (a, b) => a.modRevision - b.modRevision,
+  value: (a, b) => a.compareValue(b),
+};

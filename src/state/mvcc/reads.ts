@@ -1,22 +1,16 @@
-/**
- * Validates and executes range requests, and enforces the response size limit. A client read sees exactly one revision, however many steps
- * it takes (see `OpenRead` in `open-read.ts`). It never sees later writes or a partly applied command.
- * Invariants (docs/internals/invariants.md): K4 (partly applied commands are invisible), K6 (exact reads at retained revisions).
- */
-import { byteString } from '../../base/bytes.ts';
 import { readBytesMax, responseBytesMax } from '../../base/limits.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
 import type { DeleteRange, Range } from '../commands/command.ts';
 import type { RangeResult, RejectionReason, VersionRefs } from '../commands/outcome.ts';
 import { responseSize } from '../quota.ts';
-import { type Interval, type Page, toInterval } from './key-index.ts';
+import { type Interval, type Page, requestInterval } from './key-index.ts';
 import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 import { type Selection, selectKey, selectRange } from './range.ts';
 import { isSmallResult, toKeyValues, withLazyKvs } from './results.ts';
 
 /** Returns an error if the requested revision is not readable (K6). */
-export function checkRange({ revisions }: KvStore, range: Range): RejectionReason | undefined {
+function checkRange({ revisions }: KvStore, range: Range): RejectionReason | undefined {
   if (range.revision > revisions.current) return 'futureRevision';
   if (range.revision > 0 && range.revision < revisions.compacted) return 'compacted';
   return undefined;
@@ -54,10 +48,7 @@ export function* readRangeInSteps(kv: KvStore, range: Range): Steps<RangeResult 
 
 /** Executes a validated range. `defaultRevision` applies if the request has none; 0 includes the changes of the current command. */
 export function readChecked(kv: KvStore, range: Range, defaultRevision: number): RangeResult | Steps<RangeResult> {
-  return range.rangeEnd.length > 0 ? readKeys(kv, range, defaultRevision) : readKey(kv, range, defaultRevision);
-}
-
-function readKey(kv: KvStore, range: Range, defaultRevision: number): RangeResult {
+  if (range.rangeEnd.length > 0) return readKeys(kv, range, defaultRevision);
   return toRangeResult(range, selectKey(kv, range, range.revision > 0 ? range.revision : defaultRevision));
 }
 
@@ -108,7 +99,7 @@ function* measureVersions({ keysPerStep }: KvStore, { versions, withValues }: Ve
 function* measureDelete(kv: KvStore, request: DeleteRange): Steps<number> {
   if (!request.prevKv) return 0;
   let bytes = 0;
-  let rest: Interval | undefined = toInterval(byteString(request.key), byteString(request.rangeEnd));
+  let rest: Interval | undefined = requestInterval(request);
   while (rest !== undefined) {
     const page: Page = kv.index.livePage(rest, kv.keysPerStep);
     bytes += page.versions.reduce((sum: number, version: KeyVersion) => sum + responseSize(version), 0);

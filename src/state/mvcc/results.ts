@@ -35,14 +35,15 @@ export function toKeyValues({ versions, withValues }: VersionRefs): KeyValue[] {
   return copies;
 }
 
-interface Copies {
+/** The fields of results that may be copied on access. */
+interface LazyFields {
   readonly kvs: KeyValue[];
   readonly prevKvs: KeyValue[];
   readonly prevKv: KeyValue;
 }
 
 /** The getters are shared because V8 creates a hidden class for each distinct getter, and frees it only in a full collection. */
-const getters: { readonly [Name in keyof Copies]: (this: { readonly found: VersionRefs }) => Copies[Name] } = {
+const getters: { readonly [Name in keyof LazyFields]: (this: { readonly found: VersionRefs }) => LazyFields[Name] } = {
   kvs() {
     return toKeyValues(this.found);
   },
@@ -58,11 +59,11 @@ const getters: { readonly [Name in keyof Copies]: (this: { readonly found: Versi
  * Attaches the version references to a result, plus a getter `name` that copies them. Only the getter is enumerable, so the data appears
  * once when the result is printed or compared.
  */
-export function withLazyKvs<const Result extends object, Name extends keyof Copies>(
+export function withLazyKvs<const Result extends object, Name extends keyof LazyFields>(
   result: Result,
   name: Name,
   found: VersionRefs,
-): Result & Pick<Copies, Name> & { readonly found: VersionRefs } {
+): Result & Pick<LazyFields, Name> & { readonly found: VersionRefs } {
   Object.defineProperty(result, name, { get: getters[name], enumerable: true });
-  return Object.defineProperty(result, 'found', { value: found }) as Result & Copies & { readonly found: VersionRefs };
+  return Object.defineProperty(result, 'found', { value: found }) as Result & LazyFields & { found: VersionRefs };
 }

@@ -16,7 +16,7 @@ export function isBefore(a: Position, b: Position): boolean {
 }
 
 /** Returns the same number as a V8 small integer if possible. The result of floating-point arithmetic would be boxed in 16 bytes. */
-export function toSmi(number: number): number {
+function toSmi(number: number): number {
   const short = number | 0;
   return short === number ? short : number;
 }
@@ -40,6 +40,11 @@ export class Revisions {
   /** Whether the command being applied has changed a key. */
   get hasPendingChanges(): boolean {
     return this.#sub > 0;
+  }
+
+  /** Whether a read at `revision` sees the newest version of every key. 0 or less always means the latest state. */
+  isLatest(revision: number): boolean {
+    return revision <= 0 || (revision === this.#current && !this.hasPendingChanges);
   }
 
   /** The revision being written. */

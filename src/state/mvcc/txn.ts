@@ -19,7 +19,7 @@ import {
   type TxnOp,
 } from '../commands/command.ts';
 import type { RejectionReason, TxnOpResult, TxnResult } from '../commands/outcome.ts';
-import { covers, type Interval, type Page, toInterval } from './key-index.ts';
+import { covers, type Interval, type Page, requestInterval } from './key-index.ts';
 import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 import { checkResponseSize, checkTxnRange, readChecked } from './reads.ts';
@@ -83,8 +83,11 @@ function isRange(op: TxnOp): boolean {
   return op.type === 'range';
 }
 
-/** The worst-case cost of finding the oldest key of a lock queue, where a put of less than 2 KiB costs 1. */
+/** The work charged for a multi-key range, where a small put costs 1. It is the worst case of finding a lock's oldest key. */
 const rangeWork = 48;
+/** The work charged for selecting or validating an operation, and for checking it against one earlier delete. */
+const checkWork = 1 / 8;
+const workPerDeletedRange = 1 / 512;
 
 class TxnExecutor {
   readonly #kv: KvStore;
@@ -122,7 +125,7 @@ class TxnExecutor {
     for (let at = 0; at < branch.length; at++) {
       const op = branch[at] as TxnOp;
       ops[at] = op.type === 'txn' ? yield* this.#chooseBranch(op) : op;
-      if (this.#pauses.due(1 / 8)) yield true;
+      if (this.#pauses.due(checkWork)) yield true;
     }
     return { type: 'chosen', succeeded, ops };
   }
@@ -135,10 +138,9 @@ class TxnExecutor {
     const { index } = this.#kv;
     const { operand } = compare;
     const keysMax = Math.ceil(this.#kv.keysPerStep / (operand instanceof Uint8Array ? valueCost(operand.length) : 1));
-    const key = byteString(compare.key);
     const readRevision = this.#readRevision;
     let hasKeys = false;
-    let rest: Interval | undefined = toInterval(key, byteString(compare.rangeEnd));
+    let rest: Interval | undefined = requestInterval(compare);
     while (rest !== undefined) {
       const page: Page = readRevision === 0 ? index.livePage(rest, keysMax) : index.pageAt(rest, readRevision, keysMax);
       if (!page.versions.every((version) => satisfies(compare, version))) return false;
@@ -171,7 +173,7 @@ class TxnExecutor {
           : checkOp(this.#kv, op, deleted, this.#leases);
       if (reason !== undefined) return reason;
       if (op.type === 'range' || op.type === 'deleteRange') rangeOps.push(op);
-      if (this.#pauses.due(1 / 8 + deleted.length / 512)) yield true;
+      if (this.#pauses.due(checkWork + deleted.length * workPerDeletedRange)) yield true;
     }
     return undefined;
   }
@@ -215,7 +217,7 @@ function checkOp(
 ): RejectionReason | undefined {
   switch (op.type) {
     case 'deleteRange':
-      deleted.push(toInterval(byteString(op.key), byteString(op.rangeEnd)));
+      deleted.push(requestInterval(op));
       return undefined;
     case 'range':
       return checkTxnRange(kv, op);

@@ -19,10 +19,9 @@ test('the oldest queue is evicted when adding or growing a queue exceeds the key
   const cache = (name: string): void => {
     const queue = new Queue(index.keys);
     for (const version of index.livePage(prefixInterval(name), 100).versions) queue.push(version);
-    queues.set(prefixInterval(name), queue);
+    queues.set(`${name}/`, queue);
   };
-  const cachedNames = (): string =>
-    [...'abc'].filter((name) => queues.get(prefixInterval(name)) !== undefined).join('');
+  const cachedNames = (): string => [...'abc'].filter((name) => queues.get(`${name}/`) !== undefined).join('');
 
   for (const name of 'abc') for (const at of '1234') change(`${name}/${at}`, 1);
   for (const name of 'aab') cache(name);

@@ -67,7 +67,7 @@ export function largeValueWord(flags: number): number {
 }
 
 /** Returns the word offset of the two extra words of a wide version. */
-export function wideWord(flags: number): number {
+function wideWord(flags: number): number {
   return HEADER_WORDS + (flags & (FLAG.lease | FLAG.counters));
 }
 
@@ -75,7 +75,7 @@ export const KEY_BITS = 9;
 export const SUB_BITS = 7;
 export const VALUE_SHIFT = KEY_BITS + SUB_BITS;
 
-/** Whether the three fields are too large to share one word. */
+/** A version is wide if these three fields are too large to share one word, and narrow otherwise. */
 export function isWide(keyLength: number, valueLength: number, sub: number): boolean {
   return (keyLength >>> KEY_BITS) + (sub >>> SUB_BITS) + (valueLength >>> (32 - VALUE_SHIFT)) > 0;
 }

@@ -14,7 +14,7 @@ import { compareKeyAt, hasKeyAt } from './block.ts';
 import { Blocks, deletionBytes, type VersionAddress, wordOffset } from './blocks.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './key-version.ts';
 
-/** The bytes that a free slot contributes to `availableBytes`, which is about the size of a small key. */
+/** About the size of a small key. `availableBytes` uses it to express the number of free slots in bytes. */
 const slotBytes = 128;
 
 export class KeyTable implements SlotKeys, KeyMatcher {

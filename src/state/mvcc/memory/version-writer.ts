@@ -28,11 +28,8 @@ const inlineBytesMax = 128 * 1024;
 /** Returns the number of words that a version occupies in a block, which is always even. */
 export function contentWords(content: VersionContent): number {
   const { key, value } = content;
-  return sizeInWords(
-    computeFlags(content, key.length, value.length, content.lease !== NO_LEASE),
-    key.length,
-    value.length,
-  );
+  const flags = computeFlags(content, key.length, value.length, content.lease !== NO_LEASE);
+  return sizeInWords(flags, key.length, value.length);
 }
 
 export function recordWords(record: VersionRecord): number {
