@@ -16,6 +16,7 @@ export interface ParsedArgv {
   readonly type: 'parsed';
   readonly flags: ReadonlyMap<string, string>;
   readonly args: readonly string[];
+  /** How many of `args` came after `--`. */
   readonly argsAfterDashes: number;
 }
 
@@ -43,15 +44,10 @@ export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): 
     const equals = word.indexOf('=');
     const input = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
     const spec = findSpec(word, input, specs);
-    if (spec === undefined)
-      return {
-        type: 'unknownFlag',
-        flag: input,
-        nearest: nearestName(
-          input,
-          specs.map((candidate) => candidate.name),
-        ),
-      };
+    if (spec === undefined) {
+      const names = specs.map(({ name }) => name);
+      return { type: 'unknownFlag', flag: input, nearest: nearestName(input, names) };
+    }
     if (equals >= 0) flags.set(spec.name, word.slice(equals + 1));
     else if (spec.kind === 'switch') flags.set(spec.name, 'true');
     else {
@@ -97,17 +93,8 @@ function editDistance(a: string, b: string): number {
   return row[b.length] ?? 0;
 }
 
-const unitMs: readonly (readonly [string, number])[] = [
-  ['ns', 1e-6],
-  ['us', 1e-3],
-  // The micro sign, and the Greek letter.
-  ['µs', 1e-3],
-  ['μs', 1e-3],
-  ['ms', 1],
-  ['s', 1e3],
-  ['m', 60e3],
-  ['h', 3600e3],
-];
+/** Go accepts both the micro sign and the Greek letter mu. */
+const unitMs: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1e3, m: 60e3, h: 3600e3 };
 
 /** Parses a Go duration ("5s", "300ms", "1m30s") to milliseconds, or returns undefined. Only "0" needs no unit. */
 export function parseDurationMs(text: string): number | undefined {
@@ -115,10 +102,7 @@ export function parseDurationMs(text: string): number | undefined {
   if (unsigned === '0') return 0;
   const parts = [...unsigned.matchAll(/(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/g)];
   if (parts.length === 0 || parts.map((part) => part[0]).join('') !== unsigned) return undefined;
-  return parts.reduce(
-    (sum, [, count, unit]) => sum + Number(count) * (unitMs.find(([name]) => name === unit)?.[1] ?? 0),
-    0,
-  );
+  return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (unitMs[unit] ?? 0), 0);
 }
 
 /** Parses an integer as Go's flag package does: `0x…`, `0o…`, `0b…`, `_` between digits, and a sign. Returns undefined if invalid. */

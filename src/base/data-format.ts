@@ -67,7 +67,7 @@ export function sharedDataFormat(format: number): number {
   return format === versionFilesDataFormat ? extrasDataFormat : format;
 }
 
-/** The first byte of a log entry that holds commands. It is determined by the newest feature that the entry uses. */
+/** The first byte of a log entry that holds commands. It names the newest feature that the entry uses. */
 export const entryFormats = { plain: 1, withUsers: 2, withExtras: 3, withBump: 4 } as const;
 
 /** Returns the data format required to store a commands entry with this first byte. */

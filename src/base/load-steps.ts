@@ -3,6 +3,7 @@
  * units. One unit is the cost of loading one backend record of less than 512 bytes.
  */
 
+/** An item is one array element that needs a little work, such as a key to compare. */
 export const itemsPerStep = 1_024;
 export const itemsPerWorkUnit = 32;
 /** Sequentially copying or testing this many numbers costs as much as one item. */

@@ -1,6 +1,6 @@
 /**
- * A limit that all clients share, such as the number of watchers. Near the limit it rejects the heaviest clients and keeps the remaining
- * capacity for light ones. It never revokes what a client has acquired (docs/decisions/0050).
+ * A limit that all clients share, such as the number of watchers. Near the limit it rejects heavy clients (those that use much of it) and
+ * keeps the rest for light ones. It never revokes what a client has acquired (docs/decisions/0050).
  *
  * Each connection has an account, and accounts are grouped by user or address.
  * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).

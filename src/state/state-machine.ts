@@ -172,22 +172,14 @@ export class StateMachine {
   /** Reads a single key without copying it. */
   readonly findKey = (range: Range) => findKey(this.#kv, range);
 
-  readTxn(txn: Txn): TxnResult | Rejection {
-    return runToCompletion(this.#readTxnInSteps(txn));
-  }
-
   /** Starts a read that runs in steps while entries continue to be applied. The caller must close it. */
   openRange(range: Range): OpenRead<RangeResult | Rejection> {
     return new OpenRead(this.#openReads, range, this.revision, readRangeInSteps(this.#kv, range));
   }
 
   openTxn(txn: Txn): OpenRead<TxnResult | Rejection> {
-    return new OpenRead(this.#openReads, txn, this.revision, this.#readTxnInSteps(txn));
-  }
-
-  #readTxnInSteps(txn: Txn): Steps<TxnResult | Rejection> {
     assert(isReadOnly(txn), 'K4: a txn that bypasses the log is read-only');
-    return executeReadOnlyTxn(this.#kv, txn);
+    return new OpenRead(this.#openReads, txn, this.revision, executeReadOnlyTxn(this.#kv, txn));
   }
 
   readonly valueBytes = (key: Uint8Array): number => this.#kv.valueBytes(key);

@@ -2,9 +2,10 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { loadState } from '../../src/state/load/state-loader.ts';
-import { BackendCorruption, verifyRecords } from '../../src/state/schema/verifier.ts';
+import { BackendCorruption } from '../../src/state/schema/verifier.ts';
 import { unpackRecords } from '../../src/state/schema/version-pack.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { verifyRecords } from './support/at-once.ts';
 import { MachineDriver, put, randomLog } from './support/commands.ts';
 import { FakeBackend } from './support/fake-backend.ts';
 

@@ -12,6 +12,7 @@ import type { OpenRead } from '../../src/state/mvcc/open-read.ts';
 import { Queue } from '../../src/state/mvcc/queue-cache.ts';
 import { defaultRange } from '../../src/state/mvcc/range.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { readTxn } from './support/at-once.ts';
 import { del, put } from './support/commands.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -82,7 +83,7 @@ test.each([1n, 2n, 3n, 4n, 5n, 6n])('K4: a read in steps shows the revision at w
     const { machine } = store;
     const range = store.read();
     const txn: Txn = { type: 'txn', compares: [], success: [range, { ...range, limit: 0 }], failure: [] };
-    const expected = [machine.range(range), machine.readTxn(txn)].map(deepCopy);
+    const expected = [machine.range(range), readTxn(machine, txn)].map(deepCopy);
     const open: OpenRead<unknown>[] = [machine.openRange(range), machine.openTxn(txn)];
     const results: unknown[] = [];
     for (const [i, read] of open.entries()) {
@@ -337,7 +338,7 @@ describe('K4: changes between steps are invisible to', () => {
     const all = defaultRange(bytes('k/'), bytes('k0'));
     const old: Range = { ...all, revision: machine.revision - keys };
     const txn: Txn = { type: 'txn', compares: [], success: [{ ...all, sortTarget: 'value' }, old], failure: [] };
-    const expected = deepCopy(machine.readTxn(txn));
+    const expected = deepCopy(readTxn(machine, txn));
     const read = machine.openTxn(txn);
     // Run until the first range has been read and is being sorted.
     for (let steps = 0; steps < keys / 2 + 1; steps++) read.step();

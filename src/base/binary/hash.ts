@@ -1,5 +1,5 @@
 /**
- * A fast, non-cryptographic hash with four 32-bit lanes, used for the state digest, which members compare to detect corruption. The
+ * A fast, non-cryptographic hash of four 32-bit words (lanes) for the state digest, which members compare to detect corruption. The
  * algorithm must never change: members compare its results and store them on disk. The tests contain golden values.
  * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
  */
@@ -9,42 +9,30 @@ import { readInt32LE } from '../bytes.ts';
 const viewBytesMin = 512;
 
 /** Hashes `bytes[start, end)` and overwrites the four `lanes` with the result. */
-export function hashBytes(
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  lanes: Uint32Array,
-  existingView?: DataView,
-): void {
+export function hashBytes(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, view?: DataView): void {
   for (let lane = 0; lane < 4; lane++) lanes[lane] = 0;
-  addHash(bytes, start, end, lanes, existingView);
+  addHash(bytes, start, end, lanes, view);
 }
 
-/** Adds each word of the hash of `bytes[start, end)` to its lane. `existingView` must cover the same memory as `bytes`. */
-export function addHash(
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  lanes: Uint32Array,
-  existingView?: DataView,
-): void {
+/** Adds each word of the hash of `bytes[start, end)` to its lane. `view` must cover the same memory as `bytes`. */
+export function addHash(bytes: Uint8Array, start: number, end: number, lanes: Uint32Array, view?: DataView): void {
   const length = end - start;
   let a = 0x2545f491 ^ length;
   let b = 0x9e3779b9 | 0;
   let c = 0x7f4a7c15;
   let d = 0x85157af5 ^ length;
   let at = start | 0;
-  if (existingView !== undefined || length >= viewBytesMin) {
-    const view = existingView ?? new DataView(bytes.buffer, bytes.byteOffset, end);
+  if (view !== undefined || length >= viewBytesMin) {
+    const words = view ?? new DataView(bytes.buffer, bytes.byteOffset, end);
     // The same rounds as below, with `rotate` inlined by hand because V8's inlining budget runs out. `| 0` avoids overflow checks.
     for (const last = (end - 16) | 0; at <= last; at = (at + 16) | 0) {
-      a ^= Math.imul(view.getInt32(at, true), 0x85ebca6b);
+      a ^= Math.imul(words.getInt32(at, true), 0x85ebca6b);
       a = Math.imul(((a << 13) | (a >>> 19)) + b, 0x9e3779b1);
-      b ^= Math.imul(view.getInt32((at + 4) | 0, true), 0xc2b2ae35);
+      b ^= Math.imul(words.getInt32((at + 4) | 0, true), 0xc2b2ae35);
       b = Math.imul(((b << 15) | (b >>> 17)) + c, 0x85ebca77);
-      c ^= Math.imul(view.getInt32((at + 8) | 0, true), 0x27d4eb2f);
+      c ^= Math.imul(words.getInt32((at + 8) | 0, true), 0x27d4eb2f);
       c = Math.imul(((c << 17) | (c >>> 15)) + d, 0xc2b2ae3d);
-      d ^= Math.imul(view.getInt32((at + 12) | 0, true), 0x165667b1);
+      d ^= Math.imul(words.getInt32((at + 12) | 0, true), 0x165667b1);
       d = Math.imul(((d << 19) | (d >>> 13)) + a, 0x27d4eb2f);
     }
   }

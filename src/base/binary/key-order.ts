@@ -1,5 +1,5 @@
 /** Compares keys inside larger buffers. It creates no subarrays, because loading the backend compares millions of keys. */
-import { BufferView, copyWords } from './buffer-view.ts';
+import { BufferView, copyWords, ensureCapacity } from './buffer-view.ts';
 
 /** Number of equal bytes at the start of `a[aStart, +length)` and `b[bStart, +length)`. */
 export function commonPrefixLength(a: DataView, aStart: number, b: DataView, bStart: number, length: number): number {
@@ -38,7 +38,7 @@ export class LastKey {
   /** Returns whether `key[start, +length)` is greater than the previous key, and remembers it if so. */
   advanceTo(key: DataView, start: number, length: number): boolean {
     if (compareViews(key, start, length, this.#copy.view, 0, this.#length) <= 0) return false;
-    if (length > this.#copy.bytes.length) this.#copy = new BufferView(Buffer.alloc(2 * length));
+    this.#copy = ensureCapacity(this.#copy, length);
     this.#length = copyWords(key, start, length, this.#copy.view, 0);
     return true;
   }

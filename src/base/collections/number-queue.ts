@@ -49,10 +49,10 @@ export class NumberQueue {
   /** Pushes `numbers[from, to)`, adding `addend` to each. */
   pushAll(numbers: Uint32Array, from: number, to: number, addend: number): void {
     for (let next = from; next < to; ) {
-      const isFirst = (this.#end & CHUNK_MASK) === 0;
+      const startsChunk = (this.#end & CHUNK_MASK) === 0;
       this.push((numbers[next] as number) + addend);
-      // Insert full packed chunks before the last chunk, whose first value is then overwritten below.
-      for (; isFirst && next + CHUNK_LENGTH < to; next += CHUNK_LENGTH) {
+      // If that push opened a chunk, pack whole chunks of the input and insert them before it. The pushed value is overwritten below.
+      for (; startsChunk && next + CHUNK_LENGTH < to; next += CHUNK_LENGTH) {
         const packed = this.#tryPack(numbers, next, addend);
         if (packed === undefined) break;
         this.#chunks.splice(-1, 0, packed);
@@ -87,8 +87,7 @@ export class NumberQueue {
 
   /** `index` must be in [start, end). */
   at(index: number): number {
-    const at = index - this.#origin;
-    return readNumber(this.#chunks, at);
+    return readNumber(this.#chunks, index - this.#origin);
   }
 
   set(index: number, number: number): void {

@@ -2,6 +2,7 @@
 export class RecentIds {
   readonly #max: number;
   #ids = new BigInt64Array(0);
+  /** Ids ever added, including overwritten ones. */
   count = 0;
 
   constructor(max: number) {

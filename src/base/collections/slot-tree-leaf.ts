@@ -44,6 +44,7 @@ export class Leaf {
     return slots;
   }
 
+  /** The number of direct entries, which for a branch of the tree differs from its size. */
   get width(): number {
     return this.size;
   }

@@ -8,7 +8,7 @@ import type { ByteString } from '../bytes.ts';
 import { Int32ArrayPool } from './int32-array-pool.ts';
 import { LEAF_MAX, Leaf, lowerBound, type SlotKeys, searchLeaf } from './slot-tree-leaf.ts';
 
-const BRANCH_MAX = 64;
+export const BRANCH_MAX = 64;
 /** A smaller node is merged with a sibling if both fit into one. */
 const LEAF_MIN = 64;
 const BRANCH_MIN = 16;
@@ -48,6 +48,11 @@ export class SlotTree {
 
   get size(): number {
     return this.#root.size;
+  }
+
+  /** For tests, which check the tree's shape. */
+  get root(): TreeNode {
+    return this.#root;
   }
 
   /** Appends the slots in [from, to). Their keys must be ascending and greater than all existing keys. Reads only one key per leaf. */
@@ -97,11 +102,6 @@ export class SlotTree {
   count(from: ByteString, to: ByteString | undefined): number {
     if (to !== undefined && to <= from) return 0;
     return (to === undefined ? this.size : this.#rank(to)) - this.#rank(from);
-  }
-
-  /** Walks the tree and asserts its shape. For tests. */
-  check(): void {
-    this.#check(this.#root, true);
   }
 
   /** If `key` is undefined, the slot starts a new last leaf. */
@@ -198,23 +198,6 @@ export class SlotTree {
     }
     return true;
   }
-
-  /** Returns the height. */
-  #check(node: TreeNode, isRoot: boolean): number {
-    assert(isRoot || node.width > 0, 'slot-tree: no node but the root is empty');
-    if (node instanceof Leaf) {
-      const keys = Array.from(node.slots.subarray(0, node.size), (slot) => this.#keys.keyAt(slot));
-      for (let i = 1; i < keys.length; i++)
-        assert((keys[i - 1] as string) < (keys[i] as string), 'slot-tree: keys ascend');
-      return 1;
-    }
-    assert(node.width <= BRANCH_MAX, 'slot-tree: no branch is too wide');
-    assert(node.separators.length === node.children.length - 1, 'slot-tree: one separator between two children');
-    assert(node.size === totalSize(node.children), 'slot-tree: a branch counts what is below it');
-    const heights = node.children.map((child) => this.#check(child, false));
-    assert(new Set(heights).size === 1, 'slot-tree: all leaves lie equally deep');
-    return (heights[0] as number) + 1;
-  }
 }
 
 /** Index of the child whose keys include `key`: the number of separators <= `key`. */
@@ -258,9 +241,7 @@ function splitBranch(branch: Branch): Split {
 }
 
 function totalSize(children: readonly TreeNode[]): number {
-  let size = 0;
-  for (const child of children) size += child.size;
-  return size;
+  return children.reduce((sum, { size }) => sum + size, 0);
 }
 
 /** Merges children `at` and `at + 1` if they fit into one node. An empty child always fits, so none remains. */

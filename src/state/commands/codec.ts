@@ -90,10 +90,6 @@ export function packCommands(encoded: readonly Uint8Array[]): Uint8Array {
   return payload;
 }
 
-export function unpackCommands(payload: Uint8Array): OriginatedCommand[] {
-  return runToCompletion(unpackCommandsInSteps(payload));
-}
-
 /** Decodes a committed entry. Every member validates entries on receipt with `decodePayload`, so a malformed payload here is a bug. */
 export function* unpackCommandsInSteps(payload: Uint8Array): Steps<OriginatedCommand[]> {
   const commands = yield* decodePayload(payload);

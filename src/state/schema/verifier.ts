@@ -112,13 +112,3 @@ export class BackendVerifier {
     return format === BACKEND_FORMAT ? meta : { ...meta, digest: stateDigest(sums, meta) };
   }
 }
-
-/** Verifies a complete set of records, given in key order. */
-export function verifyRecords(records: Iterable<BackendRecord>): BackendMeta | BackendCorruption {
-  const verifier = new BackendVerifier();
-  for (const record of records) {
-    const result = verifier.read(record);
-    if (result instanceof BackendCorruption) return result;
-  }
-  return verifier.finish();
-}

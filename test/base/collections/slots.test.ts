@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it, test, vi } from 'vitest';
+import { assert } from '../../../src/base/assert.ts';
 import { byteString, toBytes } from '../../../src/base/bytes.ts';
 import { Int32ArrayPool } from '../../../src/base/collections/int32-array-pool.ts';
 import { SlotHashTable, slotsMax } from '../../../src/base/collections/slot-hash-table.ts';
-import { SlotTree } from '../../../src/base/collections/slot-tree.ts';
+import { BRANCH_MAX, SlotTree } from '../../../src/base/collections/slot-tree.ts';
 import { LEAF_MAX, Leaf, type SlotKeys } from '../../../src/base/collections/slot-tree-leaf.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
@@ -36,6 +37,22 @@ class Slots {
     return this.tree.delete(key, this.#slots.get(key) ?? -1);
   }
 
+  /** Asserts the shape of a subtree, and returns its height. */
+  checkShape(node = this.tree.root): number {
+    assert(node === this.tree.root || node.width > 0, 'only the root may be empty');
+    if (node instanceof Leaf) {
+      const keys = Array.from(node.slots.subarray(0, node.size), (slot) => this.keys[slot] as string);
+      for (let i = 1; i < keys.length; i++) assert((keys[i - 1] as string) < (keys[i] as string), 'keys ascend');
+      return 1;
+    }
+    assert(node.width <= BRANCH_MAX, 'no branch is too wide');
+    assert(node.separators.length === node.children.length - 1, 'there is one separator between two children');
+    assert(node.size === node.children.reduce((sum, { size }) => sum + size, 0), 'a branch counts the keys below it');
+    const heights = node.children.map((child) => this.checkShape(child));
+    assert(new Set(heights).size === 1, 'all leaves have the same depth');
+    return (heights[0] as number) + 1;
+  }
+
   between(from: string, to: string | undefined, max = Number.POSITIVE_INFINITY): string[] {
     const seen: string[] = [];
     this.tree.scan(from, to, (slot) => seen.push(this.keys[slot] as string) < max);
@@ -58,7 +75,7 @@ describe('SlotTree', () => {
           else if (!model.has(each)) slots.add(each);
           if (adds) model.add(each);
         }
-        slots.tree.check();
+        slots.checkShape();
         expect(slots.tree.size).toBe(model.size);
         const expected = [...model].filter((each) => each >= from && (to === undefined || each < to)).sort();
         expect(slots.between(from, to)).toEqual(expected);
@@ -83,7 +100,7 @@ describe('SlotTree', () => {
       if (order === 'random') keys.sort(() => (prng.chance(0.5) ? -1 : 1));
       const slots = new Slots();
       for (const each of keys) slots.add(each);
-      slots.tree.check();
+      slots.checkShape();
       const all = [...keys].sort();
       expect(slots.between('', undefined)).toEqual(all);
       expect(keys.filter((each, slot) => slots.tree.find(each) !== slot)).toEqual([]);
@@ -94,7 +111,7 @@ describe('SlotTree', () => {
       for (let i = 0; i < count; i++) {
         expect(slots.delete(keys[(i * 7919) % count] as string)).toBe(true);
         if (i % 2500 !== 0) continue;
-        slots.tree.check();
+        slots.checkShape();
         expect(slots.tree.size).toBe(count - i - 1);
       }
       expect(slots.between('', undefined)).toEqual([]);
@@ -126,7 +143,7 @@ describe('SlotTree', () => {
     // Adjacent runs of 64 keys are swapped.
     const keys = Array.from({ length: 100 * LEAF_MAX }, (_, i) => String((i + 32) ^ 64).padStart(5, '0'));
     for (const each of keys) slots.add(each);
-    slots.tree.check();
+    slots.checkShape();
     expect(slots.between('', undefined)).toEqual(keys.toSorted());
     expect(acquire.mock.calls.length).toBeLessThan(115);
     vi.restoreAllMocks();
@@ -141,7 +158,7 @@ describe('SlotTree', () => {
       slots.tree.append(from, to);
     }
     expect(acquire).not.toHaveBeenCalled();
-    slots.tree.check();
+    slots.checkShape();
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(acquire).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
     vi.restoreAllMocks();
@@ -172,7 +189,7 @@ describe('SlotTree', () => {
       slots.tree.add(key, slots.keys.push(key) - 1);
       model.add(key);
     }
-    slots.tree.check();
+    slots.checkShape();
     expect(slots.between('', undefined)).toEqual([...model].sort());
   });
 

@@ -5,12 +5,12 @@
  */
 import type { Diagnostic } from '../../../src/node/ports.ts';
 import type { Caller } from '../../../src/state/auth/caller.ts';
-import { unpackCommands } from '../../../src/state/commands/codec.ts';
 import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
 import type { AppliedCommand } from '../../../src/state/commands/outcome.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
 import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
 import { isDenial } from '../../state/auth/auth-model.ts';
+import { unpackCommands } from '../../state/support/at-once.ts';
 import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/support/model.ts';
 import { toModelOutcome } from '../../state/support/model-format.ts';
 import { type CommittedEntry, offeredIds } from '../history.ts';

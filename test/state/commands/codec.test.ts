@@ -11,10 +11,10 @@ import {
   packCommands,
   peekOrigin,
   preEncodeTxn,
-  unpackCommands,
 } from '../../../src/state/commands/codec.ts';
 import type { Command, OriginatedCommand } from '../../../src/state/commands/command.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import { unpackCommands } from '../support/at-once.ts';
 import {
   bytes,
   compare,

@@ -1,10 +1,10 @@
 /** The `bump` command, compared with the model and across restarts (S8, D1). */
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
-import { unpackCommands } from '../../../src/state/commands/codec.ts';
 import { BackendVerifier } from '../../../src/state/schema/verifier.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { dataFormatOfEntries, decodeMembership } from '../../../src/storage/format/membership.ts';
+import { unpackCommands } from '../support/at-once.ts';
 import { MachineDriver, makeEntry, put, randomLog, range } from '../support/commands.ts';
 import { expectMatchesModel } from '../support/compare.ts';
 import { FakeBackend } from '../support/fake-backend.ts';

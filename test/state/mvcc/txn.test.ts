@@ -5,6 +5,7 @@ import { decodeCommand, encodeCommand } from '../../../src/state/commands/codec.
 import type { Txn, TxnOp } from '../../../src/state/commands/command.ts';
 import type { Outcome, TxnResult } from '../../../src/state/commands/outcome.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import { readTxn } from '../support/at-once.ts';
 import { bytes, compare, del, MachineDriver, put, range, text, txn } from '../support/commands.ts';
 import { readEvents } from '../support/compare.ts';
 
@@ -121,13 +122,13 @@ describe('a read-only txn', () => {
   it('has the same result with and without the log', () => {
     driver.do(put('a', '1'));
     const reads = txn([compare('a', 'value', 'equal', '1')], [range('a'), range('\0', '\0', { revision: 1 })]);
-    const result = machine.readTxn(reads);
+    const result = readTxn(machine, reads);
     expect(result).toEqual(txnResult(driver.do(reads)));
-    expect(machine.readTxn(txn([], [range('a', '', { revision: 3 })]))).toEqual({
+    expect(readTxn(machine, txn([], [range('a', '', { revision: 3 })]))).toEqual({
       type: 'rejected',
       reason: 'futureRevision',
     });
-    expect(() => machine.readTxn(txn([], [], [put('a', '2')]))).toThrow('K4');
+    expect(() => readTxn(machine, txn([], [], [put('a', '2')]))).toThrow('K4');
   });
 });
 
