@@ -1,3 +1,8 @@
+/**
+ * The active alarms and the commands that they block (etcd: alarm store, applierV3Capped, applierV3Corrupt). Alarms are replicated, so
+ * every member rejects the same commands at apply time. An alarm stays active until it is disarmed, even if its cause is gone.
+ * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), D1 (replicas have identical state).
+ */
 import { alarmsMax } from '../base/limits.ts';
 import type { MemberId } from '../storage/format/entry.ts';
 import type { Alarm, AlarmKind, Command } from './commands/command.ts';

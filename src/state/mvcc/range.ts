@@ -1,3 +1,10 @@
+/**
+ * Selects and sorts the keys of a RangeRequest, as etcd does. Filters apply first, then sorting, then the limit. The count covers all keys
+ * in the range. Ties are broken by key, so every member returns the same result.
+ *
+ * Large ranges are read by `Steps` generators, and entries may be applied between steps (see `OpenRead` in `open-read.ts`).
+ * Invariants (docs/internals/invariants.md): K6 (exact reads at retained revisions).
+ */
 import { compareByteStrings, emptyBytes } from '../../base/bytes.ts';
 import { appendToList, type GrowingList, type Sequence } from '../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps, sortInSteps } from '../../base/steps.ts';

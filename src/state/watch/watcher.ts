@@ -1,3 +1,8 @@
+/**
+ * A watcher's request and read position. A watcher is a cursor over the history rather than a queue, so a slow reader uses no extra memory.
+ * `WatchHub` (`hub.ts`) delivers its events.
+ * Invariants (docs/internals/invariants.md): W7 (only matching events), W8 (exact previous values).
+ */
 import type { KvEvent } from '../mvcc/events.ts';
 import { type Interval, isNonEmpty, requestInterval } from '../mvcc/key-index.ts';
 
