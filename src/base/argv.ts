@@ -94,7 +94,16 @@ function editDistance(a: string, b: string): number {
 }
 
 /** Go accepts both the micro sign and the Greek letter mu. */
-const unitMs: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1e3, m: 60e3, h: 3600e3 };
+const unitMs: Readonly<Record<string, number>> = {
+  ns: 1e-6,
+  us: 1e-3,
+  µs: 1e-3,
+  μs: 1e-3,
+  ms: 1,
+  s: 1e3,
+  m: 60e3,
+  h: 3600e3,
+};
 
 /** Parses a Go duration ("5s", "300ms", "1m30s") to milliseconds, or returns undefined. Only "0" needs no unit. */
 export function parseDurationMs(text: string): number | undefined {

@@ -15,9 +15,8 @@ import { assert } from '../../base/assert.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../base/limits.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
-import { type EventView, KvEvent, type LargeRevisionEvents } from '../mvcc/events.ts';
+import type { EventView, KvEvent, LargeRevisionEvents } from '../mvcc/events.ts';
 import type { History } from '../mvcc/history.ts';
-import { covers } from '../mvcc/key-index.ts';
 import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { readLargeRevision, scansPerStep } from './large-revision.ts';
 import { RangeIndex } from './range-index.ts';
@@ -236,10 +235,7 @@ export class WatchHub {
     if (count <= this.scansPerStep) return this.#history.eventsAt(revision);
     const changes = this.#history.versionsAt(revision);
     const [from, to] = watcher.matchSpan(revision, count);
-    return Array.from(
-      { length: to - from },
-      (_, at) => new KvEvent(changes.at(from + at) as KeyVersion, this.#history),
-    );
+    return Array.from({ length: to - from }, (_, at) => this.#history.toEvent(changes.at(from + at) as KeyVersion));
   }
 
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {
@@ -259,7 +255,7 @@ export class WatchHub {
       const candidates = this.#eventsFor(watcher, next);
       scanned += candidates.length;
       for (const event of candidates) {
-        if (!watcher.admits(event.type) || !covers(watcher.range, event.key)) continue;
+        if (!watcher.admits(event.type) || !watcher.covers(event.key)) continue;
         const view = event.view(watcher.spec.prevKv);
         events.push(view);
         bytes += eventBytes(view);
