@@ -1,15 +1,10 @@
-/**
- * Encodes and decodes the messages of `schema.ts`. The library's only unchecked cast is here: tests compare the interfaces of `messages.ts`
- * with the schema, and the schema with `proto/`.
- */
+/** Encodes and decodes the messages of `schema.ts` with protobufjs. */
 import protobuf from 'protobufjs/light.js';
 import { CallFailure, grpcCodes } from '../errors.ts';
-import type { ResponseHeader, Messages as ServedMessages } from './messages.ts';
-import type { OperatorMessages } from './operator-messages.ts';
+import type { Messages, ResponseHeader } from './messages.ts';
 import { type CallName, calls, type MessageName, type RequestName, type ResponseName, schema } from './schema.ts';
 
-/** The type of each message by its name. */
-export type Messages = ServedMessages & OperatorMessages;
+export type { Messages };
 
 /** A message to send: every field is optional, as in proto3. */
 export type Sparse<T> = T extends bigint | Uint8Array | string | boolean | number
@@ -80,6 +75,7 @@ function lookupType(name: MessageName): protobuf.Type {
 }
 
 export interface SchemaField {
+  /** The field's name and number in `proto/`. */
   readonly label: string;
   readonly id: number;
   /** `*` for repeated, `?` for a field of a oneof. */
@@ -90,11 +86,13 @@ export interface SchemaField {
 
 /** The fields of a message in the order of `proto/`. */
 export function parseSchemaFields(name: MessageName): readonly SchemaField[] {
-  const texts = schema[name].split(' ').filter((text) => text !== '');
-  return texts.map((text) => {
-    const [, label = '', id = '', rule = '', kind = ''] = /^(\w+)=(\d+):([*?]?)(\w+)$/.exec(text) ?? [];
-    return { label, id: Number(id), rule, kind };
-  });
+  const matches = schema[name].matchAll(/(\w+)=(\d+):([*?]?)(\w+)/g);
+  return Array.from(matches, ([, label = '', id = '', rule = '', kind = '']) => ({
+    label,
+    id: Number(id),
+    rule,
+    kind,
+  }));
 }
 
 /**

@@ -23,7 +23,7 @@ export interface RenewalProtocol {
 
 /** leasehold's protocol: many ids per message, up to the server's maximum. */
 export const batchProtocol: RenewalProtocol = {
-  path: '/leasehold.v1.Lease/KeepAlive',
+  path: calls.keepAlive[0],
   batchSizeMax: 1_000,
   inFlightMax: 10_000,
   encode(ids) {
@@ -31,7 +31,7 @@ export const batchProtocol: RenewalProtocol = {
     let end = 0;
     for (const id of ids) end = writeVarint(packed, end, id);
     const message = new Uint8Array(1 + varintBytesMax + end);
-    message[0] = idsTag;
+    message[0] = requestPackedIdsTag;
     const start = writeVarint(message, 1, BigInt(end));
     message.set(packed.subarray(0, end), start);
     return [message.subarray(0, start + end)];
@@ -42,10 +42,10 @@ export const batchProtocol: RenewalProtocol = {
     const reader = new Reader(bytes);
     while (reader.hasMore()) {
       const tag = reader.uint32();
-      if (tag === batchIdsTag) reader.packed((end) => reader.int64s(ids, end));
-      else if (tag === batchTtlsTag) reader.packed((end) => reader.numbers(ttls, end));
-      else if (tag === (batchIdsTag & ~7)) ids.push(reader.int64());
-      else if (tag === (batchTtlsTag & ~7)) ttls.push(reader.number());
+      if (tag === responsePackedIdsTag) reader.packed((end) => reader.int64s(ids, end));
+      else if (tag === responsePackedTtlsTag) reader.packed((end) => reader.ttls(ttls, end));
+      else if (tag === responseIdTag) ids.push(reader.int64());
+      else if (tag === responseTtlTag) ttls.push(reader.ttl());
       else reader.skip(tag);
     }
     if (ids.length !== ttls.length) throw malformed(`${ids.length} ids with ${ttls.length} TTLs`);
@@ -61,7 +61,7 @@ export const etcdProtocol: RenewalProtocol = {
   encode: (ids) =>
     ids.map((id) => {
       const message = new Uint8Array(1 + varintBytesMax);
-      message[0] = idTag;
+      message[0] = requestIdTag;
       return message.subarray(0, writeVarint(message, 1, id));
     }),
   decode(bytes, onResult) {
@@ -71,18 +71,18 @@ export const etcdProtocol: RenewalProtocol = {
     while (reader.hasMore()) {
       const tag = reader.uint32();
       if (tag === responseIdTag) id = reader.int64();
-      else if (tag === responseTtlTag) ttl = reader.number();
+      else if (tag === responseTtlTag) ttl = reader.ttl();
       else reader.skip(tag);
     }
     onResult(id, ttl * 1_000);
   },
 };
 
-/** Field number << 3 | wire type: 0 is a varint, 2 is length-prefixed. */
-const idsTag = (1 << 3) | 2;
-const idTag = 1 << 3;
-const batchIdsTag = (2 << 3) | 2;
-const batchTtlsTag = (3 << 3) | 2;
+/** Field number << 3 | wire type: 0 is a varint, 2 is length-prefixed. A repeated field may arrive in either form. */
+const requestPackedIdsTag = (1 << 3) | 2;
+const requestIdTag = 1 << 3;
+const responsePackedIdsTag = (2 << 3) | 2;
+const responsePackedTtlsTag = (3 << 3) | 2;
 const responseIdTag = 2 << 3;
 const responseTtlTag = 3 << 3;
 
@@ -130,7 +130,7 @@ class Reader {
   }
 
   /** Reads a TTL. A negative TTL also means that the lease is gone, and becomes 0. */
-  number(): number {
+  ttl(): number {
     this.#varint();
     return this.#high < 0 ? 0 : this.#high * 2 ** 32 + (this.#low >>> 0);
   }
@@ -148,8 +148,8 @@ class Reader {
     while (this.#offset < end) into.push(this.int64());
   }
 
-  numbers(into: number[], end: number): void {
-    while (this.#offset < end) into.push(this.number());
+  ttls(into: number[], end: number): void {
+    while (this.#offset < end) into.push(this.ttl());
   }
 
   /** Skips an unknown field. */

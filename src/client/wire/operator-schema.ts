@@ -1,23 +1,7 @@
 /**
  * The schema of administrative RPCs (alarms, members, users, snapshots, cluster status) and of some leasehold extensions.
- * `operator-messages.ts` derives their types from these rows.
+ * `messages.ts` derives their types from these rows.
  */
-
-/** Long rows are assembled with template literals, because `+` would lose their literal type. */
-const reportStateFields =
-  'release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64 errors=7:*string';
-/** `expiryLagMs` is the sum of the delays from deadline to expiry, over the leases counted in `expiries`. */
-const reportTotalFields =
-  'renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine';
-/** `queued` requests wait for admission control, and `delayMs` is the longest recent wait. `refused` counts rejections at a limit. */
-const clientUsage =
-  'queued=6:int64 streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64';
-const reportHealthFields = 'problems=18:*Problem longestPauseMs=19:int64 heaviestClients=30:*ClientLoad';
-/** `upMs`: uptime. `soonest`: ids of the leases that expire next. `frozenLeftMs`: how much longer lease expiry is suspended. */
-const reportTimeFields = 'upMs=13:int64 soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64';
-
-const etcdWatchFields =
-  'header=1:ResponseHeader watchId=2:int64 created=3:bool canceled=4:bool compactRevision=5:int64 cancelReason=6:string fragment=7:bool';
 
 /** Each field is `name=number:type`; `*` marks a repeated field. */
 // biome-ignore format: a table
@@ -41,7 +25,8 @@ export const operatorSchema = {
   LeasedTxnRequest: 'txn=1:TxnRequest leases=2:*NewLease shortcut=3:bool',
   // For each event: why its key was deleted, and the lease whose expiry or revocation deleted it.
   // `causes`: 0 unknown or a put, 1 deleted by a request, 2 lease expired, 3 lease revoked.
-  WatchCausesResponse: `${etcdWatchFields} events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
+  WatchCausesResponse: `header=1:ResponseHeader watchId=2:int64 created=3:bool canceled=4:bool compactRevision=5:int64
+    cancelReason=6:string fragment=7:bool events=11:*Event causes=100:*int32 endedLeases=101:*int64`,
   RangeStreamResponse: 'rangeResponse=1:RangeResponse',
 
   MemberAddRequest: 'peerURLs=1:*string isLearner=2:bool',
@@ -89,14 +74,22 @@ export const operatorSchema = {
   AuthRoleRevokePermissionRequest: 'role=1:string key=2:bytes rangeEnd=3:bytes',
   AuthRoleRevokePermissionResponse: 'header=1:ResponseHeader',
 
+  // The Look RPC returns every member's status, as one `MemberLook` each.
   // `history`: also return each member's `Totals`, sampled every five seconds over the last five minutes.
   LookRequest: 'history=1:bool',
   LookResponse: 'header=1:ResponseHeader members=2:*MemberLook',
   MemberLook: 'id=1:uint64 name=2:string clientUrls=3:*string isLearner=4:bool report=5:MemberReport',
+  // `expiryLagMs`: the sum of the delays from deadline to expiry, over the leases counted in `expiries`. `lines`: recent log lines.
+  // `upMs`: uptime. `soonest`: ids of the leases that expire next. `frozenLeftMs`: how much longer lease expiry is suspended.
   // `tokenActivity`: when etcd's "simple" auth tokens were last used on streams. Only members exchange it; it is empty for clients.
-  MemberReport: `${reportStateFields} ${reportTotalFields} ${reportTimeFields} tokenActivity=17:bytes ${reportHealthFields}`,
+  MemberReport: `release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64
+    errors=7:*string renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine upMs=13:int64
+    soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64 tokenActivity=17:bytes problems=18:*Problem longestPauseMs=19:int64
+    heaviestClients=30:*ClientLoad`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
-  ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 ${clientUsage}`,
+  // `queued` requests wait for admission control, and `delayMs` is the longest recent wait. `refused` counts rejections at a limit.
+  ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 queued=6:int64
+    streams=7:int64 watchers=8:int64 lockWaiters=9:int64 refused=10:int64 delayMs=11:int64`,
   // `kind`: for example `slow_disk` or `one_way_link`.
   Problem: 'member=1:uint64 kind=2:string',
   RoundTrip: 'member=1:uint64 microseconds=2:int64',

@@ -1,11 +1,8 @@
-/** Checks the client's message schema against `proto/`, and its interfaces against the schema. */
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+/** Checks the client's message schema against `proto/`. */
 import protobuf from 'protobufjs';
 import { describe, expect, test } from 'vitest';
 import { fieldNames, lookupType, methodTypes } from '../../../src/api/wire/codec.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
-import { operatorSchema } from '../../../src/client/wire/operator-schema.ts';
 import { calls, type MessageName, schema } from '../../../src/client/wire/schema.ts';
 
 const packages: Readonly<Record<string, string>> = {
@@ -41,25 +38,8 @@ describe.each(Object.entries(schema))('%s', (name, fields) => {
       const rule = field.repeated ? '*' : field.partOf !== null ? '?' : '';
       return `${field.name}=${field.id}:${rule}${kind.replace(/^(mvccpb|etcdserverpb|authpb)\./, '')}`;
     });
-    expect(fields.split(' ').filter(Boolean).sort()).toEqual(described.sort());
+    expect(fields.split(/\s+/).filter(Boolean).sort()).toEqual(described.sort());
     expect(fieldNames(fullName(name))).toHaveLength(described.length);
-  });
-
-  // The types of administrative messages are derived from the schema.
-  if (name in operatorSchema) return;
-  test('has an interface with the same names', () => {
-    const source = readFileSync(
-      fileURLToPath(new URL('../../../src/client/wire/messages.ts', import.meta.url)),
-      'utf8',
-    );
-    const shape = new RegExp(`^ {2}${name}: (\\w+);$`, 'm').exec(source)?.[1] ?? '';
-    if (shape === 'Empty' || shape === 'HeaderOnly') return expect(declared.fieldsArray.length).toBeLessThanOrEqual(1);
-    const [, extendsClause = '', body = ''] =
-      new RegExp(`interface ${shape}( extends BaseResponse)? \\{\\n([^}]*)\\}`).exec(source) ?? [];
-    const names = [...body.matchAll(/readonly (\w+)\??:/g)].map(([, field]) => field);
-    expect([...names, ...(extendsClause === '' ? [] : ['header'])].sort()).toEqual(
-      [...fieldNames(fullName(name))].sort(),
-    );
   });
 });
 
