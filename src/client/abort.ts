@@ -14,9 +14,10 @@ const subscriptions = new WeakMap<AbortSignal, Subscription>();
 
 /**
  * Calls `callback` when the signal aborts, or immediately if it already has. Returns a function that unsubscribes. `callback` must not
- * throw.
+ * throw. Does nothing without a signal.
  */
-export function onAbort(signal: AbortSignal, callback: () => void): () => void {
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal === undefined) return () => {};
   if (signal.aborted) {
     callback();
     return () => {};
@@ -71,10 +72,10 @@ export async function withAnySignal<T>(
   callback: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const combined = new AbortController();
-  const unsubscribes = signals.map((signal) => signal && onAbort(signal, () => combined.abort(signal.reason)));
+  const unsubscribes = signals.map((signal) => onAbort(signal, () => combined.abort(signal?.reason)));
   try {
     return await callback(combined.signal);
   } finally {
-    for (const unsubscribe of unsubscribes) unsubscribe?.();
+    for (const unsubscribe of unsubscribes) unsubscribe();
   }
 }

@@ -102,21 +102,18 @@ export const grpcCodes = {
   unauthenticated: 16,
 } as const;
 
-/** `rejected`: the request was not applied. `inDoubt`: it may have been applied. */
-type WriteOutcome = 'rejected' | 'inDoubt';
-
 interface ErrorMapping {
-  readonly text: string;
   readonly code: ErrorCode;
   readonly retryable?: true;
-  readonly outcome?: WriteOutcome;
+  /** The request may have been applied. Without this flag, it was not. */
+  readonly inDoubt?: true;
 }
 
 /** etcd's text for a call that lacks a required token. */
 const emptyUserMessage = 'user name is empty';
 
-/** Maps substrings of server messages to codes; the first match wins. The request was not applied unless `outcome` says otherwise. */
-const errorMappings: readonly ErrorMapping[] = [
+/** Maps substrings of server messages to codes; the first match wins. */
+const errorMappings: readonly (ErrorMapping & { readonly text: string })[] = [
   { text: 'requested lease not found', code: 'lease_not_found' },
   { text: 'lease already exists', code: 'lease_exists' },
   { text: 'too large lease TTL', code: 'lease_ttl_too_large' },
@@ -128,7 +125,7 @@ const errorMappings: readonly ErrorMapping[] = [
   // gRPC's own limit: a larger message is not read at all.
   { text: 'larger than max', code: 'request_too_large' },
   // The response is too large to send, but a write may still have been applied.
-  { text: 'the answer is too large', code: 'request_too_large', outcome: 'inDoubt' },
+  { text: 'the answer is too large', code: 'request_too_large', inDoubt: true },
   { text: 'has been compacted', code: 'compacted' },
   { text: 'is a future revision', code: 'future_revision' },
   { text: 'database space exceeded', code: 'no_space' },
@@ -149,42 +146,32 @@ const errorMappings: readonly ErrorMapping[] = [
   // Some members are not upgraded yet. The request is rejected before it is proposed.
   { text: 'runs a release that cannot read this change', code: 'unimplemented' },
   { text: emptyUserMessage, code: 'permission_denied' },
-  { text: 'leader changed', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
-  { text: 'request timed out', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
-  { text: 'server stopped', code: 'unavailable', retryable: true, outcome: 'inDoubt' },
+  { text: 'leader changed', code: 'unavailable', retryable: true, inDoubt: true },
+  { text: 'request timed out', code: 'unavailable', retryable: true, inDoubt: true },
+  { text: 'server stopped', code: 'unavailable', retryable: true, inDoubt: true },
 ];
 
 /** Maps an unrecognized message by its gRPC code alone. */
-function mapGrpcCode({ grpcCode, message }: CallFailure): ErrorMapping {
-  switch (grpcCode) {
-    // Cancellation by the caller is handled locally, so this code means that a server or proxy went away.
-    case grpcCodes.cancelled:
-      return { text: message, code: 'unavailable', retryable: true, outcome: 'inDoubt' };
-    case grpcCodes.invalidArgument:
-      return { text: message, code: 'invalid_argument' };
-    case grpcCodes.deadlineExceeded:
-      return { text: message, code: 'timeout', retryable: true, outcome: 'inDoubt' };
-    case grpcCodes.permissionDenied:
-      return { text: message, code: 'permission_denied' };
-    case grpcCodes.unauthenticated:
-      return { text: message, code: 'auth_failed' };
-    case grpcCodes.resourceExhausted:
-      return { text: message, code: 'too_many_requests', retryable: true, outcome: 'inDoubt' };
-    case grpcCodes.unimplemented:
-      return { text: message, code: 'unimplemented' };
-    case grpcCodes.unavailable:
-      return { text: message, code: 'unavailable', retryable: true, outcome: 'inDoubt' };
-    case grpcCodes.internal:
-      return { text: message, code: 'internal', outcome: 'inDoubt' };
-    default:
-      return { text: message, code: 'unknown', outcome: 'inDoubt' };
-  }
-}
+const mappingsByGrpcCode: Readonly<Record<number, ErrorMapping>> = {
+  // Cancellation by the caller is handled locally, so this code means that a server or proxy went away.
+  [grpcCodes.cancelled]: { code: 'unavailable', retryable: true, inDoubt: true },
+  [grpcCodes.invalidArgument]: { code: 'invalid_argument' },
+  [grpcCodes.deadlineExceeded]: { code: 'timeout', retryable: true, inDoubt: true },
+  [grpcCodes.permissionDenied]: { code: 'permission_denied' },
+  [grpcCodes.unauthenticated]: { code: 'auth_failed' },
+  [grpcCodes.resourceExhausted]: { code: 'too_many_requests', retryable: true, inDoubt: true },
+  [grpcCodes.unimplemented]: { code: 'unimplemented' },
+  [grpcCodes.unavailable]: { code: 'unavailable', retryable: true, inDoubt: true },
+  [grpcCodes.internal]: { code: 'internal', inDoubt: true },
+};
+
+const unknownMapping: ErrorMapping = { code: 'unknown', inDoubt: true };
 
 /** Converts a transport failure to the error that the caller sees. Failed reads never have `mayHaveApplied`. */
 export function toLeaseError(failure: CallFailure, kind: 'read' | 'write'): LeaseError {
-  const mapping = errorMappings.find(({ text }) => failure.message.includes(text)) ?? mapGrpcCode(failure);
-  const mayHaveApplied = kind === 'write' && failure.sent && mapping.outcome === 'inDoubt';
+  const byMessage = errorMappings.find(({ text }) => failure.message.includes(text));
+  const mapping = byMessage ?? mappingsByGrpcCode[failure.grpcCode] ?? unknownMapping;
+  const mayHaveApplied = kind === 'write' && failure.sent && mapping.inDoubt === true;
   return new LeaseError(mapping.code, failure.message, {
     retryable: mapping.retryable === true,
     mayHaveApplied,
@@ -195,6 +182,19 @@ export function toLeaseError(failure: CallFailure, kind: 'read' | 'write'): Leas
 /** Whether the member rejected a missing or invalid auth token, so that a new token may help. */
 export function needsNewToken({ code, message }: LeaseError): boolean {
   return code === 'invalid_auth_token' || message.includes(emptyUserMessage);
+}
+
+export function hasCode(error: unknown, code: ErrorCode): error is LeaseError {
+  return error instanceof LeaseError && error.code === code;
+}
+
+/** Returns a `LeaseError` as it is, and wraps anything else in one with the code `internal`. */
+export function wrapError(error: unknown): LeaseError {
+  return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
+}
+
+export function invalidArgument(message: string): LeaseError {
+  return new LeaseError('invalid_argument', message);
 }
 
 export function closedError(subject: string, mayHaveApplied = false): LeaseError {

@@ -1,6 +1,6 @@
 /** Client options, with their defaults and validation. */
 import { type Clock, systemClock } from './clock.ts';
-import { LeaseError } from './errors.ts';
+import { invalidArgument } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
 import { parseEndpoint } from './transport/endpoint.ts';
 import { grpcConnect, type TlsOptions } from './transport/grpc-channel.ts';
@@ -61,11 +61,11 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
   const pingMs = durationMs(options.ping ?? 6_000, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (!Array.isArray(endpoints) || endpoints.length === 0)
-    throw new LeaseError('invalid_argument', "endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
+    throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");
   for (const endpoint of endpoints) parseEndpoint(endpoint, tls !== undefined);
   if (auth !== undefined) checkCredentials(auth);
   if (prefer !== 'any' && prefer !== 'leader')
-    throw new LeaseError('invalid_argument', `prefer is ${JSON.stringify(prefer)}; use 'any' or 'leader'`);
+    throw invalidArgument(`prefer is ${JSON.stringify(prefer)}; use 'any' or 'leader'`);
   return {
     endpoints: [...new Set(endpoints)],
     namespace: toBytes(options.namespace ?? ''),
@@ -84,7 +84,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
 function checkCredentials({ user, password, token }: Credentials): void {
   for (const [name, value] of Object.entries({ user, password, token }))
     if (typeof (value ?? '') !== 'string')
-      throw new LeaseError('invalid_argument', `auth.${name} must be a string; its type is ${typeof value}`);
+      throw invalidArgument(`auth.${name} must be a string; its type is ${typeof value}`);
   if (user === '' && token === undefined)
-    throw new LeaseError('invalid_argument', 'auth.user is empty; omit auth to connect without authentication');
+    throw invalidArgument('auth.user is empty; omit auth to connect without authentication');
 }

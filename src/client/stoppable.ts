@@ -12,13 +12,13 @@ export interface Stoppable<T> extends AsyncIterableIterator<T, void, undefined>,
   close(): Promise<void>;
 }
 
-/** Wraps a generator, whose `stop` signal fires when `signal` does or the reader leaves. */
+/** Wraps a generator, whose `stop` signal fires when `signal` does or the iterator is closed. */
 export function stoppable<T>(
   signal: AbortSignal | undefined,
   start: (stop: AbortSignal) => AsyncGenerator<T, void, undefined>,
 ): Stoppable<T> {
   const stop = new AbortController();
-  const unsubscribe = signal === undefined ? () => {} : onAbort(signal, () => stop.abort(signal.reason));
+  const unsubscribe = onAbort(signal, () => stop.abort(signal?.reason));
   const generator = start(stop.signal);
   const finish = async (): Promise<IteratorResult<T, void>> => {
     unsubscribe();

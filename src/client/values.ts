@@ -2,7 +2,7 @@
  * Validates and converts user input: durations, lease ids, keys, values and ranges. Invalid input throws a `LeaseError` with code
  * `invalid_argument`.
  */
-import { LeaseError } from './errors.ts';
+import { invalidArgument } from './errors.ts';
 
 /** Milliseconds, or a number with a unit: `'500ms'`, `'10s'`, `'5m'`, `'1h'`, `'2d'`. */
 export type Duration = number | string;
@@ -13,8 +13,6 @@ export type KeyLike = string | Uint8Array;
 /** A value to store; strings are encoded as UTF-8. */
 export type ValueLike = string | Uint8Array;
 
-const invalid = (text: string): LeaseError => new LeaseError('invalid_argument', text);
-
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /** Converts a duration to milliseconds. `name` is its name in errors. */
@@ -23,13 +21,13 @@ export function durationMs(duration: Duration, name: string): number {
   const ms = typeof duration === 'number' ? duration : Number(digits) * (unitMs[unit] ?? Number.NaN);
   if (Number.isFinite(ms) && ms >= 0 && (digits !== '') === (typeof duration === 'string')) return ms;
   const given = typeof duration === 'number' || typeof duration === 'bigint' ? duration : JSON.stringify(duration);
-  throw invalid(`${name} ${given} is not a duration; use milliseconds, or '500ms', '10s', '5m', '1h'`);
+  throw invalidArgument(`${name} ${given} is not a duration; use milliseconds, or '500ms', '10s', '5m', '1h'`);
 }
 
 /** etcd's protocol uses whole seconds. Fractions are rounded up, so that a lease is never shorter than requested. */
 export function ttlSeconds(ttl: Duration): bigint {
   const ms = durationMs(ttl, 'ttl');
-  if (ms <= 0) throw invalid(`ttl ${JSON.stringify(ttl)} is not positive`);
+  if (ms <= 0) throw invalidArgument(`ttl ${JSON.stringify(ttl)} is not positive`);
   return BigInt(Math.ceil(ms / 1_000));
 }
 
@@ -37,34 +35,38 @@ const int64Max = 2n ** 63n - 1n;
 
 /** Checks a revision, version or limit: at least 0, and within 63 bits. `name` is its name in errors. */
 export function checkNonNegativeInt64(value: bigint, name: string): bigint {
-  if (typeof value !== 'bigint') throw invalid(`${name} ${String(value)} is a ${typeof value}; use a bigint (7n)`);
-  if (value < 0n) throw invalid(`${name} ${value} is negative`);
-  if (value > int64Max) throw invalid(`${name} ${value} does not fit into 64 bits`);
+  if (typeof value !== 'bigint')
+    throw invalidArgument(`${name} ${String(value)} is a ${typeof value}; use a bigint (7n)`);
+  if (value < 0n) throw invalidArgument(`${name} ${value} is negative`);
+  if (value > int64Max) throw invalidArgument(`${name} ${value} does not fit into 64 bits`);
   return value;
 }
 
 export function parseLeaseId(id: LeaseIdLike): bigint {
   const text = typeof id === 'string' ? id : undefined;
   if (text !== undefined && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(text))
-    throw invalid(`lease id ${JSON.stringify(id)} is neither decimal digits nor hexadecimal after 0x`);
+    throw invalidArgument(`lease id ${JSON.stringify(id)} is neither decimal digits nor hexadecimal after 0x`);
   if (text === undefined && typeof id !== 'bigint')
-    throw invalid(`lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so use a bigint (123n) or a string`);
+    throw invalidArgument(
+      `lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so use a bigint (123n) or a string`,
+    );
   const value = BigInt(id);
-  if (value < -int64Max - 1n || value > int64Max) throw invalid(`lease id ${String(id)} does not fit into 64 bits`);
+  if (value < -int64Max - 1n || value > int64Max)
+    throw invalidArgument(`lease id ${String(id)} does not fit into 64 bits`);
   return value;
 }
 
 const utf8Encoder = new TextEncoder();
-const text = new TextDecoder();
+const utf8Decoder = new TextDecoder();
 
 export function toBytes(value: KeyLike | ValueLike): Uint8Array {
   if (typeof value === 'string') return utf8Encoder.encode(value);
   if (value instanceof Uint8Array) return value;
-  throw invalid(`${typeof value} is neither a string nor bytes`);
+  throw invalidArgument(`${typeof value} is neither a string nor bytes`);
 }
 
 export function decodeUtf8(bytes: Uint8Array): string {
-  return text.decode(bytes);
+  return utf8Decoder.decode(bytes);
 }
 
 /** Encodes and decodes values; see `json`. */
@@ -73,6 +75,11 @@ export interface Codec<T> {
   encode(value: T): ValueLike;
   /** Decodes a stored value. If it throws, reading `value` throws that error. */
   decode(bytes: Uint8Array): T;
+}
+
+/** Returns the bytes to store. Without a codec, the value must be a string or bytes. */
+export function encodeValue<T>(value: T | ValueLike, codec: Codec<T> | undefined): Uint8Array {
+  return toBytes(codec === undefined ? (value as ValueLike) : codec.encode(value as T));
 }
 
 /** A codec for JSON. `decode` throws a SyntaxError for anything else. */
@@ -103,16 +110,16 @@ const empty = new Uint8Array();
 export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
   if (typeof range === 'string' || range instanceof Uint8Array) {
     const key = toBytes(range);
-    if (key.length === 0) throw invalid('empty key; select all keys with {all: true} or {prefix: ""}');
+    if (key.length === 0) throw invalidArgument('empty key; select all keys with {all: true} or {prefix: ""}');
     return { key: concatBytes(namespace, key), rangeEnd: empty };
   }
-  if (typeof range !== 'object' || range === null) throw invalid(`${String(range)} is not a key range`);
+  if (typeof range !== 'object' || range === null) throw invalidArgument(`${String(range)} is not a key range`);
   const forms = ['all', 'prefix', 'from'].filter((form) => form in range);
   if (forms.length !== 1)
-    throw invalid(`a range needs exactly one of all, prefix and from; this one has ${forms.length}`);
-  if ('to' in range && !('from' in range)) throw invalid('a range with "to" also needs "from"');
+    throw invalidArgument(`a range needs exactly one of all, prefix and from; this one has ${forms.length}`);
+  if ('to' in range && !('from' in range)) throw invalidArgument('a range with "to" also needs "from"');
   if ('all' in range) {
-    if (range.all !== true) throw invalid('"all" must be true; omit it to select specific keys');
+    if (range.all !== true) throw invalidArgument('"all" must be true; omit it to select specific keys');
     return prefixRange(namespace);
   }
   if ('prefix' in range) return prefixRange(concatBytes(namespace, toBytes(range.prefix)));
@@ -128,7 +135,7 @@ export function wireRange(range: KeyRange, namespace: Uint8Array): WireRange {
 function checkRangeEnd(to: KeyLike): Uint8Array {
   const end = toBytes(to);
   if (end.length === 0 || (end.length === 1 && end[0] === 0))
-    throw invalid('no key is before "to"; omit it for an open-ended range');
+    throw invalidArgument('no key is before "to"; omit it for an open-ended range');
   return end;
 }
 

@@ -9,9 +9,7 @@ import {
   type ValueLike,
   wireRange,
 } from '../values.ts';
-import type { Sparse } from '../wire/codec.ts';
-import type { Compare } from '../wire/messages.ts';
-import type { Guard } from './guard.ts';
+import { compareResult, compareTarget, type Guard } from './guard.ts';
 
 /** One property of a key, to compare with a constant. */
 export interface Comparable<V> {
@@ -42,10 +40,8 @@ export interface Comparables {
   missing(): Guard;
 }
 
-const equal = 0;
-const greater = 1;
-const less = 2;
-const notEqual = 3;
+/** Validates the constant of a comparison. `name` is its name in errors. */
+type Parser<V> = (value: V, name: string) => bigint | Uint8Array;
 
 /** Selects the keys to compare; see `Txn.if`. */
 export class Compares {
@@ -63,26 +59,24 @@ export class Compares {
   /** Compares every key of a range. */
   range(range: KeyRange): Comparables {
     const keys = wireRange(range, this.#namespace);
-    const comparable = <V>(target: number, operand: (value: V) => Sparse<Compare>): Comparable<V> => {
+    const comparable = <V>(property: keyof typeof compareTarget, parse: Parser<V>): Comparable<V> => {
       const compare = (result: number, value: V): Guard => ({
-        compare: [{ ...keys, target, result, ...operand(value) }],
+        compare: [{ ...keys, target: compareTarget[property], result, [property]: parse(value, property) }],
       });
       return {
-        eq: (value) => compare(equal, value),
-        ne: (value) => compare(notEqual, value),
-        gt: (value) => compare(greater, value),
-        lt: (value) => compare(less, value),
+        eq: (value) => compare(compareResult.equal, value),
+        ne: (value) => compare(compareResult.notEqual, value),
+        gt: (value) => compare(compareResult.greater, value),
+        lt: (value) => compare(compareResult.less, value),
       };
     };
-    const version = comparable<bigint>(0, (value) => ({ version: checkNonNegativeInt64(value, 'version') }));
+    const version = comparable('version', checkNonNegativeInt64);
     return {
       version,
-      createRevision: comparable<bigint>(1, (value) => ({
-        createRevision: checkNonNegativeInt64(value, 'createRevision'),
-      })),
-      modRevision: comparable<bigint>(2, (value) => ({ modRevision: checkNonNegativeInt64(value, 'modRevision') })),
-      value: comparable<ValueLike>(3, (value) => ({ value: toBytes(value) })),
-      lease: comparable<LeaseIdLike>(4, (value) => ({ lease: parseLeaseId(value) })),
+      createRevision: comparable('createRevision', checkNonNegativeInt64),
+      modRevision: comparable('modRevision', checkNonNegativeInt64),
+      value: comparable('value', toBytes),
+      lease: comparable('lease', parseLeaseId),
       exists: () => version.gt(0n),
       missing: () => version.eq(0n),
     };

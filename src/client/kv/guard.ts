@@ -1,10 +1,22 @@
-/**
- * The type of transaction conditions. It has its own file so that locks, elections and leases can create guards without importing `Txn`.
- */
+/** Transaction conditions as they are sent, and the ones with which locks, elections and leases protect their keys. */
+
 import type { Sparse } from '../wire/codec.ts';
 import type { Compare } from '../wire/messages.ts';
 
 /** A condition for `client.txn().if(guard)`, true if all its comparisons are. Its keys include the client's namespace. */
 export interface Guard {
   readonly compare: readonly Sparse<Compare>[];
+}
+
+/** The wire values of `Compare.result` and `Compare.target`. */
+export const compareResult = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const;
+export const compareTarget = { version: 0, createRevision: 1, modRevision: 2, value: 3, lease: 4 } as const;
+
+/** Tests a property of a key for equality. All three properties are 0 if the key does not exist. */
+export function keyHas(
+  key: Uint8Array,
+  property: 'createRevision' | 'modRevision' | 'lease',
+  value: bigint,
+): Sparse<Compare> {
+  return { key, result: compareResult.equal, target: compareTarget[property], [property]: value };
 }

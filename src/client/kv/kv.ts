@@ -3,7 +3,7 @@
  * otherwise the error has `mayHaveApplied`.
  */
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode, invalidArgument } from '../errors.ts';
 import type { LeasedTxns } from '../lease/leased-txn.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, type Duration, type KeyLike, type KeyRange, type ValueLike } from '../values.ts';
@@ -60,7 +60,7 @@ export class Kv {
     const { ttl } = options;
     if (ttl !== undefined) {
       if (options.lease !== undefined || options.ignoreLease === true)
-        throw new LeaseError('invalid_argument', 'ttl cannot be combined with lease or ignoreLease');
+        throw invalidArgument('ttl cannot be combined with lease or ignoreLease');
       const buildTxn = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
       const { response } = await this.#leasedTxns.run(ttl, buildTxn, options);
       const putResponse = response.responses[0]?.responsePut;
@@ -82,7 +82,7 @@ export class Kv {
       const request = { revision: checkNonNegativeInt64(revision, 'revision'), physical };
       await this.#core.calls.call('compact', request, plan, settings);
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'compacted' || attempts < 2) throw error;
+      if (!hasCode(error, 'compacted') || attempts < 2) throw error;
     }
   }
 }

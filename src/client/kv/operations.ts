@@ -1,13 +1,13 @@
 /** Builds key-value operations, each a request and a function that converts its response. Single calls and transactions share them. */
-import { LeaseError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import {
   type Codec,
   checkNonNegativeInt64,
+  encodeValue,
   type KeyLike,
   type KeyRange,
   type LeaseIdLike,
   parseLeaseId,
-  toBytes,
   type ValueLike,
   wireKey,
   wireRange,
@@ -21,7 +21,7 @@ import type {
   RangeRequest,
   RangeResponse,
 } from '../wire/messages.ts';
-import { codecOrRaw, type Deleted, KeyValue, type Listing, type Written } from './results.ts';
+import { type Deleted, decodeOptions, KeyValue, type Listing, type Written } from './results.ts';
 
 /** A request, and the function that converts its response to a result. */
 export interface Operation<Request, Response, Result> {
@@ -83,7 +83,7 @@ export interface DeleteOptions<T = Uint8Array> {
   readonly prevKv?: boolean | undefined;
 }
 
-type Range<Result> = Operation<Sparse<RangeRequest>, RangeResponse, Result>;
+export type RangeOperation<Result> = Operation<Sparse<RangeRequest>, RangeResponse, Result>;
 
 const sortTargets: readonly SortTarget[] = ['key', 'version', 'createRevision', 'modRevision', 'value'];
 
@@ -95,14 +95,14 @@ export class Operations {
     this.#namespace = namespace;
   }
 
-  get<T>(key: KeyLike, options: ReadOptions<T>): Range<KeyValue<T> | undefined> {
-    const decoding = this.#decodeOptions(options.codec);
+  get<T>(key: KeyLike, options: ReadOptions<T>): RangeOperation<KeyValue<T> | undefined> {
+    const decoding = decodeOptions(this.#namespace, options.codec);
     const request = { key: wireKey(key, this.#namespace), ...readFields(options) };
     return { request, read: ({ kvs: [kv] }) => (kv === undefined ? undefined : new KeyValue(kv, decoding)) };
   }
 
-  list<T>(range: KeyRange, options: ListOptions<T>): Range<Listing<T>> {
-    const decoding = this.#decodeOptions(options.codec);
+  list<T>(range: KeyRange, options: ListOptions<T>): RangeOperation<Listing<T>> {
+    const decoding = decodeOptions(this.#namespace, options.codec);
     const { limit = 0n, sort, keysOnly = false } = options;
     const request = {
       ...wireRange(range, this.#namespace),
@@ -123,7 +123,7 @@ export class Operations {
     };
   }
 
-  count(range: KeyRange, options: ReadOptions): Range<number> {
+  count(range: KeyRange, options: ReadOptions): RangeOperation<number> {
     const request = { ...wireRange(range, this.#namespace), ...readFields(options), countOnly: true };
     return { request, read: ({ count }) => Number(count) };
   }
@@ -133,11 +133,11 @@ export class Operations {
     value: T | ValueLike,
     options: PutOptions<T>,
   ): Operation<Sparse<PutRequest>, PutResponse, Written<T>> {
-    const decoding = this.#decodeOptions(options.codec);
+    const decoding = decodeOptions(this.#namespace, options.codec);
     const { codec, lease, prevKv = false, ignoreValue = false, ignoreLease = false } = options;
     const request = {
       key: wireKey(key, this.#namespace),
-      value: toBytes(codec === undefined ? (value as ValueLike) : codec.encode(value as T)),
+      value: encodeValue(value, codec),
       ...(lease === undefined ? {} : { lease: parseLeaseId(typeof lease === 'object' ? lease.id : lease) }),
       ...{ prevKv, ignoreValue, ignoreLease },
     };
@@ -154,7 +154,7 @@ export class Operations {
     range: KeyRange,
     options: DeleteOptions<T>,
   ): Operation<Sparse<DeleteRangeRequest>, DeleteRangeResponse, Deleted<T>> {
-    const decoding = this.#decodeOptions(options.codec);
+    const decoding = decodeOptions(this.#namespace, options.codec);
     const request = { ...wireRange(range, this.#namespace), prevKv: options.prevKv === true };
     return {
       request,
@@ -164,10 +164,6 @@ export class Operations {
         prev: response.prevKvs.map((kv) => new KeyValue(kv, decoding)),
       }),
     };
-  }
-
-  #decodeOptions<T>(codec: Codec<T> | undefined) {
-    return { namespace: this.#namespace, codec: codecOrRaw(codec) };
   }
 }
 
@@ -186,6 +182,6 @@ function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest
 
 function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
   const sortTarget = sortTargets.indexOf(by);
-  if (sortTarget < 0) throw new LeaseError('invalid_argument', `sort.by must be one of ${sortTargets.join(', ')}`);
+  if (sortTarget < 0) throw invalidArgument(`sort.by must be one of ${sortTargets.join(', ')}`);
   return { sortTarget, sortOrder: order === 'descending' ? 2 : 1 };
 }

@@ -3,12 +3,12 @@
  * before the last page, as the remaining pages could only be read at another revision.
  */
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { checkNonNegativeInt64, concatBytes, type KeyRange, wireRange } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import type { ReadOptions } from './operations.ts';
-import { codecOrRaw, KeyValue } from './results.ts';
+import { decodeOptions, KeyValue } from './results.ts';
 
 export interface ScanOptions<T = Uint8Array> extends CallSettings, Omit<ReadOptions<T>, 'serializable'> {
   /** Keys per request; 1,000 by default. */
@@ -31,27 +31,24 @@ const zero = Uint8Array.of(0);
 export async function* listPages<T>(
   { calls, namespace }: Core,
   range: KeyRange,
-  {
+  options: ScanOptions<T>,
+): AsyncGenerator<Page<T>, void, undefined> {
+  const {
     pageSize = pageSizeDefault,
     revision: requestedRevision = 0n,
     codec,
     keysOnly = false,
     ...settings
-  }: ScanOptions<T>,
-): AsyncGenerator<Page<T>, void, undefined> {
+  } = options;
   if (!Number.isSafeInteger(pageSize) || pageSize < 1)
-    throw new LeaseError('invalid_argument', `pageSize ${pageSize} is not a positive integer`);
-  const decoding = { namespace, codec: codecOrRaw(codec) };
+    throw invalidArgument(`pageSize ${pageSize} is not a positive integer`);
+  const decoding = decodeOptions(namespace, codec);
   const limit = BigInt(pageSize);
   let { key, rangeEnd } = wireRange(range, namespace);
   let revision = checkNonNegativeInt64(requestedRevision, 'revision');
   for (;;) {
-    const response = await calls.call(
-      'range',
-      { key, rangeEnd, limit, revision, keysOnly },
-      { kind: 'read' },
-      settings,
-    );
+    const request = { key, rangeEnd, limit, revision, keysOnly };
+    const response = await calls.call('range', request, { kind: 'read' }, settings);
     if (revision === 0n) revision = getHeader(response).revision;
     yield { items: response.kvs.map((kv) => new KeyValue(kv, decoding)), revision };
     const last = response.kvs.at(-1);
@@ -72,7 +69,7 @@ export async function listAll<T>(core: Core, range: KeyRange, options: ScanOptio
       }
       return { items, revision };
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'compacted' || attempt === attemptsMax) throw error;
+      if (!hasCode(error, 'compacted') || attempt === attemptsMax) throw error;
     }
   }
 }

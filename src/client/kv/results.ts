@@ -11,12 +11,11 @@ export interface DecodeOptions<T> {
   readonly codec: Codec<T>;
 }
 
-/** Leaves values as bytes. */
-export const rawCodec: Codec<Uint8Array> = { encode: (value) => value, decode: (bytes) => bytes };
+const rawCodec: Codec<Uint8Array> = { encode: (value) => value, decode: (bytes) => bytes };
 
-/** Returns the given codec, or `rawCodec`. The cast is safe because `T` defaults to `Uint8Array` when no codec is given. */
-export function codecOrRaw<T>(codec: Codec<T> | undefined): Codec<T> {
-  return codec ?? (rawCodec as unknown as Codec<T>);
+/** Without a codec, values stay bytes. The cast is safe because `T` defaults to `Uint8Array` when no codec is given. */
+export function decodeOptions<T = Uint8Array>(namespace: Uint8Array, codec?: Codec<T>): DecodeOptions<T> {
+  return { namespace, codec: codec ?? (rawCodec as unknown as Codec<T>) };
 }
 
 /**

@@ -3,7 +3,7 @@
  * read-only one is retried like any read.
  */
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
@@ -16,6 +16,7 @@ import {
   type Operation,
   Operations,
   type PutOptions,
+  type RangeOperation,
   type ReadOptions,
 } from './operations.ts';
 import type { Deleted, KeyValue, Listing, Written } from './results.ts';
@@ -154,10 +155,6 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   }
 }
 
-function invalidArgument(text: string): LeaseError {
-  return new LeaseError('invalid_argument', text);
-}
-
 /** Builds operations for `then` and `else` of a txn. The options are those of the client's methods of the same names. */
 export class TxnOperations {
   readonly #operations: Operations;
@@ -170,20 +167,17 @@ export class TxnOperations {
 
   /** See `client.get`. */
   get<T = Uint8Array>(key: KeyLike, options: ReadOptions<T> = {}): TxnOperation<KeyValue<T> | undefined> {
-    const { request, read } = this.#operations.get(key, options);
-    return rangeOperation(request, read);
+    return rangeOperation(this.#operations.get(key, options));
   }
 
   /** See `client.list`. */
   list<T = Uint8Array>(range: KeyRange, options: ListOptions<T> = {}): TxnOperation<Listing<T>> {
-    const { request, read } = this.#operations.list(range, options);
-    return rangeOperation(request, read);
+    return rangeOperation(this.#operations.list(range, options));
   }
 
   /** See `client.count`. */
   count(range: KeyRange, options: ReadOptions = {}): TxnOperation<number> {
-    const { request, read } = this.#operations.count(range, options);
-    return rangeOperation(request, read);
+    return rangeOperation(this.#operations.count(range, options));
   }
 
   /** See `client.put`. */
@@ -224,10 +218,7 @@ export class TxnOperations {
   }
 }
 
-function rangeOperation<R>(
-  request: Sparse<RequestOp>['requestRange'],
-  read: (response: NonNullable<ResponseOp['responseRange']>) => R,
-): TxnOperation<R> {
+function rangeOperation<R>({ request, read }: RangeOperation<R>): TxnOperation<R> {
   return {
     request: { requestRange: request },
     readOnly: true,

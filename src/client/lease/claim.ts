@@ -1,5 +1,6 @@
 /** Implements `client.claim`: the first process to create a key owns it for as long as it renews the lease. */
 import { withFlags } from '../errors.ts';
+import { keyHas } from '../kv/guard.ts';
 import { type KeyLike, toBytes, type ValueLike, wireKey } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
@@ -9,9 +10,6 @@ import type { LeasedTxns } from './leased-txn.ts';
 
 /** The options of `client.lease`, except that the ID is always random and the TTL always `exact`. */
 export type ClaimOptions = Omit<LeaseOptions, 'id' | 'exact'>;
-
-/** Compare.EQUAL and Compare.CREATE on the wire. */
-const [compareEqual, compareCreate] = [0, 1];
 
 export async function claimKey(
   context: LeaseContext & { readonly watchPool: WatchStreamPool },
@@ -25,7 +23,7 @@ export async function claimKey(
   const fullKey = wireKey(keyCopy, context.core.namespace);
   const bytes = toBytes(value);
   const buildTxn = (lease: bigint) => ({
-    compare: [{ key: fullKey, result: compareEqual, target: compareCreate, createRevision: 0n }],
+    compare: [keyHas(fullKey, 'createRevision', 0n)],
     success: [{ requestPut: { key: fullKey, value: bytes, lease } }],
   });
   const { response, granted } = await txns.run(ttl, buildTxn, settings);

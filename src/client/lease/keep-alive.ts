@@ -1,6 +1,5 @@
 /** The equivalents of etcd's KeepAlive and KeepAliveOnce, which renew a lease by id. A slow consumer receives only the latest response. */
 import { onAbort } from '../abort.ts';
-import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, closedError, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -99,11 +98,8 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
 
   #start(): void {
     if (this.#tracked !== undefined || this.#end !== undefined) return;
-    if (this.#signal?.aborted === true) {
-      this.#finish(cancelledError(this.#signal));
-      return;
-    }
-    if (this.#signal !== undefined) this.#unsubscribe = onAbort(this.#signal, () => this.#cancel());
+    this.#unsubscribe = onAbort(this.#signal, () => this.#cancel());
+    if (this.#end !== undefined) return;
     const tracked = this.#renewer.track(this.#id, this, { timeoutMs: this.#timeoutMs });
     this.#tracked = tracked;
     if (this.#end !== undefined) return;
@@ -149,27 +145,24 @@ export async function keepAliveOnce(
   const lease = parseLeaseId(id);
   const timeoutMs = timeout === undefined ? core.timeoutMs : durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
+  if (core.closed.aborted) throw closedError('the client');
   const timeoutText = `${formatLeaseName(lease)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
     // Renewals are sent in numbered batches. One that was sent before this call does not count as its renewal.
     const firstBatch = renewer.batchCount + 1;
-    let timer: Timer | undefined;
-    let unsubscribe = (): void => undefined;
-    let settled = false;
-    const settle = (): boolean => {
-      if (settled) return false;
-      settled = true;
-      timer?.cancel();
+    const cleanUp = (): void => {
+      timer.cancel();
       unsubscribe();
-      return true;
+      renewer.untrack(tracked, listener);
     };
     const fail = (error: LeaseError): void => {
-      if (settle()) reject(error);
+      cleanUp();
+      reject(error);
     };
     const listener: LeaseListener = {
       onRenewed(response: Renewed, batch: RenewalBatch): void {
-        if (batch.number < firstBatch || !settle()) return;
-        renewer.untrack(tracked, listener);
+        if (batch.number < firstBatch) return;
+        cleanUp();
         resolve(response);
       },
       onLost({ reason, cause }: LeaseLoss): void {
@@ -178,17 +171,10 @@ export async function keepAliveOnce(
         else fail(new LeaseError('lease_not_found', `${formatLeaseName(lease)} not found`));
       },
     };
-    const cancel = (): void => {
-      fail(cancelledError(signal as AbortSignal, true));
-      renewer.untrack(tracked, listener);
-    };
+    // None of these calls back synchronously, because the client is open and the signal has not aborted.
     const tracked = renewer.track(lease, listener, { timeoutMs });
-    if (settled) return;
-    if (signal !== undefined) unsubscribe = onAbort(signal, cancel);
-    timer = core.clock.after(timeoutMs, () => {
-      fail(timeoutError(core, timeoutText, renewer.lastError));
-      renewer.untrack(tracked, listener);
-    });
+    const unsubscribe = onAbort(signal, () => fail(cancelledError(signal as AbortSignal, true)));
+    const timer = core.clock.after(timeoutMs, () => fail(timeoutError(core, timeoutText, renewer.lastError)));
     renewer.renew(tracked);
   });
 }

@@ -4,7 +4,7 @@
  */
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode } from '../errors.ts';
 import type { CallPlan, CallSettings } from '../transport/calls.ts';
 import {
   type Duration,
@@ -68,7 +68,7 @@ export class LeaseCalls {
           Number((await calls.call('grant', request, plan, settings)).ttlMs),
         );
       } catch (error) {
-        if (!(error instanceof LeaseError) || error.code !== 'unimplemented' || error.mayHaveApplied) throw error;
+        if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
       }
     }
     const request = { TTL: seconds, ID: newId };
@@ -96,7 +96,7 @@ export class LeaseCalls {
     try {
       return toResult(await call({ kind: 'repeatable', onAttempt }));
     } catch (error) {
-      const isOwnGrant = isGeneratedId && inDoubt && error instanceof LeaseError && error.code === 'lease_exists';
+      const isOwnGrant = isGeneratedId && inDoubt && hasCode(error, 'lease_exists');
       if (!isOwnGrant || sent === undefined) throw error;
       return toResult(ttlMs);
     }
@@ -112,7 +112,7 @@ export class LeaseCalls {
     try {
       await this.#core.calls.call('leaseRevoke', { ID: parseLeaseId(id) }, plan, settings);
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'lease_not_found' || !inDoubt) throw error;
+      if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }
   }
 

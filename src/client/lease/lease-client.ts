@@ -18,7 +18,7 @@ export class LeaseClient {
   readonly #leaseCalls: LeaseCalls;
   readonly #renewer: Renewer;
   /** @internal */ readonly leasedTxns: LeasedTxns;
-  /** @internal The client's watch streams. */
+  /** @internal The pool of watch streams. The name `lanes` is part of the released type declarations. */
   readonly lanes: WatchStreamPool;
 
   /** @internal */

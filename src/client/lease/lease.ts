@@ -6,8 +6,8 @@
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
-import type { Guard } from '../kv/guard.ts';
+import { hasCode, type LeaseError } from '../errors.ts';
+import { type Guard, keyHas } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
   type Codec,
@@ -53,7 +53,7 @@ export class LeaseLostEvent extends Event {
   }
 }
 
-type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
+export type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
 
 export interface LeaseContext {
   readonly core: Core;
@@ -66,8 +66,8 @@ export async function createLease(context: LeaseContext, { ttl, label, ...option
   const budget = createBudget(context.core, options);
   const lease = new Lease(context, await context.calls.grant(ttl, options), label);
   if (lease.lost !== 'unreachable' || options.id !== undefined || budget().timeout === 0) return lease;
-  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. An outage has used it up
-  // before the grant succeeded, so grant another lease.
+  // An unanswered attempt may have created the lease, so the client counts the TTL from the first such attempt. The whole TTL passed
+  // in an outage before the grant succeeded, so the lease already counts as lost. Grant another.
   return new Lease(context, await context.calls.grant(ttl, { ...options, ...budget() }), label);
 }
 
@@ -162,8 +162,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
       const response = await core.calls.call('put', request, plan, hasCodec ? settings : codecOrSettings);
       return { revision: getHeader(response).revision };
     } catch (error) {
-      if (error instanceof LeaseError && error.code === 'lease_not_found')
-        this.#context.renewer.reportNotFound(this.#tracked);
+      if (hasCode(error, 'lease_not_found')) this.#context.renewer.reportNotFound(this.#tracked);
       throw error;
     }
   }
@@ -188,10 +187,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
    */
   guard(key: KeyLike): Guard {
     this.#assertHeld();
-    const target = compareLease;
-    return {
-      compare: [{ key: wireKey(key, this.#context.core.namespace), result: compareEqual, target, lease: this.id }],
-    };
+    return { compare: [keyHas(wireKey(key, this.#context.core.namespace), 'lease', this.id)] };
   }
 
   /** Stops renewing the lease without revoking it: its keys stay until its TTL runs out. `lost` is then `closed`. */
@@ -205,7 +201,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     try {
       await this.#context.calls.revoke(this.id, settings);
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'lease_not_found') throw error;
+      if (!hasCode(error, 'lease_not_found')) throw error;
     }
   }
 
@@ -266,7 +262,3 @@ export class Lease extends EventTarget implements AsyncDisposable {
     return leaseLostError(this.#name, this.#loss ?? { reason: 'closed' });
   }
 }
-
-/** Compare.EQUAL and Compare.LEASE on the wire. */
-const compareEqual = 0;
-const compareLease = 4;

@@ -5,7 +5,7 @@
 import { type Budget, createBudget } from '../budget.ts';
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError, withFlags } from '../errors.ts';
+import { hasCode, LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs, ttlSeconds } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
@@ -18,6 +18,9 @@ export interface LeasedTxnResult {
   readonly granted: Granted;
 }
 
+/** Returns a transaction whose `success` puts use the given lease. */
+type TxnBuilder = (lease: bigint) => Sparse<TxnRequest>;
+
 export class LeasedTxns {
   readonly #core: Core;
   readonly #leaseCalls: LeaseCalls;
@@ -29,29 +32,21 @@ export class LeasedTxns {
     this.#leaseCalls = calls;
   }
 
-  /** `buildTxn` returns the transaction, whose `success` puts use the given lease. Like any write, it is sent only once. */
-  async run(
-    ttl: Duration,
-    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
-    settings: CallSettings,
-  ): Promise<LeasedTxnResult> {
+  /** Like any write, the transaction is sent only once. */
+  async run(ttl: Duration, buildTxn: TxnBuilder, settings: CallSettings): Promise<LeasedTxnResult> {
     const budget = createBudget(this.#core, settings);
     if (!this.#unsupported) {
       try {
         return await this.#runCombined(ttl, buildTxn, settings);
       } catch (error) {
-        if (!(error instanceof LeaseError) || error.code !== 'unimplemented' || error.mayHaveApplied) throw error;
+        if (!hasCode(error, 'unimplemented') || error.mayHaveApplied) throw error;
         this.#unsupported = true;
       }
     }
     return await this.#grantThenRun(ttl, buildTxn, budget);
   }
 
-  async #runCombined(
-    ttl: Duration,
-    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
-    settings: CallSettings,
-  ): Promise<LeasedTxnResult> {
+  async #runCombined(ttl: Duration, buildTxn: TxnBuilder, settings: CallSettings): Promise<LeasedTxnResult> {
     const { calls, clock } = this.#core;
     const seconds = ttlSeconds(ttl);
     const ttlMs = Math.ceil(durationMs(ttl, 'ttl'));
@@ -65,11 +60,7 @@ export class LeasedTxns {
     return { response, granted: { id, ttl: seconds, ttlMs, sent } };
   }
 
-  async #grantThenRun(
-    ttl: Duration,
-    buildTxn: (lease: bigint) => Sparse<TxnRequest>,
-    budget: Budget,
-  ): Promise<LeasedTxnResult> {
+  async #grantThenRun(ttl: Duration, buildTxn: TxnBuilder, budget: Budget): Promise<LeasedTxnResult> {
     const granted = await this.#leaseCalls.grant(ttl, budget()).catch((error: unknown) => {
       // To the caller, `mayHaveApplied` is about its keys. The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;

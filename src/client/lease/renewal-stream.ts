@@ -6,8 +6,8 @@
 import { onAbort } from '../abort.ts';
 import { type Clock, readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { LeaseError, toLeaseError } from '../errors.ts';
-import type { Channel } from '../transport/channel.ts';
+import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
+import type { Channel, StreamSink } from '../transport/channel.ts';
 import type { OpenStream } from '../transport/streams.ts';
 import { batchProtocol, etcdProtocol, type RenewalProtocol } from '../wire/keep-alive.ts';
 import { reconnectBackoffMs, responseTimeoutMs } from './timing.ts';
@@ -35,10 +35,8 @@ interface ActiveStream extends OpenStream {
 
 interface StreamEnd {
   readonly error: LeaseError;
-  /** Retry with etcd's protocol, as the member lacks the batch protocol. */
-  readonly shouldFallBack: boolean;
-  /** The stream was closed to move to a preferred member, with no renewals in flight. */
-  readonly moved: boolean;
+  /** `moved`: it was closed, with no renewals in flight, to use a preferred member. `unsupported`: the member lacks the batch protocol. */
+  readonly reason: 'failed' | 'moved' | 'unsupported';
 }
 
 export class RenewalStream {
@@ -53,6 +51,7 @@ export class RenewalStream {
   #stop: AbortController | undefined;
   #active: ActiveStream | undefined;
   #failures = 0;
+  /** The stream's write buffer is full. */
   #full = false;
   /** When the current wait for a response began, in monotonic ms. */
   #waitingSinceMs = 0;
@@ -130,8 +129,8 @@ export class RenewalStream {
   }
 
   /** Extends the response deadline by a pause of this process, which is not the member's fault. */
-  extendDeadline(stalledMs: number): void {
-    this.#waitingSinceMs += stalledMs;
+  extendDeadline(pausedMs: number): void {
+    this.#waitingSinceMs += pausedMs;
   }
 
   /** Abandons the stream and opens another. */
@@ -141,13 +140,13 @@ export class RenewalStream {
 
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const { error, shouldFallBack, moved } = await this.#runStream(signal);
+      const { error, reason } = await this.#runStream(signal);
       if (signal.aborted) return;
-      if (moved) continue;
+      if (reason === 'moved') continue;
       const unanswered = this.#inFlight.keys();
       this.#inFlight = new Map();
       this.#listener.onBroken(unanswered, error);
-      if (shouldFallBack) continue;
+      if (reason === 'unsupported') continue;
       const backoffMs = reconnectBackoffMs(this.#failures++, this.#listener.shortestTtlMs(), this.#clock.random());
       await sleep(this.#clock, backoffMs, signal);
     }
@@ -171,18 +170,17 @@ export class RenewalStream {
       protocol = this.#batchUnsupported.has(channel) ? etcdProtocol : batchProtocol;
       return protocol.path;
     };
-    const sink = {
+    const sink: StreamSink = {
       message: (bytes: Uint8Array): void => {
         if (endError === undefined && !signal.aborted) this.#onMessage(bytes, protocol, end);
       },
-      end: (failure: Parameters<typeof toLeaseError>[0] | undefined): void =>
-        end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
+      end: (failure) => end(failure === undefined ? streamEndedError() : toLeaseError(failure, 'write')),
     };
     let stream: OpenStream;
     try {
       stream = await this.#core.streams.openPath(selectPath, sink, { timeoutMs: openTimeoutMs, signal });
     } catch (error) {
-      return { error: error as LeaseError, shouldFallBack: false, moved };
+      return { error: error as LeaseError, reason: 'failed' };
     }
     const unsubscribe = onAbort(signal, () => end(streamEndedError()));
     if (endError === undefined) {
@@ -197,14 +195,15 @@ export class RenewalStream {
     const error = await ended;
     unsubscribe();
     stream.call.cancel();
-    if (signal.aborted || moved) return { error, shouldFallBack: false, moved };
-    const shouldFallBack = error.code === 'unimplemented' && protocol === batchProtocol;
-    if (shouldFallBack) this.#batchUnsupported.add(stream.channel);
-    else {
-      this.#batchUnsupported.delete(stream.channel);
-      this.#core.streams.reportFailure(stream.channel, error);
+    if (moved) return { error, reason: 'moved' };
+    if (signal.aborted) return { error, reason: 'failed' };
+    if (error.code === 'unimplemented' && protocol === batchProtocol) {
+      this.#batchUnsupported.add(stream.channel);
+      return { error, reason: 'unsupported' };
     }
-    return { error, shouldFallBack, moved };
+    this.#batchUnsupported.delete(stream.channel);
+    this.#core.streams.reportFailure(stream.channel, error);
+    return { error, reason: 'failed' };
   }
 
   #onMessage(bytes: Uint8Array, protocol: RenewalProtocol, end: (error: LeaseError) => void): void {
@@ -220,7 +219,7 @@ export class RenewalStream {
       this.#waitingSinceMs = this.#clock.monotonicMs();
       if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();
     } catch (error) {
-      end(toLeaseError(error as Parameters<typeof toLeaseError>[0], 'write'));
+      end(toLeaseError(error as CallFailure, 'write'));
     }
   }
 }

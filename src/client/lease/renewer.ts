@@ -20,7 +20,7 @@ import {
   type RenewalBatch,
   TrackedLease,
 } from './tracked-lease.ts';
-import { stallThresholdMs, WakeTimer } from './wake-timer.ts';
+import { pauseThresholdMs, WakeTimer } from './wake-timer.ts';
 
 export interface TrackOptions {
   /** The lease's grant, or an earlier renewal. */
@@ -34,6 +34,7 @@ export class Renewer {
   readonly #stream: RenewalStream;
   readonly #leases = new Map<bigint, TrackedLease>();
   readonly #schedule: Schedule;
+  /** Renewals that are due but not yet sent. */
   readonly #ready: ReadyQueue;
   readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
@@ -42,7 +43,7 @@ export class Renewer {
   #wallAheadMs: number;
   #idleSinceMs = 0;
   /** The timer last fired late, and its work was postponed. */
-  #stalled = false;
+  #postponed = false;
   #closed = false;
   #lastError: LeaseError | undefined;
 
@@ -112,7 +113,7 @@ export class Renewer {
 
   /** Returns how long this process was paused since the last renewal, or 0. */
   pausedMs({ sent, since }: TrackedLease): number {
-    return this.#timer.stallSinceMs((sent ?? since).monotonicMs);
+    return this.#timer.pausedMsSince((sent ?? since).monotonicMs);
   }
 
   /** Requests a new renewal. Requests made before the next microtask are sent together. */
@@ -178,11 +179,9 @@ export class Renewer {
   /** Sends as many ready renewals as the stream has capacity for. */
   #flush(): void {
     if (this.#closed) return;
-    for (
-      let capacity = this.#stream.capacity();
-      capacity > 0 && this.#ready.size > 0;
-      capacity = this.#stream.capacity()
-    ) {
+    for (;;) {
+      const capacity = this.#stream.capacity();
+      if (capacity === 0 || this.#ready.size === 0) break;
       const ids: bigint[] = [];
       const sentMs = this.#core.clock.monotonicMs();
       for (let lease = this.#ready.take(); lease !== undefined; lease = this.#ready.take()) {
@@ -235,9 +234,9 @@ export class Renewer {
     const { monotonicMs: nowMs, wallMs } = readClocks(this.#core.clock);
     this.#checkWallClock(wallMs - nowMs);
     this.#schedule.takeExpired(nowMs, (lease) => this.#markLost(lease, 'unreachable'));
-    const stalled = lateMs > stallThresholdMs && !this.#stalled;
-    this.#stalled = stalled;
-    if (stalled) {
+    const postpone = lateMs > pauseThresholdMs && !this.#postponed;
+    this.#postponed = postpone;
+    if (postpone) {
       // The process was paused, so responses may be waiting in the socket. Read them before deciding that the member is unresponsive. This
       // is not done twice in a row, or a process whose timers are always late would never renew.
       this.#stream.extendDeadline(lateMs);
@@ -265,6 +264,7 @@ export class Renewer {
     for (const lease of [...this.#leases.values()]) if (this.held(lease)) this.#schedule.scheduleDeadlineCheck(lease);
   }
 
+  /** Sets the timer for the next renewal, deadline or timeout. */
   #arm(): void {
     if (this.#closed) return;
     if (this.#leases.size === 0) {

@@ -3,7 +3,7 @@
  * the leases individually, several at a time.
  */
 import type { Core } from '../core.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
   concatBytes,
@@ -54,7 +54,7 @@ export async function* scanLeases(
 ): AsyncGenerator<LeaseInfo, void, undefined> {
   const { namespace } = core;
   if (!Number.isSafeInteger(keysMax) || keysMax < 1)
-    throw new LeaseError('invalid_argument', `keysMax ${keysMax} is not a positive integer`);
+    throw invalidArgument(`keysMax ${keysMax} is not a positive integer`);
   const leftBelowMs = leftBelow === undefined ? 0n : BigInt(Math.ceil(durationMs(leftBelow, 'leftBelow')));
   const range = prefix === undefined ? { key: empty, rangeEnd: empty } : wireRange({ prefix }, namespace);
   const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };
@@ -64,7 +64,7 @@ export async function* scanLeases(
     try {
       page = await core.calls.call('leaseList', { ...request, after }, { kind: 'read' }, settings);
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
+      if (!hasCode(error, 'unimplemented')) throw error;
       const keyPrefix = prefix === undefined ? undefined : concatBytes(namespace, toBytes(prefix));
       return yield* scanIndividually(core, after, { keyPrefix, ...request }, settings);
     }
@@ -119,29 +119,19 @@ async function* scanIndividually(
 /** Undefined if the lease is gone, or has a key that the user may not read. */
 async function fetchLease({ calls }: Core, id: bigint, settings: CallSettings): Promise<WireLease | undefined> {
   try {
-    const { TTL, grantedTTL, keys } = await calls.call(
-      'leaseTimeToLive',
-      { ID: id, keys: true },
-      { kind: 'read' },
-      settings,
-    );
+    const request = { ID: id, keys: true };
+    const { TTL, grantedTTL, keys } = await calls.call('leaseTimeToLive', request, { kind: 'read' }, settings);
     if (TTL < 0n) return undefined;
-    const sorted = [...keys].sort(compareBytes);
     return {
       id,
       grantedMs: grantedTTL * 1_000n,
       leftMs: TTL * 1_000n,
       keyCount: BigInt(keys.length),
-      keys: sorted,
+      keys: keys.toSorted(Buffer.compare),
       withItsKeys: false,
     };
   } catch (error) {
-    if (error instanceof LeaseError && error.code === 'permission_denied') return undefined;
+    if (hasCode(error, 'permission_denied')) return undefined;
     throw error;
   }
-}
-
-function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  const index = a.findIndex((byte, i) => byte !== b[i]);
-  return index < 0 ? a.length - b.length : (a[index] as number) - (b[index] ?? -1);
 }

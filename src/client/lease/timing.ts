@@ -31,8 +31,8 @@ export function deadlineResolutionMs(ttlMs: number): number {
 }
 
 /**
- * Returns the time of the first renewal after a grant: a random point in the second half of a period. This sets the lease's phase, which
- * spreads out the renewals of leases that were granted together. `random` is in [0, 1).
+ * Returns the time of the first renewal after a grant: a random point in the second half of a period. Later ones follow at whole
+ * periods, which spreads out the renewals of leases that were granted together. `random` is in [0, 1).
  */
 export function firstDueMs(sentMs: number, ttlMs: number, random: number): number {
   return sentMs + periodMs(ttlMs) * (0.5 + random / 2);

@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../clock.ts';
 
 /** If the timer fires later than this, the process is assumed to have been paused. */
-export const stallThresholdMs = 200;
+export const pauseThresholdMs = 200;
 
 export class WakeTimer {
   readonly #clock: Clock;
@@ -10,7 +10,7 @@ export class WakeTimer {
   #timer: Timer | undefined;
   #atMs = Number.POSITIVE_INFINITY;
   /** The last time that the timer was found overdue, on firing or on cancellation. */
-  #lastStall = { ms: 0, detectedMs: 0 };
+  #lastPause = { ms: 0, detectedMs: 0 };
 
   /** `onFire` receives the delay past the requested time, in ms. It must not throw. */
   constructor(clock: Clock, onFire: (lateMs: number) => void) {
@@ -31,11 +31,11 @@ export class WakeTimer {
     });
   }
 
-  /** Returns the length of the current stall or of the last one after `sinceMs`, whichever is longer; 0 if there was none. */
-  stallSinceMs(sinceMs: number): number {
+  /** Returns the length of the current pause or of the last one after `sinceMs`, whichever is longer; 0 if there was none. */
+  pausedMsSince(sinceMs: number): number {
     const lateMs = this.#clock.monotonicMs() - this.#atMs;
-    const lastStallMs = this.#lastStall.detectedMs > sinceMs ? this.#lastStall.ms : 0;
-    return Math.max(lastStallMs, lateMs > stallThresholdMs ? lateMs : 0);
+    const lastPauseMs = this.#lastPause.detectedMs > sinceMs ? this.#lastPause.ms : 0;
+    return Math.max(lastPauseMs, lateMs > pauseThresholdMs ? lateMs : 0);
   }
 
   cancel(): void {
@@ -45,11 +45,11 @@ export class WakeTimer {
     this.#atMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Returns how overdue the timer is, and records it if that indicates a stall. */
+  /** Returns how overdue the timer is, and records it if that indicates a pause. */
   #recordLateness(): number {
     const detectedMs = this.#clock.monotonicMs();
     const ms = detectedMs - this.#atMs;
-    if (ms > stallThresholdMs) this.#lastStall = { ms, detectedMs };
+    if (ms > pauseThresholdMs) this.#lastPause = { ms, detectedMs };
     return ms;
   }
 }

@@ -75,8 +75,8 @@ export class Cleanup {
   }
 
   /**
-   * Deletes a key that an unanswered `TryLockFastPath` (client/lock/fast-path.ts) request may have created, or may still create. Never
-   * rejects.
+   * Repeatedly deletes a key without a session, which an unanswered `tryLock` request may have created together with its lease, or may
+   * still create. Never rejects.
    */
   async removeStray(key: Uint8Array): Promise<void> {
     const { clock, closed } = this.#core;
@@ -104,11 +104,8 @@ export class Cleanup {
   /** After a permanent error, the key is left to expire with its session. */
   async #retry(removal: Removal, failure: unknown): Promise<void> {
     const { clock, closed } = this.#core;
-    for (
-      let failures = 1, retriesLeft = retriesWithoutSessionMax;
-      isTransient(failure) && retriesLeft > 0;
-      failures++
-    ) {
+    let retriesLeft = retriesWithoutSessionMax;
+    for (let failures = 1; isTransient(failure) && retriesLeft > 0; failures++) {
       if (!removal.handle.session.held()) retriesLeft--;
       await sleep(clock, retryBackoffMs(this.#core, failures), closed);
       try {

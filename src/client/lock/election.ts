@@ -3,6 +3,7 @@
  * key holds the proclaimed value. A term is one period of its leadership.
  */
 import { withAnySignal } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
@@ -27,9 +28,6 @@ export interface CampaignOptions {
   /** Stops the campaign; its loop ends without an error. The current term's `signal` aborts too. */
   readonly signal?: AbortSignal | undefined;
 }
-
-const backoffMsMin = 100;
-const backoffMsMax = 5_000;
 
 /** A named election. Created by `client.election()`; sends no request until it is used. */
 export class Election {
@@ -80,8 +78,8 @@ export class Election {
       } catch (error) {
         if (stop.aborted) return;
         if (!this.#shouldRetry(error)) throw error;
-        const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** failures++) * (0.5 + clock.random());
-        await withAnySignal([stop, closed], (signal) => sleep(clock, backoffMs, signal));
+        const delayMs = backoffMs(clock, failures++);
+        await withAnySignal([stop, closed], (signal) => sleep(clock, delayMs, signal));
         continue;
       }
       try {

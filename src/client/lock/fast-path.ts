@@ -1,11 +1,12 @@
 /**
- * Implements `tryLock` in a single request: the transaction that enters the empty queue also creates the lease. That lease is removed with
- * its key, so it is never shared with another lock. The request's `shortcut` flag tells members that the client can use LeaseGrant instead.
- * They then return `unimplemented` if the TTL is below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable
- * for an older release.
+ * Implements `tryLock` in a single request. A lock is a queue of keys; the transaction that puts a key into the empty queue also creates
+ * the key's lease. That lease is removed with its key, so it is never shared with another lock.
+ *
+ * The request's `shortcut` flag tells members that the client can use LeaseGrant instead. They then return `unimplemented` if the TTL is
+ * below LeaseGrant's minimum, or if such a lease would make the cluster's data unreadable for an older release.
  */
 import { type Clock, type Instant, readClocks } from '../clock.ts';
-import { LeaseError } from '../errors.ts';
+import { hasCode, LeaseError } from '../errors.ts';
 import { Lease, type LeaseContext } from '../lease/lease.ts';
 import { type Duration, ttlSeconds, type WireRange } from '../values.ts';
 import type { Cleanup } from './cleanup.ts';
@@ -43,7 +44,7 @@ export class TryLockFastPath {
       const result = await this.#enter({ queue, mode: exclusive, key }, { id, seconds }, attempts, wait);
       if (result !== 'undecided') return result;
     } catch (error) {
-      if (!(error instanceof LeaseError) || error.code !== 'unimplemented') {
+      if (!hasCode(error, 'unimplemented')) {
         if (attempts.inDoubt) void this.#cleanup.removeStray(key);
         throw error;
       }

@@ -23,12 +23,13 @@ export class Held implements AsyncDisposable {
    * each request to the protected resource, which should reject tokens smaller than the greatest it has seen.
    */
   readonly token: bigint;
-  /** @internal The state that all locks of the client share. */
+  /** @internal The state that all locks of the client share. This name and `place` are part of the released type declarations. */
   protected readonly parts: QueueContext;
   /** @internal The lock's key in its queue. */
   protected readonly place: AcquiredKey;
   readonly #lost = new AbortController();
-  readonly #unsubscribes: (() => void)[] = [];
+  /** Stops listening to the session's signal. */
+  readonly #unsubscribe: () => void = () => {};
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
@@ -40,7 +41,7 @@ export class Held implements AsyncDisposable {
     this.key = withoutNamespace(place.key, parts.core.namespace);
     this.token = place.token;
     const { session } = place.handle;
-    this.#unsubscribes.push(onAbort(session.signal, () => this.end(lostError(session.signal))));
+    this.#unsubscribe = onAbort(session.signal, () => this.end(lostError(session.signal)));
     void this.#watchKey();
   }
 
@@ -127,7 +128,7 @@ export class Held implements AsyncDisposable {
 
   /** Marks the lock as no longer held. */
   protected end(reason: LeaseError): void {
-    for (const unsubscribe of this.#unsubscribes.splice(0)) unsubscribe();
+    this.#unsubscribe();
     this.#lost.abort(reason);
   }
 

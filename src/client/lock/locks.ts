@@ -1,5 +1,5 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
-import { LeaseError, withFlags } from '../errors.ts';
+import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import type { TryLockFastPath } from './fast-path.ts';
@@ -135,9 +135,6 @@ function parseLockRequest(kind: LockKind, name: KeyLike, args: readonly unknown[
 
 function parseCallback(argument: unknown): LockCallback<unknown> | undefined {
   if (argument instanceof Promise)
-    throw new LeaseError(
-      'invalid_argument',
-      'the callback is a promise, which already runs without the lock; pass a function',
-    );
+    throw invalidArgument('the callback is a promise, which already runs without the lock; pass a function');
   return typeof argument === 'function' ? (argument as LockCallback<unknown>) : undefined;
 }

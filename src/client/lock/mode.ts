@@ -4,7 +4,7 @@
  * older keys can only shrink, so an admitted key stays admitted.
  * Invariants (docs/internals/invariants.md): F8 (semaphores respect their limit), F9 (lock modes exclude each other).
  */
-import { LeaseError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 export interface Mode {
   /** Follows `<name>/` in the keys of this mode. Empty for exclusive locks, which treat all keys alike. */
@@ -23,16 +23,13 @@ export function semaphoreMode(limit: unknown): Mode {
   if (typeof limit === 'number' && Number.isSafeInteger(limit) && limit >= 1)
     return { tag: `${semaphoreTag}${limit}:`, capacity: limit };
   const given = typeof limit === 'string' ? JSON.stringify(limit) : String(limit);
-  throw new LeaseError(
-    'invalid_argument',
-    `limit is ${given}; a semaphore needs a positive integer, as in { limit: 3 }`,
-  );
+  throw invalidArgument(`limit is ${given}; a semaphore needs a positive integer, as in { limit: 3 }`);
 }
 
 /**
- * How many of the nearest older keys of its mode a waiter reads. With capacity N, it is admitted when at most N - 1 remain, so N of the
- * nearest 2N - 1 must be deleted first. Keys are admitted in order, so once N of those have held and released the lock, all remaining older
- * keys fit into the waiter's next read, however long the queue was.
+ * How many of the nearest older keys of its mode a waiter reads and watches. With capacity N, it is admitted when fewer than N older keys
+ * remain, so it reads 2N - 1 and waits for N deletions. If those N keys had held the lock, no keys are left but the N - 1 others and those
+ * of holders, so a waiter needs only a few reads, however long the queue was. Read locks have no capacity, and read none.
  */
 export function lookahead({ capacity }: Mode): number {
   return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;

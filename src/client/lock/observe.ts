@@ -4,7 +4,7 @@ import { sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { listAll, type Page } from '../kv/pages.ts';
-import { KeyValue, rawCodec } from '../kv/results.ts';
+import { decodeOptions, KeyValue } from '../kv/results.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchEvent } from '../watch/events.ts';
@@ -28,9 +28,7 @@ export interface Leader {
 /** Reads the current leader: the oldest key in the queue. */
 export async function readLeader(core: Core, queue: WireRange, settings: CallSettings): Promise<Leader | undefined> {
   const { kvs } = await core.calls.call('range', oldestKeyRequest(queue), { kind: 'read' }, settings);
-  return kvs[0] === undefined
-    ? undefined
-    : toLeader(new KeyValue(kvs[0], { namespace: core.namespace, codec: rawCodec }));
+  return kvs[0] === undefined ? undefined : toLeader(new KeyValue(kvs[0], decodeOptions(core.namespace)));
 }
 
 function toLeader({ bytes, text, createRevision, key }: KeyValue): Leader {
@@ -63,7 +61,7 @@ export async function* observeLeaders(
 async function listCandidates(core: Core, range: KeyRange, stop: AbortSignal): Promise<Page<Uint8Array>> {
   for (let failures = 0; ; failures++) {
     try {
-      return await listAll(core, range, { codec: rawCodec, signal: stop });
+      return await listAll(core, range, { signal: stop });
     } catch (error) {
       if (stop.aborted || !(error instanceof LeaseError) || !error.retryable) throw error;
       await withAnySignal([stop, core.closed], (signal) => sleep(core.clock, retryBackoffMs(core, failures), signal));
@@ -74,6 +72,7 @@ async function listCandidates(core: Core, range: KeyRange, stop: AbortSignal): P
 /** The candidates in the queue, and the leaders not yet reported. */
 class Candidates {
   readonly #kvs = new Map<string, KeyValue>();
+  /** Undefined if the last report was that there is no leader; `nothing` before the first report. */
   #lastReported: KeyValue | undefined | 'nothing' = 'nothing';
   readonly #unread: (Leader | undefined)[] = [];
 
@@ -96,9 +95,9 @@ class Candidates {
     this.#checkLeader();
   }
 
-  /** Removes and yields the leaders that have not been reported yet. */
-  *takeUnread(): Generator<Leader | undefined, void, undefined> {
-    while (this.#unread.length > 0) yield this.#unread.shift();
+  /** Removes and returns the leaders that have not been reported yet. */
+  takeUnread(): readonly (Leader | undefined)[] {
+    return this.#unread.splice(0);
   }
 
   #checkLeader(): void {

@@ -3,8 +3,8 @@
  * which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see `Mode`). This file builds the transactions
  * that enter, check and leave a queue, and reads their responses.
  */
-import { LeaseError } from '../errors.ts';
-import type { Guard } from '../kv/guard.ts';
+import { invalidArgument, type LeaseError } from '../errors.ts';
+import { type Guard, keyHas } from '../kv/guard.ts';
 import { concatBytes, decodeUtf8, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
 import type { KeyValue } from '../wire/messages.ts';
@@ -14,9 +14,7 @@ type Range = RequestOf<'range'>;
 type Txn = RequestOf<'txn'>;
 type TxnResponse = ResponseOf<'txn'>;
 
-/** etcd's numbers for compare targets, compare results and sort orders. */
-const target = { create: 1, mod: 2, lease: 4 } as const;
-const equal = 0;
+/** The wire values of `RangeRequest.sortOrder` and `sortTarget`. */
 const sort = { ascend: 1, descend: 2, byCreate: 2 } as const;
 
 /** A queue's range and the mode and full key of one candidate. */
@@ -29,7 +27,7 @@ export interface QueueKey {
 /** The queue's range. Throws `invalid_argument` for an empty name. */
 export function queueRange(name: KeyLike, namespace: Uint8Array): WireRange {
   const bytes = toBytes(name);
-  if (bytes.length === 0) throw new LeaseError('invalid_argument', 'the name of a lock or election must not be empty');
+  if (bytes.length === 0) throw invalidArgument('the name of a lock or election must not be empty');
   return wireRange({ prefix: concatBytes(bytes, toBytes('/')) }, namespace);
 }
 
@@ -39,10 +37,8 @@ export function queueRange(name: KeyLike, namespace: Uint8Array): WireRange {
  * without reading it.
  */
 export function candidateKey(queue: WireRange, { tag }: Mode, lease: bigint, serial: bigint): Uint8Array {
-  return concatBytes(
-    queue.key,
-    toBytes(`${tag}${lease.toString(16)}${serial === 0n ? '' : `-${serial.toString(16)}`}`),
-  );
+  const suffix = serial === 0n ? '' : `-${serial.toString(16)}`;
+  return concatBytes(queue.key, toBytes(`${tag}${lease.toString(16)}${suffix}`));
 }
 
 function tagRange(queue: WireRange, tag: string): WireRange {
@@ -85,6 +81,9 @@ export interface Entry extends Revisions {
  * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is queued. With
  * `onlyIfFree`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
  * counts.
+ *
+ * Response 0 is the candidate's own key. For an exclusive lock, 1 is the oldest key. Otherwise 1 counts all keys and 2 those of this mode,
+ * and if a semaphore did not enter, 3 and 4 find keys with another limit.
  */
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, onlyIfFree: boolean): Txn {
   const { queue, mode, key } = candidate;
@@ -96,7 +95,7 @@ export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, 
   const conflicts = otherLimitRanges(candidate).map((range) => ({ ...range, keysOnly: true, limit: 1n }));
   return {
     // A compare on a range holds if it does for every key in it.
-    compare: absent.map((range) => ({ ...range, target: target.create, result: equal, createRevision: 0n })),
+    compare: absent.map((range) => ({ ...range, ...keyHas(range.key, 'createRevision', 0n) })),
     success: [{ requestPut: { key, value, lease } }, ...state.map(toRangeOp)],
     failure: [{ key }, ...state, ...conflicts].map(toRangeOp),
   };
@@ -135,10 +134,7 @@ function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): Lease
   const name = JSON.stringify(decodeUtf8(queue.key.subarray(0, -1)));
   const [limit] = decodeUtf8(other.subarray(queue.key.length + semaphoreTag.length)).split(':');
   const remedy = 'use the same limit, or change it when the semaphore has no holders or waiters';
-  return new LeaseError(
-    'invalid_argument',
-    `semaphore ${name} is in use with limit ${limit}, not ${mode.capacity}; ${remedy}`,
-  );
+  return invalidArgument(`semaphore ${name} is in use with limit ${limit}, not ${mode.capacity}; ${remedy}`);
 }
 
 /** Reads the candidate's own key and the nearest older ones, at one revision. */
@@ -169,29 +165,13 @@ export function parsePosition(candidate: QueueKey, response: TxnResponse, token:
 
 /** Returns compares that succeed while the key has this token and this lease. */
 export function heldCompares(key: Uint8Array, token: bigint, lease: bigint): Guard['compare'] {
-  return [
-    { target: target.create, result: equal, key, createRevision: token },
-    { target: target.lease, result: equal, key, lease },
-  ];
+  return [keyHas(key, 'createRevision', token), keyHas(key, 'lease', lease)];
 }
 
 /** Deletes the key if it has this token, or unconditionally if no token is given. */
 export function leaveTxn(key: Uint8Array, token: bigint | undefined): Txn {
-  const compare = { target: target.create, result: equal, key, createRevision: token };
-  return { compare: token === undefined ? [] : [compare], success: [{ requestDeleteRange: { key } }] };
-}
-
-/** Changes the value of a held key if it was last written at `modRevision`; else reads the key. */
-export function proclaimTxn(
-  held: Guard['compare'],
-  put: { readonly key: Uint8Array; readonly value: Uint8Array; readonly lease: bigint },
-  modRevision: bigint,
-): Txn {
-  return {
-    compare: [...held, { target: target.mod, result: equal, key: put.key, modRevision }],
-    success: [{ requestPut: put }],
-    failure: [{ requestRange: { key: put.key } }],
-  };
+  const compare = token === undefined ? [] : [keyHas(key, 'createRevision', token)];
+  return { compare, success: [{ requestDeleteRange: { key } }] };
 }
 
 /** Returns the first key of the range response at `index`. */

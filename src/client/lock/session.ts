@@ -3,7 +3,7 @@
  * manages the implicit sessions that the client creates when the caller supplies none. A term is a period of leadership in an election.
  */
 import { unlessAborted } from '../abort.ts';
-import { LeaseError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import type { Lease } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
@@ -98,6 +98,7 @@ export interface SessionHandle {
 }
 
 interface ImplicitSession {
+  readonly ttlMs: number;
   readonly ready: Promise<Session>;
   session: Session | undefined;
   refCount: number;
@@ -119,21 +120,20 @@ export class Sessions {
   /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */
   async acquire(explicit: Session | undefined, ttl: Duration | undefined, signal: AbortSignal): Promise<SessionHandle> {
     if (explicit !== undefined) {
-      if (ttl !== undefined)
-        throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
+      if (ttl !== undefined) throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
       if (!explicit.held()) throw lostError(explicit.signal);
-      return explicitHandle(explicit);
+      return { session: explicit, implicit: false, release: async () => {}, discard: () => {} };
     }
     const ttlMs = durationMs(ttl ?? defaultSessionTtl, 'ttl');
     const entry = this.#getOrCreate(ttlMs);
     entry.refCount++;
     try {
       const session = await unlessAborted(entry.ready, signal);
-      return this.#createHandle(entry, session, ttlMs);
+      return this.#createHandle(entry, session);
     } catch (error) {
       // If the lease is granted later and has no other user, it is revoked.
       void entry.ready.then(
-        (session) => this.#release(entry, session, ttlMs, undefined),
+        (session) => this.#release(entry, session),
         () => {},
       );
       throw error;
@@ -150,6 +150,7 @@ export class Sessions {
     const found = this.#implicitByTtl.get(ttlMs);
     if (found !== undefined && found.session?.held() !== false) return found;
     const entry: ImplicitSession = {
+      ttlMs,
       ready: this.#createLease(ttlMs, {}).then((lease) => {
         entry.session = new Session(lease);
         return entry.session;
@@ -157,16 +158,16 @@ export class Sessions {
       session: undefined,
       refCount: 0,
     };
-    entry.ready.catch(() => this.#forget(entry, ttlMs));
+    entry.ready.catch(() => this.#forget(entry));
     this.#implicitByTtl.set(ttlMs, entry);
     return entry;
   }
 
-  #forget(entry: ImplicitSession, ttlMs: number): void {
-    if (this.#implicitByTtl.get(ttlMs) === entry) this.#implicitByTtl.delete(ttlMs);
+  #forget(entry: ImplicitSession): void {
+    if (this.#implicitByTtl.get(entry.ttlMs) === entry) this.#implicitByTtl.delete(entry.ttlMs);
   }
 
-  #createHandle(entry: ImplicitSession, session: Session, ttlMs: number): SessionHandle {
+  #createHandle(entry: ImplicitSession, session: Session): SessionHandle {
     let released = false;
     return {
       session,
@@ -174,24 +175,15 @@ export class Sessions {
       release: async (settings) => {
         if (released) return;
         released = true;
-        await this.#release(entry, session, ttlMs, settings);
+        await this.#release(entry, session, settings);
       },
-      discard: () => this.#forget(entry, ttlMs),
+      discard: () => this.#forget(entry),
     };
   }
 
-  async #release(
-    entry: ImplicitSession,
-    session: Session,
-    ttlMs: number,
-    settings: CallSettings | undefined,
-  ): Promise<void> {
+  async #release(entry: ImplicitSession, session: Session, settings?: CallSettings): Promise<void> {
     if (--entry.refCount > 0) return;
-    this.#forget(entry, ttlMs);
+    this.#forget(entry);
     await session.close(settings);
   }
-}
-
-function explicitHandle(session: Session): SessionHandle {
-  return { session, implicit: false, release: async () => {}, discard: () => {} };
 }

@@ -1,14 +1,18 @@
-/** One period of leadership in a client's `Election`. It is unrelated to Raft terms. */
+/**
+ * One period of leadership in a client's `Election`, unrelated to Raft terms. It is a lock (`Held`) whose value can be changed. It inherits
+ * `place`, the leader's key in the queue of candidates, and `parts`, the state that all locks of the client share.
+ */
 import { onAbort } from '../abort.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { LeaseError } from '../errors.ts';
+import { keyHas } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { waitWithLimit } from '../transport/wait-limit.ts';
 import { toBytes, type ValueLike } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import { Held } from './held.ts';
 import type { AcquiredKey, QueueContext } from './queue.ts';
-import { firstKv, heldCompares, proclaimTxn } from './queue-txns.ts';
+import { firstKv, heldCompares } from './queue-txns.ts';
 
 /** Maximum attempts to proclaim, as an operator may write to the key meanwhile. */
 const attemptsMax = 3;
@@ -73,21 +77,21 @@ export class Term extends Held {
     };
     for (let tries = 0; tries < attemptsMax; tries++) {
       this.check();
-      const request = proclaimTxn(heldCompares(key, token, put.lease), put, this.#modRevision);
+      const request = {
+        compare: [...heldCompares(key, token, put.lease), keyHas(key, 'modRevision', this.#modRevision)],
+        success: [{ requestPut: put }],
+        failure: [{ requestRange: { key } }],
+      };
       const response = await this.parts.core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, budget());
       const found = firstKv(response, 0);
       if (response.succeeded) this.#modRevision = getHeader(response).revision;
       else if (found?.createRevision === token) this.#modRevision = found.modRevision;
       else throw new LeaseError('not_held', 'the term has ended', { mayHaveApplied });
-      if (response.succeeded || (found !== undefined && sameBytes(found.value, value))) return;
+      if (response.succeeded || (found !== undefined && Buffer.compare(found.value, value) === 0)) return;
     }
     throw new LeaseError('unavailable', 'another client keeps modifying the leader key', {
       retryable: true,
       mayHaveApplied,
     });
   }
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

@@ -4,6 +4,7 @@
  */
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
+import { keyHas } from '../kv/guard.ts';
 import type { Lease } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type KeyLike, wireKey } from '../values.ts';
@@ -20,18 +21,16 @@ export interface ConditionalPut {
 }
 
 export interface ConditionalPutResult {
+  /** The key now has the given value and lease. False if `canWrite` rejected the write. */
   readonly owned: boolean;
   /** Whether the key exists, regardless of its owner. */
   readonly exists: boolean;
-  /** The revision of this state. */
+  /** The revision at which `owned` and `exists` were determined. */
   readonly revision: bigint;
 }
 
 /** The maximum number of consecutive attempts that may conflict with another client's write. */
 const attemptsMax = 5;
-/** Compare.EQUAL and Compare.MOD on the wire. */
-const compareEqual = 0;
-const compareMod = 2;
 
 /** Rejects with a `LeaseError`: `lease_lost` if the lease is lost, `lease_not_found` if the cluster does not know it. */
 export async function putConditionally(
@@ -49,7 +48,7 @@ export async function putConditionally(
   for (let tries = 0; tries < attemptsMax; tries++) {
     if (!canWrite(current)) return { owned: false, exists: current !== undefined, revision };
     const request = {
-      compare: [{ key: fullKey, result: compareEqual, target: compareMod, modRevision: current?.modRevision ?? 0n }],
+      compare: [keyHas(fullKey, 'modRevision', current?.modRevision ?? 0n)],
       success: [{ requestPut: { key: fullKey, value, lease: lease.id } }],
       failure: [{ requestRange: { key: fullKey } }],
     };
@@ -58,12 +57,8 @@ export async function putConditionally(
     if (response.succeeded) return { owned: true, exists: true, revision };
     current = response.responses[0]?.responseRange?.kvs[0];
     // An earlier attempt succeeded, but its response was lost.
-    if (current?.lease === lease.id && sameBytes(current.value, value))
+    if (current?.lease === lease.id && Buffer.compare(current.value, value) === 0)
       return { owned: true, exists: true, revision: current.modRevision };
   }
   throw new LeaseError('unavailable', 'other clients keep modifying the key', { retryable: true });
-}
-
-function sameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }

@@ -3,7 +3,7 @@
  * API of grpc-js is experimental, so a test checks the installed version.
  */
 import { experimental, Metadata, status } from '@grpc/grpc-js';
-import { LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import type { Instance } from './layout.ts';
 import type { Registry, RegistryOptions } from './registry.ts';
 
@@ -37,7 +37,7 @@ export function registerGrpcResolver(
   if (typeof experimental?.registerResolver !== 'function')
     throw new LeaseError('unimplemented', 'this version of @grpc/grpc-js has no experimental.registerResolver');
   if (!/^[a-z][a-z0-9+.-]*$/.test(scheme))
-    throw new LeaseError('invalid_argument', `scheme ${JSON.stringify(scheme)} is not a valid URI scheme`);
+    throw invalidArgument(`scheme ${JSON.stringify(scheme)} is not a valid URI scheme`);
   const registry = given !== undefined && 'watch' in given ? given : client.registry(given);
 
   class ServiceResolver implements experimental.Resolver {
@@ -56,9 +56,8 @@ export function registerGrpcResolver(
 
     updateResolution(): void {
       if (this.#controller !== undefined) return;
-      const controller = new AbortController();
-      this.#controller = controller;
-      void this.#follow(controller);
+      this.#controller = new AbortController();
+      void this.#follow(this.#controller);
     }
 
     destroy(): void {
@@ -74,6 +73,7 @@ export function registerGrpcResolver(
         if (!hasResolved && !signal.aborted) this.#listener(resolutionFailure(this.#service, error), {}, null, '');
       };
       try {
+        // `troubled` is called for each failed attempt to list the instances, which the registry then retries.
         for await (const instances of registry.watch(this.#service, { signal, troubled: onError })) {
           if (signal.aborted) return;
           hasResolved = true;

@@ -1,5 +1,5 @@
 /** Key and value formats for service instances, compatible with other registries. Entries that cannot be decoded are skipped. */
-import { LeaseError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import { decodeUtf8 } from '../values.ts';
 
 /** An instance to register. */
@@ -60,7 +60,7 @@ const grpcNaming: Layout = {
   prefix: '',
   idOf: ({ id, addr }) => id ?? addr,
   encode: (_service, _id, { addr, metadata = null, ...other }) => {
-    rejectUnsupportedFields('kratos', other);
+    rejectKratosFields(other);
     return JSON.stringify({ Op: 0, Addr: addr, Metadata: metadata });
   },
   decode: (_service, bytes) => {
@@ -78,12 +78,11 @@ const goZero: Layout = {
   idOf: ({ id }, lease) => {
     if (id === undefined) return lease.toString();
     if (/^\d+$/.test(id)) return id;
-    throw new LeaseError('invalid_argument', `id ${JSON.stringify(id)}: go-zero ids must be decimal digits`);
+    throw invalidArgument(`id ${JSON.stringify(id)}: go-zero ids must be decimal digits`);
   },
   encode: (_service, _id, { addr, id, metadata, ...other }) => {
-    if (metadata !== undefined)
-      throw new LeaseError('invalid_argument', 'metadata is not supported by the go-zero layout');
-    rejectUnsupportedFields('kratos', other);
+    if (metadata !== undefined) throw invalidArgument('metadata is not supported by the go-zero layout');
+    rejectKratosFields(other);
     return addr;
   },
   decode: (_service, bytes) => {
@@ -100,8 +99,7 @@ const kratos: Layout = {
   prefix: '/microservices/',
   idOf: ({ id, addr }) => id ?? addr,
   encode: (service, id, { addr, metadata = null, version = '', endpoints = [`grpc://${addr}`] }) => {
-    if (!isStringMap(metadata))
-      throw new LeaseError('invalid_argument', 'Kratos metadata must be an object whose values are strings');
+    if (!isStringMap(metadata)) throw invalidArgument('Kratos metadata must be an object whose values are strings');
     return JSON.stringify({ id, name: service, version, metadata, endpoints });
   },
   decode: (service, bytes) => {
@@ -121,7 +119,7 @@ export function resolveLayout(format: LayoutName | Layout): Layout {
   const layout = typeof format === 'string' ? layouts[format] : format;
   if (layout !== undefined) return layout;
   const known = Object.keys(layouts).join(', ');
-  throw new LeaseError('invalid_argument', `format ${JSON.stringify(format)} is not one of ${known}`);
+  throw invalidArgument(`format ${JSON.stringify(format)} is not one of ${known}`);
 }
 
 /** Fields of a JSON object by lower-case name; empty if it is not an object. */
@@ -143,10 +141,7 @@ function isStringMap(metadata: unknown): boolean {
   return typeof metadata === 'object' && Object.values(metadata).every((each) => typeof each === 'string');
 }
 
-function rejectUnsupportedFields(
-  layout: LayoutName,
-  { version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>,
-): void {
+function rejectKratosFields({ version, endpoints }: Pick<InstanceInput, 'version' | 'endpoints'>): void {
   if (version !== undefined || endpoints !== undefined)
-    throw new LeaseError('invalid_argument', `version and endpoints are supported by the layout ${layout} only`);
+    throw invalidArgument('version and endpoints are supported by the layout kratos only');
 }

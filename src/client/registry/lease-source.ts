@@ -1,7 +1,9 @@
 /**
- * Supplies the lease of a registration: either a session's lease, or dedicated leases that are replaced when lost. Lost dedicated leases
- * are remembered until they are revoked, because the key may still be attached to one of them.
+ * Supplies the lease of a registration (a key that is put again whenever it is lost): a session's lease, or dedicated leases that are
+ * replaced when lost. Lost ones are remembered until they are revoked, because the key may still be attached to one of them.
  */
+
+import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
 import type { Session } from '../lock/session.ts';
@@ -27,8 +29,6 @@ export interface LeaseSource {
 
 /** Maximum number of lost leases to remember. */
 const formerIdsMax = 8;
-const backoffMsMin = 100;
-const backoffMsMax = 5_000;
 
 class DedicatedLeaseSource implements LeaseSource {
   readonly exhausted = false;
@@ -127,9 +127,7 @@ class SessionLeaseSource implements LeaseSource {
    */
   async #deleteLater(key: KeyLike): Promise<void> {
     for (let failures = 0; !this.exhausted; failures++) {
-      const backoffMs =
-        Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + this.#clock.random());
-      await sleep(this.#clock, backoffMs, this.#lease.signal);
+      await sleep(this.#clock, backoffMs(this.#clock, failures), this.#lease.signal);
       if (await this.#tryDelete(key)) return;
     }
   }

@@ -4,9 +4,10 @@
  * keep overwriting each other. Nothing is put under a lost lease.
  */
 import { onAbort } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
 import { createBudget } from '../budget.ts';
 import { sleep } from '../clock.ts';
-import { closedError, LeaseError } from '../errors.ts';
+import { closedError, type LeaseError, wrapError } from '../errors.ts';
 import type { Lease, LeaseContext } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { KeyLike } from '../values.ts';
@@ -31,8 +32,8 @@ export interface RegistrarOptions {
   readonly onLost: (reason: RegistrationLostReason) => void;
 }
 
-const backoffMsMin = 100;
-const backoffMsMax = 5_000;
+/** The backoff is reset once the key has stayed registered for this long. */
+const stableMsMin = 5_000;
 
 /** The key as last put. */
 interface RegisteredKey {
@@ -109,7 +110,7 @@ export class Registrar {
       this.#current = undefined;
       if (this.stopped) break;
       onLost(loss.reason);
-      failures = clock.monotonicMs() - startMs > backoffMsMax ? 0 : failures + 1;
+      failures = clock.monotonicMs() - startMs > stableMsMin ? 0 : failures + 1;
       current = await this.#reregister(loss, failures);
       if (current !== undefined) onRegistered(current.revision);
     }
@@ -168,10 +169,10 @@ export class Registrar {
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();
         failures = 0;
-      } catch (error) {
-        const { code } = wrapError(error);
-        if (code === 'lease_not_found') return { reason: 'deleted' };
-        if (isPermanent(wrapError(error))) write.onRejected(wrapError(error));
+      } catch (cause) {
+        const error = wrapError(cause);
+        if (error.code === 'lease_not_found') return { reason: 'deleted' };
+        if (isPermanent(error)) write.onRejected(error);
         else await this.#backOff(failures++, signal);
       }
     }
@@ -216,9 +217,10 @@ export class Registrar {
       write.onWritten();
       leaseSource.onRegistered();
       return this.#current;
-    } catch (error) {
-      if (isPermanent(wrapError(error))) write.onRejected(wrapError(error));
-      if (wrapError(error).code !== 'lease_not_found' || !leaseSource.onLeaseNotFound()) throw error;
+    } catch (cause) {
+      const error = wrapError(cause);
+      if (isPermanent(error)) write.onRejected(error);
+      if (error.code !== 'lease_not_found' || !leaseSource.onLeaseNotFound()) throw cause;
       return await this.#put(canWrite, settings);
     }
   }
@@ -235,13 +237,8 @@ export class Registrar {
 
   async #backOff(failures: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#context.core;
-    const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + clock.random());
-    await sleep(clock, backoffMs, signal);
+    await sleep(clock, backoffMs(clock, failures), signal);
   }
-}
-
-function wrapError(error: unknown): LeaseError {
-  return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
 }
 
 /** Whether the cluster has rejected a value, and would do so again. */

@@ -1,8 +1,9 @@
 /** The public interface of a registration: its key, value and events. `Registrar` does the work. */
-import { closedError, LeaseError } from '../errors.ts';
-import type { Session } from '../lock/session.ts';
+import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
+import type { ListenOptions } from '../lease/lease.ts';
+import { defaultSessionTtl, type Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Codec, type Duration, type KeyLike, toBytes, type ValueLike } from '../values.ts';
+import { type Codec, type Duration, encodeValue, type KeyLike } from '../values.ts';
 import { DesiredValue } from './desired-value.ts';
 import { RegisteredEvent, RegistrationLostEvent } from './events.ts';
 import { createLeaseSource, type LeaseSource } from './lease-source.ts';
@@ -26,13 +27,8 @@ export interface RegistrationSpec<T> {
 
 /** Describes the registration of a fixed key. Without a codec, values are written as they are. */
 export function fixedKeySpec<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationSpec<T> {
-  const encode = (next: T): Uint8Array => toBytes(codec === undefined ? (next as ValueLike) : codec.encode(next));
-  return { keyOf: () => key, encode, value };
+  return { keyOf: () => key, encode: (next) => encodeValue(next, codec), value };
 }
-
-type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
-
-const ttlDefault: Duration = '15s';
 
 /**
  * A key that exists as long as its process is alive. If it is lost, because its lease ended or another client deleted it, it is put again
@@ -70,8 +66,12 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     { ttl, session, ...settings }: RegisterSettings,
   ): Promise<Registration<T>> {
     if (session !== undefined && ttl !== undefined)
-      throw new LeaseError('invalid_argument', 'session and ttl cannot be combined; a session has its own ttl');
-    const registration = new Registration(context, spec, createLeaseSource(context, session ?? ttl ?? ttlDefault));
+      throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
+    const registration = new Registration(
+      context,
+      spec,
+      createLeaseSource(context, session ?? ttl ?? defaultSessionTtl),
+    );
     await registration.#registrar.start(settings);
     return registration;
   }

@@ -4,7 +4,7 @@
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
-import { closedError, LeaseError } from '../errors.ts';
+import { closedError, invalidArgument, type LeaseError, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -72,7 +72,7 @@ export class Registry {
     const spec = {
       keyOf: (lease: bigint) => `${prefix}${idOf(lease)}`,
       encode: (input: InstanceInput) => {
-        if (input.addr === '') throw new LeaseError('invalid_argument', 'addr is empty');
+        if (input.addr === '') throw invalidArgument('addr is empty');
         return toBytes(layout.encode(service, idOf(0n), input));
       },
       value: instance,
@@ -96,16 +96,14 @@ export class Registry {
    */
   async *watch(
     service: string,
-    { signal, troubled, gone }: FollowOptions = {},
+    { signal, troubled: onError, gone: onRemoved }: FollowOptions = {},
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     const { closed } = this.#context.core;
     const stop = new AbortController();
-    const unsubscribes = [signal, closed].map((source) =>
-      source === undefined ? () => {} : onAbort(source, () => stop.abort()),
-    );
+    const unsubscribes = [signal, closed].map((source) => onAbort(source, () => stop.abort()));
     try {
-      const view = await this.#openView(service, stop.signal, troubled);
-      if (view !== undefined) yield* this.#followInstances(service, view, stop.signal, gone);
+      const view = await this.#openView(service, stop.signal, onError);
+      if (view !== undefined) yield* this.#followInstances(service, view, stop.signal, onRemoved);
       if (closed.aborted && signal?.aborted !== true) throw closedError('the client');
     } finally {
       for (const unsubscribe of unsubscribes) unsubscribe();
@@ -156,7 +154,7 @@ export class Registry {
         return await View.open(watchPool, range, undefined, { signal });
       } catch (cause) {
         if (signal.aborted) return undefined;
-        const error = cause instanceof LeaseError ? cause : new LeaseError('internal', String(cause), { cause });
+        const error = wrapError(cause);
         if (isPermanentError(error)) throw error;
         onError?.(error);
         await sleep(core.clock, retryBackoffMs(core, failures), signal);
@@ -166,7 +164,7 @@ export class Registry {
   }
 
   #servicePrefix(service: string): string {
-    if (service === '') throw new LeaseError('invalid_argument', 'the name of the service is empty');
+    if (service === '') throw invalidArgument('the name of the service is empty');
     return `${this.#prefix}${service}/`;
   }
 

@@ -3,6 +3,7 @@
  * dead member spread over the others. If a connection attempt is slow, other members are tried in parallel.
  */
 import { onAbort } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import { closedError, type LeaseError } from '../errors.ts';
 import type { Channel, Connect } from './channel.ts';
@@ -34,10 +35,7 @@ export class Balancer {
   readonly #closed = new AbortController();
   readonly #listeners: (() => void)[] = [];
   #current: Endpoint | undefined;
-  /**
-   * The endpoint last passed to `prefer`, until it fails. `preferLeader` (client/transport/leader-hint.ts) uses this to direct calls to the
-   * leader.
-   */
+  /** The endpoint last passed to `prefer`, until it fails. It is the leader's, if the client has the option `prefer: 'leader'`. */
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;
@@ -137,16 +135,15 @@ export class Balancer {
   }
 
   #avoid(endpoint: Endpoint): void {
-    const backoffMs = Math.min(avoidMsMax, avoidMsMin * 2 ** endpoint.failures);
-    endpoint.failures = Math.min(endpoint.failures + 1, 16);
-    endpoint.avoidedUntilMs = this.#clock.monotonicMs() + backoffMs * (0.5 + this.#clock.random());
+    const avoidMs = backoffMs(this.#clock, endpoint.failures++, avoidMsMin, avoidMsMax);
+    endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
   }
 
   /** Continues until a member is connected or the client is closed. */
   async #connectToAny(): Promise<Endpoint> {
     const { signal } = this.#closed;
     for (;;) {
-      const attempts: Promise<Endpoint | undefined>[] = [];
+      const attempts: Promise<boolean>[] = [];
       const done = new AbortController();
       const unsubscribe = onAbort(signal, () => done.abort());
       let winner: Endpoint | undefined;
@@ -155,7 +152,7 @@ export class Balancer {
         attempts.push(
           this.#tryConnect(endpoint, done.signal).then((reached) => {
             if (reached) winner ??= endpoint;
-            return reached ? endpoint : undefined;
+            return reached;
           }),
         );
         await Promise.race([
@@ -203,8 +200,8 @@ export class Balancer {
 }
 
 /** Resolves when one attempt succeeds; never if all fail. */
-function firstSuccess(attempts: readonly Promise<Endpoint | undefined>[]): Promise<void> {
+function firstSuccess(attempts: readonly Promise<boolean>[]): Promise<void> {
   return new Promise((resolve) => {
-    for (const each of attempts) void each.then((endpoint) => endpoint !== undefined && resolve());
+    for (const each of attempts) void each.then((reached) => reached && resolve());
   });
 }

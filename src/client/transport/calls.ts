@@ -3,6 +3,7 @@
  * only if they are known not to have been applied.
  */
 import { withAnySignal } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import {
   CallFailure,
@@ -108,10 +109,10 @@ export class Calls {
       } catch (cause) {
         const error = this.#toCallerError(cause, plan.kind, signal, mayHaveApplied);
         mayHaveApplied = error.mayHaveApplied;
-        const backoffMs = Math.min(backoffMsMax, backoffMsMin * 2 ** attempt) * (0.5 + this.#clock.random());
+        const delayMs = backoffMs(this.#clock, attempt, backoffMsMin, backoffMsMax);
         const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
-        if (!shouldRetry || this.#clock.monotonicMs() + backoffMs + attemptMsMin >= deadlineMs) throw error;
-        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, backoffMs, either));
+        if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) throw error;
+        await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
         if (signal?.aborted === true) throw cancelledError(signal, mayHaveApplied);
       }
     }
@@ -156,7 +157,7 @@ export class Calls {
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {
         const error = toLeaseError(failure, 'write');
-        if (error.code === 'timeout') this.#recordTimeout(channel, { sentMs, timeoutMs }, error);
+        if (error.code === 'timeout') this.#recordTimeout(channel, sentMs, timeoutMs, error);
         else {
           this.#unresponsive.delete(channel);
           this.reportError(channel, metadata, error);
@@ -166,11 +167,7 @@ export class Calls {
     }
   }
 
-  #recordTimeout(
-    channel: Channel,
-    { sentMs, timeoutMs }: { sentMs: number; timeoutMs: number },
-    error: LeaseError,
-  ): void {
+  #recordTimeout(channel: Channel, sentMs: number, timeoutMs: number, error: LeaseError): void {
     const nowMs = this.#clock.monotonicMs();
     const { waitedMs, untilMs } = this.#unresponsive.get(channel) ?? { waitedMs: 0, untilMs: sentMs };
     // Concurrent calls wait during the same time, so only the part after `untilMs` is added.

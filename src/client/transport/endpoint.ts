@@ -2,7 +2,7 @@
  * Parses endpoints in all forms that etcd's clients accept: `host:port`, `http://host:port`, `https://host:port`, IPv6 addresses in
  * brackets, `unix:///path`, and the relative `unix:path` and `unix://path`. `:port` means `localhost:port`.
  */
-import { LeaseError } from '../errors.ts';
+import { invalidArgument, type LeaseError } from '../errors.ts';
 
 export interface Endpoint {
   /** The endpoint as the user wrote it. */
@@ -16,7 +16,7 @@ export interface Endpoint {
 /** `secure` applies to endpoints without a scheme. Throws `invalid_argument` with a suggested correction. */
 export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
   const invalid = (text: string): LeaseError =>
-    new LeaseError('invalid_argument', `endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
+    invalidArgument(`endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
   const [, socketScheme, path] = /^(unixs?):(?:\/\/)?(\D.*|\d.*\D.*)$/.exec(endpoint) ?? [];
   if (path !== undefined) return { endpoint, target: `unix:${path}`, secure: socketScheme === 'unixs' };
   const [, rawScheme, address = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];
@@ -35,4 +35,9 @@ export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
 /** The path, if the target is a Unix socket. */
 export function socketPath(target: string): string | undefined {
   return /^unix:(?!\d+$)(.*)$/s.exec(target)?.[1];
+}
+
+/** The host of `host:port`, without the brackets of an IPv6 address. */
+export function parseHost(target: string): string {
+  return target.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }

@@ -8,10 +8,10 @@ import * as grpc from '@grpc/grpc-js';
 import { onAbort } from '../abort.ts';
 import { CallFailure, grpcCodes } from '../errors.ts';
 import type { Channel, Connect, Metadata, StreamCall, StreamSink, UnaryOptions } from './channel.ts';
-import { type Endpoint, parseEndpoint, socketPath } from './endpoint.ts';
+import { type Endpoint, parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { channelTarget } from './endpoint-resolver.ts';
 import { type ClientTls, loadClientTls, type TlsOptions } from './tls.ts';
-import { parseHost, TlsDiagnosis } from './tls-diagnosis.ts';
+import { TlsDiagnosis } from './tls-diagnosis.ts';
 
 export type { TlsOptions };
 
@@ -121,7 +121,7 @@ class GrpcChannel implements Channel {
             timeoutError === undefined ? checkState() : fail(' in time'),
           );
       };
-      if (signal !== undefined) unsubscribe = onAbort(signal, cancel);
+      unsubscribe = onAbort(signal, cancel);
       checkState();
     });
   }
@@ -132,7 +132,6 @@ class GrpcChannel implements Channel {
     if (signal?.aborted === true) throw new CallFailure(grpcCodes.cancelled, 'cancelled', false);
     const tracker = new SendTracker();
     return await new Promise((resolve, reject) => {
-      let unsubscribe = (): void => {};
       let timedOut = false;
       const call = this.#client.makeUnaryRequest(
         path,
@@ -157,7 +156,7 @@ class GrpcChannel implements Channel {
       const timer = timeoutMs < wholeMs ? setTimeout(onTimeout, timeoutMs) : undefined;
       call.once('metadata', () => clearTimeout(timer));
       this.#calls.add(call);
-      if (signal !== undefined) unsubscribe = onAbort(signal, () => call.cancel());
+      const unsubscribe = onAbort(signal, () => call.cancel());
     });
   }
 

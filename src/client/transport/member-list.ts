@@ -2,7 +2,7 @@
 import type { Clock } from '../clock.ts';
 import type { Balancer } from './balancer.ts';
 import type { CallSettings, Calls } from './calls.ts';
-import { parseEndpoint, socketPath } from './endpoint.ts';
+import { parseEndpoint, parseHost, socketPath } from './endpoint.ts';
 import { Poller } from './poller.ts';
 
 /** A member of the cluster. */
@@ -73,17 +73,10 @@ export function isUsable(url: string, configured: readonly string[], tls: boolea
   }
 }
 
-function parseHost(target: string): string {
-  return target
-    .replace(/:\d+$/, '')
-    .replace(/^\[|\]$/g, '')
-    .toLowerCase();
-}
-
 function isUnspecified(host: string): boolean {
   return host === '0.0.0.0' || /^[0:]*:[0:]*$/.test(host);
 }
 
 function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
+  return host.toLowerCase() === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

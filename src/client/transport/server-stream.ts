@@ -4,7 +4,7 @@ import type { Core } from '../core.ts';
 import { cancelledError, toLeaseError } from '../errors.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
 import type { CallName } from '../wire/schema.ts';
-import type { StreamCall } from './channel.ts';
+import type { StreamCall, StreamSink } from './channel.ts';
 
 /**
  * Ends with the server's OK; throws a `LeaseError`. Never retried, as another member could not continue the stream. The timeout applies
@@ -25,14 +25,13 @@ export async function* streamResponses<N extends CallName>(
     outcome ??= { error };
     wake();
   };
-  const sink = {
+  const sink: StreamSink = {
     message: (bytes: Uint8Array): void => {
       buffered.push(bytes);
       call?.pause();
       wake();
     },
-    end: (failure: Parameters<typeof toLeaseError>[0] | undefined): void =>
-      end(failure === undefined ? undefined : toLeaseError(failure, 'read')),
+    end: (failure) => end(failure === undefined ? undefined : toLeaseError(failure, 'read')),
   };
   const unsubscribe = signal === undefined ? (): void => {} : onAbort(signal, () => end(cancelledError(signal)));
   try {

@@ -6,7 +6,7 @@
 import { isIP } from 'node:net';
 import { connect } from 'node:tls';
 import { onAbort } from '../abort.ts';
-import { socketPath } from './endpoint.ts';
+import { parseHost, socketPath } from './endpoint.ts';
 import type { ClientTls } from './tls.ts';
 
 /** The ALPN protocol with which a client asks a member for the reason of a rejection. */
@@ -22,11 +22,6 @@ const reuseMs = 5_000;
 /** Whether a verification error code of OpenSSL means that no trusted CA issued the certificate. */
 export function isUntrusted(code: string): boolean {
   return /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|^CERT_(SIGNATURE_FAILURE|UNTRUSTED)$/.test(code);
-}
-
-/** The host of `host:port`, without the brackets of an IPv6 address. */
-export function parseHost(target: string): string {
-  return target.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }
 
 export class TlsDiagnosis {

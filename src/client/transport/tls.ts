@@ -1,7 +1,7 @@
 /** Converts the library's TLS options into options of `node:tls`. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { LeaseError } from '../errors.ts';
+import { invalidArgument, LeaseError } from '../errors.ts';
 import { type Identity, PemError, type PemSource, readCertificates, readIdentity } from './pem.ts';
 
 /** TLS: how to verify members, and the client's own certificate. */
@@ -41,8 +41,7 @@ const libraryNames: OptionNames = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.ke
 /** Throws `invalid_argument` for a certificate or key that cannot be used. */
 export function loadClientTls(options: NamedTlsOptions = {}): ClientTls {
   const { ca, cert, key, serverName, verify, names = libraryNames } = options;
-  if ((cert === undefined) !== (key === undefined))
-    throw new LeaseError('invalid_argument', 'tls.cert and tls.key must be set together');
+  if ((cert === undefined) !== (key === undefined)) throw invalidArgument('tls.cert and tls.key must be set together');
   const rejectUnauthorized = verify !== false;
   try {
     const trusted = ca === undefined ? grpcDefaultCas() : { name: names.ca, data: ca };

@@ -4,8 +4,7 @@
  */
 import type { Clock } from '../clock.ts';
 import { CallFailure, toLeaseError } from '../errors.ts';
-import { decode, encode } from '../wire/codec.ts';
-import { calls } from '../wire/schema.ts';
+import { wireCall } from '../wire/codec.ts';
 import type { Balancer } from './balancer.ts';
 import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
@@ -68,11 +67,12 @@ export class Tokens {
     }
     const { user: name, password } = this.#credentials;
     const channel = await this.#balancer.choose({ timeoutMs: fetchMsMax });
-    const request = encode('AuthenticateRequest', { name, password });
+    const { path, encode, decode } = wireCall('authenticate');
+    const request = encode({ name, password });
     const options = { metadata: {}, timeoutMs: fetchMsMax };
     try {
-      const response = await channel.unary(calls.authenticate[0], request, options);
-      this.#cached = { token: decode('AuthenticateResponse', response).token };
+      const response = await channel.unary(path, request, options);
+      this.#cached = { token: decode(response).token };
     } catch (cause) {
       if (!(cause instanceof CallFailure)) throw cause;
       const error = toLeaseError(cause, 'read');

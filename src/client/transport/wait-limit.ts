@@ -33,6 +33,6 @@ export function waitWithLimit<T>(
       onFulfilled: (value) => finish(() => resolve(value)),
       onRejected: (error) => finish(() => reject(error as LeaseError)),
     });
-    if (signal !== undefined) unsubscribe = onAbort(signal, onCancel);
+    unsubscribe = onAbort(signal, onCancel);
   });
 }

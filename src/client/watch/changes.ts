@@ -1,6 +1,6 @@
 /**
- * Queues the unread changes of a view, coalesced per key. A slow consumer sees only the latest state, so memory is bounded by the number of
- * keys.
+ * Queues the unread changes of a `View` (a local copy of a key range), coalesced per key. A slow consumer sees only the latest state, so
+ * memory is bounded by the number of keys.
  */
 import type { LeaseError } from '../errors.ts';
 import type { KeyValue } from '../kv/results.ts';
@@ -21,7 +21,7 @@ export class ChangeQueue<T> {
   #wake: (() => void) | undefined;
   #ended: { readonly error: LeaseError | undefined } | undefined;
 
-  /** `id` is the `keyId` of the key. */
+  /** `id` is the key's bytes as a string (`keyId`). Unlike `keyText`, it is unique even for invalid UTF-8. */
   add(id: string, { keyText, kv, prev, cause }: Omit<Change<T>, 'type'>): void {
     if (this.#ended !== undefined) return;
     const pending = this.#pending.get(id);

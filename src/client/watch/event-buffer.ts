@@ -1,6 +1,6 @@
 /**
- * Buffers events between a stream and a slower reader. It accepts every event, but reports when it is full; the watch then leaves the
- * stream until the buffer is low again.
+ * Buffers events between a stream and a slower reader. It accepts every event, but reports when it is full; the watch is then cancelled on
+ * the member, and created again once the buffer is half empty.
  */
 import type { LeaseError } from '../errors.ts';
 

@@ -3,9 +3,10 @@
  * and its watches resume where they were. Permanent errors are passed to the watches. No stream is open while there are no watches.
  */
 import { onAbort } from '../abort.ts';
+import { backoffMs } from '../backoff.ts';
 import type { Timer } from '../clock.ts';
 import type { Core } from '../core.ts';
-import { type CallFailure, closedError, LeaseError, toLeaseError } from '../errors.ts';
+import { type CallFailure, closedError, LeaseError, toLeaseError, wrapError } from '../errors.ts';
 import type { Channel } from '../transport/channel.ts';
 import { type Subscriber, WatchStream } from './stream.ts';
 
@@ -18,7 +19,7 @@ const backoffMsMax = 2_000;
 
 /** Returns the exponential backoff after this many consecutive failures, with a jitter of ±50%. */
 export function retryBackoffMs({ clock }: Core, failures: number): number {
-  return Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(failures, 16)) * (0.5 + clock.random());
+  return backoffMs(clock, failures, backoffMsMin, backoffMsMax);
 }
 
 /** Errors that no retry, on any member, would fix. */
@@ -166,7 +167,7 @@ class WatchGroup {
         if (streamFailure !== undefined) streams.reportFailure(channel, streamFailure);
         stream.attach(opened.call);
       },
-      (error: unknown) => this.#onStreamLost(stream, openError(error)),
+      (error: unknown) => this.#onStreamLost(stream, wrapError(error)),
     );
   }
 
@@ -190,8 +191,4 @@ class WatchGroup {
 function streamError(failure: CallFailure | undefined): LeaseError {
   if (failure !== undefined) return toLeaseError(failure, 'read');
   return new LeaseError('unavailable', 'the member ended the stream', { retryable: true });
-}
-
-function openError(error: unknown): LeaseError {
-  return error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
 }

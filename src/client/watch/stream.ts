@@ -2,7 +2,7 @@
  * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order, with ids valid only
  * on this stream. `Position` (client/watch/position.ts) tracks revisions, and `WatchStreamPool` (client/watch/stream-pool.ts) reconnects.
  */
-import { CallFailure, grpcCodes, LeaseError, toLeaseError } from '../errors.ts';
+import { CallFailure, grpcCodes, invalidArgument, type LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import { encode, getHeader, type Sparse } from '../wire/codec.ts';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages.ts';
@@ -166,5 +166,5 @@ function notifyCancelled(subscriber: Subscriber, response: WatchResponse, onCrea
   const error = toLeaseError(new CallFailure(grpcCodes.unknown, reason, true), 'read');
   const isRejected = onCreate && error.code === 'unknown';
   if (response.compactRevision > 0n || error.code === 'compacted') subscriber.compacted(response);
-  else subscriber.cancelled(isRejected ? new LeaseError('invalid_argument', reason) : error, onCreate, response);
+  else subscriber.cancelled(isRejected ? invalidArgument(reason) : error, onCreate, response);
 }

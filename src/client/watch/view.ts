@@ -3,7 +3,7 @@
  * subscribers still see every changed key.
  */
 import { onAbort } from '../abort.ts';
-import { LeaseError } from '../errors.ts';
+import { type LeaseError, wrapError } from '../errors.ts';
 import { listAll, type Page } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
@@ -118,7 +118,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
       for (let batch = await this.#watch.batch(); batch !== undefined; batch = await this.#watch.batch())
         for (const event of batch) this.#apply(event);
     } catch (error) {
-      this.#failure = error instanceof LeaseError ? error : new LeaseError('internal', String(error), { cause: error });
+      this.#failure = wrapError(error);
     }
     this.#closed = true;
     for (const subscriber of this.#subscribers) subscriber.end(this.#failure, false);
@@ -127,19 +127,9 @@ export class View<T = Uint8Array> implements AsyncDisposable {
 
   #apply(event: WatchEvent<T>): void {
     this.#revision = event.revision;
-    switch (event.type) {
-      case 'put':
-        this.#set(keyId(event.key), event.kv);
-        break;
-      case 'delete':
-        this.#set(keyId(event.key), undefined, event.cause);
-        break;
-      case 'resync':
-        this.#replace(event.items);
-        break;
-      case 'progress':
-        break;
-    }
+    if (event.type === 'put') this.#set(keyId(event.key), event.kv);
+    else if (event.type === 'delete') this.#set(keyId(event.key), undefined, event.cause);
+    else if (event.type === 'resync') this.#replace(event.items);
   }
 
   #replace(items: readonly KeyValue<T>[]): void {

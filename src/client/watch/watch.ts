@@ -5,9 +5,9 @@
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
-import { LeaseError, needsNewToken } from '../errors.ts';
+import { closedError, type LeaseError, needsNewToken, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
-import { codecOrRaw, type DecodeOptions } from '../kv/results.ts';
+import { type DecodeOptions, decodeOptions } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import { type Codec, checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
@@ -62,12 +62,12 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     this.#range = range;
     this.#wireRange = wireRange(range, namespace);
     this.#options = options;
-    this.#decoding = { namespace, codec: codecOrRaw(codec) };
+    this.#decoding = decodeOptions(namespace, codec);
     this.#position = new Position(checkNonNegativeInt64(from, 'from'));
     this.#firstRevision = from;
     pool.add(this);
     if (this.#closed.signal.aborted) return;
-    if (signal !== undefined) this.#unsubscribe = onAbort(signal, () => this.close());
+    this.#unsubscribe = onAbort(signal, () => this.close());
     if (signal?.aborted !== true) pool.join(this);
   }
 
@@ -95,7 +95,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
    */
   started(): Promise<bigint> {
     if (this.#firstRevision !== 0n) return Promise.resolve(this.#firstRevision);
-    if (this.#closed.signal.aborted) return Promise.reject(new LeaseError('closed', 'the watch is closed'));
+    if (this.#closed.signal.aborted) return Promise.reject(closedError('the watch'));
     return new Promise((resolve, reject) => this.#startWaiters.push({ resolve, reject }));
   }
 
@@ -108,7 +108,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     this.close();
   }
 
-  /** @internal */
+  /** @internal Returns the request that creates the watch on a stream, at its current position. */
   request(): Sparse<WatchCreateRequest> {
     this.#position.discardFragments();
     const { prevKv = false, only } = this.#options;
@@ -123,7 +123,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     };
   }
 
-  /** @internal */
+  /** @internal Called when the member has created the watch. */
   created(revision: bigint): void {
     this.#failures = 0;
     this.#reauthenticated = false;
@@ -132,28 +132,26 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     for (const { resolve } of this.#startWaiters.splice(0)) resolve(this.#firstRevision);
   }
 
-  /** @internal */
+  /** @internal Called with each response that has events or a progress notification. */
   answered(response: WatchResponse): void {
     for (const wire of this.#position.take(response)) {
       const event = toWatchEvent(wire, this.#decoding);
-      if (event !== undefined) this.#buffer.push(event, estimateBytes(event));
+      if (event !== undefined) this.#push(event);
     }
-    if (response.events.length === 0 && this.#options.progress === true) {
-      const event = { type: 'progress', revision: this.#position.next - 1n } as const;
-      this.#buffer.push(event, estimateBytes(event));
-    }
+    if (response.events.length === 0 && this.#options.progress === true)
+      this.#push({ type: 'progress', revision: this.#position.next - 1n });
     if (!this.#buffer.full) return;
     this.#paused = true;
     this.#pool.leave(this);
   }
 
-  /** @internal */
+  /** @internal Called if the start revision has been compacted. */
   compacted(): void {
     this.#pool.leave(this);
     void this.#resync();
   }
 
-  /** @internal */
+  /** @internal Called when the member rejects the watch (`onCreate`) or cancels it later. */
   cancelled(cause: LeaseError, onCreate: boolean): void {
     const error = this.#pool.core.calls.classify(cause);
     // Older servers return "permission denied" for an expired auth token.
@@ -173,6 +171,10 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     this.#end(error, true);
   }
 
+  #push(event: WatchEvent<T>): void {
+    this.#buffer.push(event, estimateBytes(event));
+  }
+
   /** Reads all current keys at one revision, and continues after it. */
   async #resync(): Promise<void> {
     const { core } = this.#pool;
@@ -183,12 +185,11 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
         const { items, revision } = await listAll(core, this.#range, { codec, signal });
         if (signal.aborted) return;
         this.#position.restart(revision);
-        const event = { type: 'resync', items, revision } as const;
-        this.#buffer.push(event, estimateBytes(event));
+        this.#push({ type: 'resync', items, revision });
         this.#pool.join(this);
         return;
       } catch (cause) {
-        const error = cause instanceof LeaseError ? cause : new LeaseError('internal', String(cause), { cause });
+        const error = wrapError(cause);
         if (isPermanentError(error)) this.#end(error, false);
         else await this.#backOff();
       }
@@ -226,7 +227,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     this.#pool.leave(this);
     this.#pool.remove(this);
     this.#buffer.end(error, discard);
-    const reason = error ?? new LeaseError('closed', 'the watch is closed');
+    const reason = error ?? closedError('the watch');
     for (const { reject } of this.#startWaiters.splice(0)) reject(reason);
   }
 }
