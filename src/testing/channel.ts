@@ -7,17 +7,12 @@ import { onAbort } from '../client/abort.ts';
 import type { Timer } from '../client/clock.ts';
 import { CallFailure, grpcCodes } from '../client/errors.ts';
 import type { Channel, Metadata, StreamCall, StreamSink, UnaryOptions } from '../client/transport/channel.ts';
-import { ClientCall, type OpenCall } from './client-call.ts';
-import { type Acceptor, type ConnectionEnd, dial } from './connection.ts';
+import { ClientCall } from './client-call.ts';
+import { type ConnectionEnd, dial } from './connection.ts';
 import type { Host } from './host.ts';
+import type { TestMember } from './member.ts';
 import type { Network } from './network.ts';
 import type { CallHeader } from './server-call.ts';
-
-/** A member that accepts calls. `TestMember` (testing/member.ts) implements it. */
-export interface CallAcceptor extends Acceptor {
-  /** Returns the function that creates the server side of a call, in the member's process. `end` is the client's end of the connection. */
-  createCallOpener(end: ConnectionEnd): OpenCall;
-}
 
 export interface ChannelSettings {
   readonly pingMs: number;
@@ -37,10 +32,9 @@ type State = 'idle' | 'connecting' | 'up' | 'backoff' | 'closed';
 export class MemoryChannel implements Channel {
   readonly endpoint: string;
   readonly #host: Host;
-  readonly #member: CallAcceptor;
+  readonly #member: TestMember;
   readonly #network: Network;
-  readonly #pingMs: number;
-  readonly #onRequest: () => void;
+  readonly #settings: ChannelSettings;
   #state: State = 'idle';
   #connection: ConnectionEnd | undefined;
   #failures = 0;
@@ -51,18 +45,17 @@ export class MemoryChannel implements Channel {
   /** Callers that wait for a connection. */
   readonly #waiters = new Set<(failure: CallFailure | undefined) => void>();
 
-  constructor(endpoint: string, host: Host, member: CallAcceptor, network: Network, settings: ChannelSettings) {
+  constructor(endpoint: string, host: Host, member: TestMember, network: Network, settings: ChannelSettings) {
     this.endpoint = endpoint;
     this.#host = host;
     this.#member = member;
     this.#network = network;
-    this.#pingMs = settings.pingMs;
-    this.#onRequest = () => settings.onRequest();
+    this.#settings = settings;
   }
 
   ready(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#state === 'up') return Promise.resolve();
-    this.#onRequest();
+    this.#settings.onRequest();
     return new Promise((resolve, reject) => {
       let unsubscribe = (): void => {};
       const finish = (failure: CallFailure | undefined): void => {
@@ -74,7 +67,7 @@ export class MemoryChannel implements Channel {
       };
       const timer = this.#host.after(timeoutMs, () => finish(this.#noConnection(' in time')));
       this.#waiters.add(finish);
-      if (signal !== undefined) unsubscribe = onAbort(signal, () => finish(cancelledFailure()));
+      unsubscribe = onAbort(signal, () => finish(cancelledFailure()));
       if (this.#state === 'closed') finish(this.#noConnection(': closed'));
       else if (this.#state === 'backoff') finish(this.#noConnection(': connection refused'));
       else if (this.#state === 'idle' && this.#waiters.size > 0) this.#dial();
@@ -86,7 +79,6 @@ export class MemoryChannel implements Channel {
     if (this.#state === 'closed') throw closedFailure();
     if (signal?.aborted === true) throw cancelledFailure();
     return await new Promise((resolve, reject) => {
-      let unsubscribe = (): void => {};
       let response: Uint8Array | undefined;
       const sink: StreamSink = {
         message: (bytes) => {
@@ -98,11 +90,8 @@ export class MemoryChannel implements Channel {
           else resolve(response ?? new Uint8Array());
         },
       };
-      const call = this.#startCall({ path, metadata, timeoutMs: Math.max(0, timeoutMs) }, sink, (newCall) => {
-        newCall.write(request);
-        newCall.end();
-      });
-      if (signal !== undefined) unsubscribe = onAbort(signal, () => call.cancel());
+      const call = this.#startCall({ path, metadata, timeoutMs: Math.max(0, timeoutMs) }, sink, request);
+      const unsubscribe = onAbort(signal, () => call.cancel());
     });
   }
 
@@ -142,18 +131,21 @@ export class MemoryChannel implements Channel {
     this.#connection?.close();
   }
 
-  /** `initialize` runs immediately, so that its messages are sent together with the start of the call. */
-  #startCall(header: CallHeader, sink: StreamSink, initialize?: (call: ClientCall) => void): ClientCall {
+  /** The `request` of a unary call is sent together with the start of the call. */
+  #startCall(header: CallHeader, sink: StreamSink, request?: Uint8Array): ClientCall {
     const call = new ClientCall(this.#host, header, sink, (each) => this.#calls.delete(each));
     this.#calls.add(call);
-    this.#onRequest();
-    initialize?.(call);
+    this.#settings.onRequest();
+    if (request !== undefined) {
+      call.write(request);
+      call.end();
+    }
     if (this.#connection !== undefined && this.#state === 'up')
       call.onConnected(this.#connection, this.#member.createCallOpener(this.#connection));
     else if (this.#state === 'idle') this.#dial();
     else if (this.#state !== 'connecting') {
       const failure = this.#state === 'closed' ? closedFailure() : refusedFailure('connection refused');
-      queueMicrotask(() => call.fail(failure));
+      queueMicrotask(() => call.finish(failure));
     }
     return call;
   }
@@ -162,8 +154,9 @@ export class MemoryChannel implements Channel {
     this.#state = 'connecting';
     const attempt = ++this.#attempts;
     const isCurrent = (): boolean => this.#attempts === attempt && this.#state === 'connecting';
+    const { pingMs } = this.#settings;
     const pings = {
-      client: { intervalMs: this.#pingMs, timeoutMs: Math.min(this.#pingMs, pingTimeoutMsMax) },
+      client: { intervalMs: pingMs, timeoutMs: Math.min(pingMs, pingTimeoutMsMax) },
       server: { intervalMs: grpcPingMs, timeoutMs: grpcPingAckMsMax },
     };
     this.#timer = this.#host.after(dialMsMax, () => {
@@ -173,7 +166,7 @@ export class MemoryChannel implements Channel {
       onConnected: (end) => {
         if (isCurrent()) this.#onConnected(end);
         else queueMicrotask(() => end.close());
-        return { onDropped: () => this.#onDropped(end) };
+        return () => this.#onDropped(end);
       },
       onRefused: () => {
         if (isCurrent()) this.#onRefused('connection refused');
@@ -214,7 +207,7 @@ export class MemoryChannel implements Channel {
   }
 
   #fail(failure: CallFailure): void {
-    for (const call of [...this.#calls]) call.fail(failure);
+    for (const call of [...this.#calls]) call.finish(failure);
   }
 
   #noConnection(reason: string): CallFailure {

@@ -18,6 +18,7 @@ export class ClientCall implements StreamCall, Caller {
   readonly #sink: StreamSink;
   readonly #onFinish: (call: ClientCall) => void;
   readonly #requests = new Window(requestBytesWaitingMax);
+  /** Only counts the bytes read; the sender has the limit. */
   readonly #responses = new Window(0);
   #connection: ConnectionEnd | undefined;
   /** Set when the call has reached the member. */
@@ -42,18 +43,12 @@ export class ClientCall implements StreamCall, Caller {
   onConnected(end: ConnectionEnd, open: OpenCall): void {
     if (this.#finished || this.#connection !== undefined) return;
     this.#connection = end;
-    const unsent = this.#unsent;
-    this.#unsent = [];
+    const unsent = this.#unsent.splice(0);
     end.send(() => {
       this.#server = open(this.#header, this);
       this.#server.start();
       for (const action of unsent) action(this.#server);
     });
-  }
-
-  /** The connection failed or was lost. */
-  fail(failure: CallFailure): void {
-    this.#finish(failure);
   }
 
   onMessage(bytes: Uint8Array): void {
@@ -79,7 +74,7 @@ export class ClientCall implements StreamCall, Caller {
       if (increment > 0) this.#send((server) => server.onWindowUpdate(increment));
       this.#sink.message(bytes);
     }
-    if (this.#finalStatus !== undefined && this.#unread.length === 0) this.#finish(this.#finalStatus.failure);
+    if (this.#finalStatus !== undefined && this.#unread.length === 0) this.finish(this.#finalStatus.failure);
   }
 
   write(bytes: Uint8Array): boolean {
@@ -102,7 +97,7 @@ export class ClientCall implements StreamCall, Caller {
     if (this.#finished) return;
     this.#send((server) => server.onCancel());
     // Asynchronous, as in grpc-js.
-    queueMicrotask(() => this.#finish(this.#failure(grpcCodes.cancelled, 'Cancelled on client')));
+    queueMicrotask(() => this.finish(this.#failure(grpcCodes.cancelled, 'Cancelled on client')));
   }
 
   pause(): void {
@@ -117,7 +112,7 @@ export class ClientCall implements StreamCall, Caller {
 
   #onDeadline(timeoutMs: number): void {
     this.#send((server) => server.onCancel());
-    this.#finish(
+    this.finish(
       this.#failure(grpcCodes.deadlineExceeded, `Deadline exceeded after ${(timeoutMs / 1_000).toFixed(3)}s`),
     );
   }
@@ -135,7 +130,8 @@ export class ClientCall implements StreamCall, Caller {
       });
   }
 
-  #finish(failure: CallFailure | undefined): void {
+  /** Ends the call on the client side only. */
+  finish(failure: CallFailure | undefined): void {
     if (this.#finished) return;
     this.#finished = true;
     this.#deadline?.cancel();

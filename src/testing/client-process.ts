@@ -2,7 +2,7 @@
 
 import { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
-import { LeaseError } from '../client/errors.ts';
+import { invalidArgument } from '../client/errors.ts';
 import type { ClientOptions } from '../client/options.ts';
 import type { Channel, Connect } from '../client/transport/channel.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
@@ -152,7 +152,7 @@ export class ClientProcess {
     const { members, network, onRequest } = this.#environment;
     const index = members.findIndex(({ plan }) => plan.endpoint === target);
     const member = members[index];
-    if (member === undefined) throw new LeaseError('invalid_argument', `no member of the cluster is at ${endpoint}`);
+    if (member === undefined) throw invalidArgument(`no member of the cluster is at ${endpoint}`);
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
     const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, onRequest });
     this.#channels.add({ index, channel });
@@ -161,7 +161,7 @@ export class ClientProcess {
 
   #links(index: number): readonly [Link, Link] {
     const member = this.#environment.members[index];
-    if (member === undefined) throw new LeaseError('invalid_argument', `the cluster has no member ${index}`);
+    if (member === undefined) throw invalidArgument(`the cluster has no member ${index}`);
     const { network } = this.#environment;
     return [network.link(this.#host, member.host), network.link(member.host, this.#host)];
   }

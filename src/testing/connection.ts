@@ -6,11 +6,8 @@ import type { Timer } from '../client/clock.ts';
 import type { Host } from './host.ts';
 import type { Link, Network } from './network.ts';
 
-/** Receives the events of one end of a connection. */
-export interface ConnectionListener {
-  /** Called once, when the connection is lost or this end drops it. */
-  onDropped(): void;
-}
+/** Called once at one end of a connection, when the connection is lost. */
+export type DropListener = () => void;
 
 /** The idle time before a ping, and the timeout for its acknowledgement. */
 export interface PingTimes {
@@ -22,14 +19,14 @@ export interface PingTimes {
 export interface Acceptor {
   readonly host: Host;
   /** Returns undefined to refuse. */
-  accept(end: ConnectionEnd): ConnectionListener | undefined;
+  accept(end: ConnectionEnd): DropListener | undefined;
 }
 
 export class ConnectionEnd {
   readonly host: Host;
   readonly #outbound: Link;
   readonly #ping: PingTimes;
-  #listener: ConnectionListener | undefined;
+  #listener: DropListener | undefined;
   #other: ConnectionEnd | undefined;
   #up = false;
   #lastReceivedMs = 0;
@@ -50,7 +47,7 @@ export class ConnectionEnd {
     return this.#other;
   }
 
-  establish(other: ConnectionEnd, listener: ConnectionListener): void {
+  establish(other: ConnectionEnd, listener: DropListener): void {
     this.#other = other;
     this.#listener = listener;
     this.#up = true;
@@ -67,24 +64,23 @@ export class ConnectionEnd {
 
   /** Closes the connection from this end, also when its process exits. Only the other end's listener is notified. */
   close(): void {
-    const other = this.#other;
-    if (!this.#up || other === undefined) return;
+    if (!this.#up) return;
     this.markDown();
-    this.#outbound.transmit(() => other.#onRemoteClose());
+    this.#sendClose();
   }
 
   /** Drops the connection without a message to the other end. This end's listener is notified. */
   drop(): void {
     if (!this.#up) return;
     this.markDown();
-    this.#listener?.onDropped();
+    this.#listener?.();
   }
 
   /** Breaks this end immediately. Its listener is notified once its process is running. */
   break(): void {
     if (!this.#up) return;
     this.markDown();
-    this.host.receive(() => this.#listener?.onDropped());
+    this.host.receive(() => this.#listener?.());
   }
 
   /** Marks this end as down without notifying any listener. */
@@ -96,8 +92,7 @@ export class ConnectionEnd {
   #receive(deliver: () => void): void {
     // The kernel responds to packets for an unknown connection with a reset.
     if (!this.#up) {
-      const other = this.#other;
-      if (other !== undefined) this.#outbound.transmit(() => other.#onRemoteClose());
+      this.#sendClose();
       return;
     }
     this.host.receive(() => {
@@ -107,8 +102,9 @@ export class ConnectionEnd {
     });
   }
 
-  #onRemoteClose(): void {
-    this.host.receive(() => this.drop());
+  #sendClose(): void {
+    const other = this.#other;
+    if (other !== undefined) this.#outbound.transmit(() => other.host.receive(() => other.drop()));
   }
 
   /** Pings the other end whenever the connection has been idle for the ping interval. */
@@ -124,9 +120,8 @@ export class ConnectionEnd {
     this.#pingTimer = this.host.after(timeoutMs, () => {
       if (this.#lastReceivedMs >= sentMs) this.#keepAlive();
       else {
-        const other = this.#other;
         this.drop();
-        if (other !== undefined) this.#outbound.transmit(() => other.#onRemoteClose());
+        this.#sendClose();
       }
     });
   }
@@ -134,7 +129,7 @@ export class ConnectionEnd {
 
 /** Results of an attempt to connect. */
 export interface DialCallbacks {
-  onConnected(end: ConnectionEnd): ConnectionListener;
+  onConnected(end: ConnectionEnd): DropListener;
   /** The host is reachable, but nothing is listening. */
   onRefused(): void;
 }

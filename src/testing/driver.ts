@@ -6,7 +6,7 @@ import { LeaseError } from '../client/errors.ts';
 import type { Timeline } from './timeline.ts';
 
 /** A caller that waits for time to pass. */
-interface Goal {
+interface Waiter {
   /** The virtual time at which the caller stops waiting. */
   readonly untilMs: number;
   /** True once the promise passed to `until` has settled. */
@@ -25,7 +25,7 @@ const warnAfterMs = 1_000;
 
 export class Driver {
   readonly #timeline: Timeline;
-  readonly #goals = new Set<Goal>();
+  readonly #waiters = new Set<Waiter>();
   /** Called after each step, before promises settle. */
   readonly #afterStep: () => void;
   #running = false;
@@ -43,14 +43,14 @@ export class Driver {
   /** Resolves after that much virtual time. */
   advance(ms: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#addGoal({ untilMs: this.#timeline.nowMs + ms, done: false, onReached: resolve, onFailed: reject });
+      this.#addWaiter({ untilMs: this.#timeline.nowMs + ms, done: false, onReached: resolve, onFailed: reject });
     });
   }
 
   /** Advances time until the promise settles. After `withinMs` of virtual time, rejects with a `LeaseError` (`timeout`). */
   until<T>(promise: Promise<T>, withinMs: number): Promise<T> {
     return new Promise((resolve, reject) => {
-      const goal: Goal = {
+      const waiter: Waiter = {
         untilMs: this.#timeline.nowMs + withinMs,
         done: false,
         onReached: () =>
@@ -58,11 +58,11 @@ export class Driver {
         onFailed: reject,
       };
       const markDone = (): void => {
-        goal.done = true;
+        waiter.done = true;
       };
       promise.then(markDone, markDone);
       promise.then(resolve, reject);
-      this.#addGoal(goal);
+      this.#addWaiter(waiter);
     });
   }
 
@@ -88,9 +88,9 @@ export class Driver {
     clearTimeout(this.#warning);
   }
 
-  #addGoal(goal: Goal): void {
+  #addWaiter(waiter: Waiter): void {
     clearTimeout(this.#warning);
-    this.#goals.add(goal);
+    this.#waiters.add(waiter);
     if (this.#running) return;
     this.#running = true;
     void this.#run();
@@ -99,12 +99,12 @@ export class Driver {
   async #run(): Promise<void> {
     for (;;) {
       await flushMicrotasks();
-      const goal = this.#nearestGoal();
-      if (goal === undefined) break;
+      const waiter = this.#nearestWaiter();
+      if (waiter === undefined) break;
       try {
-        if (this.#runUntil(goal.untilMs)) {
-          this.#goals.delete(goal);
-          goal.onReached();
+        if (this.#runUntil(waiter.untilMs)) {
+          this.#waiters.delete(waiter);
+          waiter.onReached();
         }
       } catch (error) {
         this.fail(error);
@@ -134,15 +134,15 @@ export class Driver {
     return false;
   }
 
-  /** The unfinished goal with the earliest end. */
-  #nearestGoal(): Goal | undefined {
-    let nearest: Goal | undefined;
-    for (const goal of this.#goals) {
-      if (goal.done) this.#goals.delete(goal);
+  /** The unfinished waiter with the earliest `untilMs`. */
+  #nearestWaiter(): Waiter | undefined {
+    let nearest: Waiter | undefined;
+    for (const waiter of this.#waiters) {
+      if (waiter.done) this.#waiters.delete(waiter);
       else if (this.#failure !== undefined) {
-        this.#goals.delete(goal);
-        goal.onFailed(this.#failure.error);
-      } else if (nearest === undefined || goal.untilMs < nearest.untilMs) nearest = goal;
+        this.#waiters.delete(waiter);
+        waiter.onFailed(this.#failure.error);
+      } else if (nearest === undefined || waiter.untilMs < nearest.untilMs) nearest = waiter;
     }
     return nearest;
   }

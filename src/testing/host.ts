@@ -44,6 +44,7 @@ export class Host implements Clock {
   #timers: PendingTimer[] = [];
   /** Approximate number of cancelled timers still in the list. */
   #cancelled = 0;
+  /** The callback on the timeline that will run the earliest timer. */
   #nextStep: Step | undefined;
   #inbox: (() => void)[] = [];
 
@@ -144,8 +145,7 @@ export class Host implements Clock {
     if (!this.#paused) return;
     if (this.#suspended) this.#rebase(false);
     this.#paused = false;
-    const inbox = this.#inbox;
-    this.#inbox = [];
+    const inbox = this.#inbox.splice(0);
     const nowMs = this.monotonicMs();
     const due = first === 'timers' ? this.#timers.filter(({ dueMs }) => dueMs <= nowMs) : [];
     this.#timers = this.#timers.slice(due.length);
@@ -161,7 +161,7 @@ export class Host implements Clock {
     this.#paused = false;
     this.#timers = [];
     this.#inbox = [];
-    this.#nextStep?.cancel();
+    this.timeline.cancel(this.#nextStep);
   }
 
   start(): void {
@@ -182,7 +182,7 @@ export class Host implements Clock {
 
   /** Schedules a timeline step for the earliest timer. */
   #arm(): void {
-    this.#nextStep?.cancel();
+    this.timeline.cancel(this.#nextStep);
     this.#nextStep = undefined;
     const [first] = this.#timers;
     if (first === undefined || this.#paused) return;

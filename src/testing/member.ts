@@ -7,17 +7,16 @@ import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
 import { tickOptions } from '../node/options.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
+import type { Ports } from '../node/ports.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
 import { computeMemberId, initialMembership } from '../raft/confchange/bootstrap.ts';
 import { LocalMember } from '../server/local-member.ts';
 import type { MemberId } from '../storage/format/entry.ts';
-import type { CallAcceptor } from './channel.ts';
 import type { OpenCall } from './client-call.ts';
-import type { ConnectionEnd, ConnectionListener } from './connection.ts';
+import type { Acceptor, ConnectionEnd, DropListener } from './connection.ts';
 import { type DirectoryOwner, Disks } from './disks.ts';
 import type { Host } from './host.ts';
 import { ObservedNode } from './observed-node.ts';
-import { createMemberPorts } from './ports.ts';
 import { ServerCall, type ServerContext } from './server-call.ts';
 
 /** The fixed properties of a member. */
@@ -73,7 +72,7 @@ const quotaBytes = 512 * 1024 * 1024;
 const requestTimeoutMs = 5_000 + 2 * electionMs;
 const publishRetryMs = 100;
 
-export class TestMember implements CallAcceptor {
+export class TestMember implements Acceptor {
   readonly plan: MemberPlan;
   readonly host: Host;
   readonly disks: Disks;
@@ -117,30 +116,22 @@ export class TestMember implements CallAcceptor {
     const { boot, host } = this;
     const seed = new Prng(this.#environment.seed, `node ${this.plan.name} ${boot}`);
     const environment = this.#environment;
-    const node = new ObservedNode(
-      () => {
-        this.#hadEffects = true;
-      },
-      {
-        member: this.id,
-        boot,
-        tickMs,
-        ticksPerRaftTick,
-        electionTicks: electionMs / heartbeatMs,
-        isNew: boot === 1,
-        seed: seed.uint64(),
-        quotaBytes,
-        logTrailingEntriesMax,
-        observe: () => {
-          this.#hadEffects = true;
-        },
-      },
-      restored,
-      createMemberPorts(this, {
-        send: (to, message) => environment.peers.send(this, to, message),
-        sendSnapshot: (to, term) => environment.peers.sendSnapshot(this, to, term),
-      }),
-    );
+    const onEffect = (): void => {
+      this.#hadEffects = true;
+    };
+    const options = {
+      member: this.id,
+      boot,
+      tickMs,
+      ticksPerRaftTick,
+      electionTicks: electionMs / heartbeatMs,
+      isNew: boot === 1,
+      seed: seed.uint64(),
+      quotaBytes,
+      logTrailingEntriesMax,
+      observe: onEffect,
+    };
+    const node = new ObservedNode(onEffect, options, restored, createMemberPorts(this, environment));
     this.node = node;
     const member = new LocalMember(node, {
       name: this.plan.name,
@@ -194,6 +185,7 @@ export class TestMember implements CallAcceptor {
     });
   }
 
+  /** Runs one iteration of the Raft loop, unless the member has restarted since `boot`. */
   turn(boot: number): void {
     this.host.receive(() => {
       this.#hadEffects = false;
@@ -215,18 +207,17 @@ export class TestMember implements CallAcceptor {
 
   // ── clients ──────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  accept(end: ConnectionEnd): ConnectionListener | undefined {
+  accept(end: ConnectionEnd): DropListener | undefined {
     if (!this.up) return undefined;
     const calls = new Set<ServerCall>();
     this.#connections.set(end, calls);
-    return {
-      onDropped: () => {
-        this.#connections.delete(end);
-        for (const call of [...calls]) call.onCancel();
-      },
+    return () => {
+      this.#connections.delete(end);
+      for (const call of [...calls]) call.onCancel();
     };
   }
 
+  /** Returns the function that creates the server side of a call on this connection. */
   createCallOpener(clientEnd: ConnectionEnd): OpenCall {
     return (header, caller) => {
       const end = clientEnd.other as ConnectionEnd;
@@ -256,4 +247,62 @@ export class TestMember implements CallAcceptor {
       }
     }
   }
+}
+
+/** Bounds of the random delays, in virtual time: before an iteration of the Raft loop, for a WAL fsync, and for a backend write. */
+const turnMsMax = 0.05;
+const syncMsMin = 0.2;
+const syncMsMax = 0.8;
+const backendWriteMsMax = 5;
+
+/**
+ * Creates the in-memory `Ports` through which the node does all its I/O. Disk writes complete even while the member is paused, as a kernel
+ * completes the writes of a stopped process. Results are dropped if the member has been killed since the request.
+ */
+function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Ports {
+  const { boot, disks, prng } = member;
+  const { timeline } = member.host;
+  const later = (msMin: number, msMax: number, callback: () => void): void => {
+    timeline.after(msMin + (msMax - msMin) * prng.unit(), () => {
+      if (member.up && member.boot === boot) callback();
+    });
+  };
+  let timerSet = false;
+  return {
+    wake: () => later(0, turnMsMax, () => member.turn(boot)),
+    wakeIn: (delayMs) => {
+      if (timerSet) return;
+      timerSet = true;
+      later(delayMs, delayMs + turnMsMax, () => {
+        timerSet = false;
+        member.turn(boot);
+      });
+    },
+    wal: {
+      write: (group) => {
+        disks.wal.write(group, () => member.enqueue(boot, { type: 'persisted' }));
+        later(syncMsMin, syncMsMax, () => disks.wal.completeSync());
+      },
+      dropUpTo: (index) => disks.dropLogUpTo(index),
+    },
+    backend: {
+      write: (batch) => {
+        const { appliedIndex } = batch;
+        disks.backend.write(batch, () => member.enqueue(boot, { type: 'backendWritten', appliedIndex }));
+        later(1, backendWriteMsMax, () => disks.backend.completeWrite());
+      },
+    },
+    peers: { send: (to, message) => peers.send(member, to, message), reportsHealth: () => true },
+    snapshots: {
+      send: (to, term) => peers.sendSnapshot(member, to, term),
+      install: (header, log) =>
+        later(1, backendWriteMsMax, () => {
+          disks.install(header, log);
+          member.enqueue(boot, { type: 'snapshotInstalled' });
+        }),
+      discard: () => disks.discard(),
+    },
+    // Diagnostics, such as corruption or a slow leader, are meant for an operator. A test cluster drops them.
+    report: () => {},
+  };
 }

@@ -19,7 +19,7 @@ export class Link {
   #lastMs = 0;
   #cut = false;
   #extraDelayMs = 0;
-  #queued: (() => void)[] = [];
+  readonly #queued: (() => void)[] = [];
 
   constructor(timeline: Timeline, prng: Prng) {
     this.#timeline = timeline;
@@ -49,8 +49,7 @@ export class Link {
     this.#extraDelayMs = 0;
     if (!this.#cut) return;
     this.#cut = false;
-    const queued = this.#queued;
-    this.#queued = [];
+    const queued = this.#queued.splice(0);
     if (queued.length === 0) return;
     const retransmitMs = this.#prng.unit() * retransmitMsMax;
     for (const deliver of queued) this.#send(retransmitMs, deliver);

@@ -17,19 +17,14 @@ const snapshotMsMin = 5;
 const snapshotMsMax = 30;
 
 /** Two members, in either order. */
-class Pair {
+interface Pair {
   readonly a: TestMember;
   readonly b: TestMember;
-  up = false;
+  up: boolean;
   /** Number of the connection; messages of older ones are dropped. */
-  connection = 0;
+  connection: number;
   /** When messages stopped getting through; undefined while they do. */
-  silentSinceMs: number | undefined;
-
-  constructor(a: TestMember, b: TestMember) {
-    this.a = a;
-    this.b = b;
-  }
+  silentSinceMs?: number | undefined;
 }
 
 export class Peers {
@@ -46,7 +41,7 @@ export class Peers {
   }
 
   add(member: TestMember): void {
-    for (const other of this.#members.values()) this.#pairs.push(new Pair(other, member));
+    for (const other of this.#members.values()) this.#pairs.push({ a: other, b: member, up: false, connection: 0 });
     this.#members.set(member.id, member);
   }
 

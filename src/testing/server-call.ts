@@ -122,12 +122,12 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       return;
     }
     this.#unread.push(bytes);
-    this.#pump();
+    this.#deliverRequests();
   }
 
   onHalfClose(): void {
     this.#halfClosed = true;
-    this.#pump();
+    this.#deliverRequests();
   }
 
   /** The client has read this many response bytes. */
@@ -153,10 +153,11 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    queueMicrotask(() => this.#pump());
+    queueMicrotask(() => this.#deliverRequests());
   }
 
-  #pump(): void {
+  /** Passes unread requests, and then the end of the stream, to the method. */
+  #deliverRequests(): void {
     const method = this.#method;
     if (this.#finished || method === undefined) return;
     if (method.kind !== 'bidi') {

@@ -21,7 +21,7 @@
 import { Prng } from '../base/prng.ts';
 import type { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
-import { LeaseError } from '../client/errors.ts';
+import { invalidArgument, LeaseError } from '../client/errors.ts';
 import { type Duration, durationMs } from '../client/values.ts';
 import { ClientProcess, type ProcessOptions, type TestClientOptions } from './client-process.ts';
 import { Driver } from './driver.ts';
@@ -90,7 +90,7 @@ export class TestCluster implements AsyncDisposable {
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const { members = 3, seed = 1 } = options;
     if (!Number.isInteger(members) || members < 1 || members > membersMax)
-      throw new LeaseError('invalid_argument', `members is ${members}; a test cluster has 1 to ${membersMax}`);
+      throw invalidArgument(`members is ${members}; a test cluster has 1 to ${membersMax}`);
     const cluster = new TestCluster(members, BigInt(seed), options);
     for (const index of cluster.#members.keys()) cluster.restart(index);
     await cluster.#advanceUntil(startMsMax, () => cluster.#isReady());
@@ -261,7 +261,7 @@ export class TestCluster implements AsyncDisposable {
   #member(index: number): TestMember {
     const member = this.#members[index];
     if (member !== undefined) return member;
-    throw new LeaseError('invalid_argument', `no member ${index} among ${this.#members.length}; indexes start at 0`);
+    throw invalidArgument(`no member ${index} among ${this.#members.length}; indexes start at 0`);
   }
 
   /** True if every member knows a leader and the addresses of all. */

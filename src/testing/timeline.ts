@@ -4,37 +4,17 @@
  */
 import { hashBytes } from '../base/binary/hash.ts';
 
-export class Step {
+export interface Step {
   readonly atMs: number;
+  /** The order of insertion. */
   readonly seq: number;
-  #run: (() => void) | undefined;
-
-  constructor(atMs: number, seq: number, run: () => void) {
-    this.atMs = atMs;
-    this.seq = seq;
-    this.#run = run;
-  }
-
-  get cancelled(): boolean {
-    return this.#run === undefined;
-  }
-
-  cancel(): void {
-    this.#run = undefined;
-  }
-
-  /** Returns the step's function, once. */
-  take(): (() => void) | undefined {
-    const run = this.#run;
-    this.#run = undefined;
-    return run;
-  }
+  /** Undefined once the step is cancelled. */
+  run: (() => void) | undefined;
 }
 
 export class Timeline {
   #nowMs = 0;
   #seq = 0;
-  #steps = 0;
   #quiet = false;
   /** A binary heap: each step is due before the two at 2i + 1 and 2i + 2. */
   #heap: Step[] = [];
@@ -46,13 +26,8 @@ export class Timeline {
     return this.#nowMs;
   }
 
-  /** Number of steps that have run. */
-  get steps(): number {
-    return this.#steps;
-  }
-
   at(atMs: number, run: () => void): Step {
-    const step = new Step(Math.max(atMs, this.#nowMs), this.#seq++, run);
+    const step: Step = { atMs: Math.max(atMs, this.#nowMs), seq: this.#seq++, run };
     this.#push(step);
     return step;
   }
@@ -61,9 +36,13 @@ export class Timeline {
     return this.at(this.#nowMs + Math.max(0, delayMs), run);
   }
 
+  cancel(step: Step | undefined): void {
+    if (step !== undefined) step.run = undefined;
+  }
+
   /** When the next step is due; undefined if there is none. */
   get nextMs(): number | undefined {
-    while (this.#heap[0]?.cancelled === true) this.#pop();
+    while (this.#heap[0] !== undefined && this.#heap[0].run === undefined) this.#pop();
     return this.#heap[0]?.atMs;
   }
 
@@ -81,9 +60,8 @@ export class Timeline {
     const step = this.#pop() as Step;
     this.#quiet = false;
     this.#nowMs = step.atMs;
-    this.#steps++;
-    this.record(step.seq);
-    step.take()?.();
+    this.#record(step.seq);
+    step.run?.();
     return this.#quiet;
   }
 
@@ -93,7 +71,7 @@ export class Timeline {
   }
 
   /** Adds a number and the current time to the fingerprint. */
-  record(value: number): void {
+  #record(value: number): void {
     this.#hashInput[0] = this.#nowMs;
     this.#hashInput[1] = value;
     this.#hashInput[2] = this.#hash[0] as number;
