@@ -40,6 +40,9 @@ export interface ClientOptions {
   readonly connect?: Connect;
 }
 
+/** The default of `ClientOptions.ping`. */
+export const pingMsDefault = 6_000;
+
 /** Options with all defaults applied. */
 export interface ResolvedOptions {
   readonly endpoints: readonly string[];
@@ -58,7 +61,7 @@ export interface ResolvedOptions {
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
 export function resolveOptions(options: ClientOptions): ResolvedOptions {
   const { endpoints, tls, auth, prefer = 'any' } = options;
-  const pingMs = durationMs(options.ping ?? 6_000, 'ping');
+  const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
   if (!Array.isArray(endpoints) || endpoints.length === 0)
     throw invalidArgument("endpoints is empty; specify at least one, such as ['127.0.0.1:2379']");

@@ -3,7 +3,7 @@
 import { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
 import { invalidArgument } from '../client/errors.ts';
-import type { ClientOptions } from '../client/options.ts';
+import { type ClientOptions, pingMsDefault } from '../client/options.ts';
 import type { Channel, Connect } from '../client/transport/channel.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
 import { durationMs } from '../client/values.ts';
@@ -14,9 +14,6 @@ import type { Link, Network } from './network.ts';
 
 /** The direction in which a link is cut: requests, responses (`answers`), or both. */
 export type Way = 'both' | 'requests' | 'answers';
-
-/** The idle time before a client pings its connection. */
-const pingMsDefault = 5_000;
 
 /** Options of a client, without those that the cluster sets. */
 export interface TestClientOptions extends Omit<ClientOptions, 'endpoints' | 'clock' | 'connect' | 'tls'> {

@@ -114,6 +114,19 @@ test('a call over a cut link times out, and its data arrives after healing', asy
   });
 });
 
+test('a client pings a silent connection after 6 s and drops it 4 s later, as a real client does', async () => {
+  await using cluster = await TestCluster.start({ members: 1 });
+  const process = cluster.process();
+  const client = process.client();
+  await cluster.until(async () => {
+    await client.put('k', '0');
+    process.cut(0);
+    const startMs = process.clock.monotonicMs();
+    await expect(client.put('k', '1', { timeout: '1m' })).rejects.toMatchObject({ code: 'unavailable' });
+    expect(process.clock.monotonicMs() - startMs).toBeCloseTo(10_000, -1);
+  });
+});
+
 test('disconnect drops messages in flight', async () => {
   await using cluster = await TestCluster.start({ members: 1 });
   const process = cluster.process();
