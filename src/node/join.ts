@@ -1,3 +1,8 @@
+/**
+ * Lets a member with an empty data directory find its identity in the cluster's member list. The list is read linearizably, because a
+ * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
+ * Invariants (docs/internals/invariants.md): R16 (new voters catch up first).
+ */
 import type { MemberId } from '../storage/format/entry.ts';
 import type { Membership } from '../storage/format/membership.ts';
 import type { Node } from './node.ts';

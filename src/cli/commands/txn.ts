@@ -1,3 +1,4 @@
+/** `leasectl txn` reads comparisons, success operations and failure operations, each ended by an empty line, and commits them. */
 import type { Command } from '../context.ts';
 import { requireNoArguments } from '../context.ts';
 import { badInput } from '../exit.ts';

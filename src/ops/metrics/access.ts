@@ -1,3 +1,4 @@
+/** Metrics for certificate expiry, anonymous requests, and authentication and authorization failures. */
 import type { CounterSeries, CounterVec, MetricRegistry } from './collectors.ts';
 
 const rejectionReasons = ['no_user', 'bad_token', 'wrong_password', 'not_permitted'] as const;

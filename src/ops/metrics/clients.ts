@@ -1,3 +1,4 @@
+/** Metrics and log messages for admission control: the heaviest clients, queued requests and rejections. */
 import type { Logger } from '../log/logger.ts';
 import type { CounterSeries, MetricRegistry } from './collectors.ts';
 

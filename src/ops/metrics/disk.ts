@@ -1,3 +1,4 @@
+/** Disk activity and latency metrics, under the names that etcd's alerts use. */
 import { diskBuckets, type HistogramSeries, type MetricRegistry, powersOfTwo } from './collectors.ts';
 
 export class DiskMetrics {

@@ -1,3 +1,7 @@
+/**
+ * etcd's counters for store operations, watch streams and health checks. Some are also exported under etcd's older `etcd_debugging_mvcc_…`
+ * names.
+ */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Command } from '../../state/commands/command.ts';
 import type { Result, TxnResult } from '../../state/commands/outcome.ts';

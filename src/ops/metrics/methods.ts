@@ -1,3 +1,4 @@
+/** etcd's latency histograms and counters for specific RPC methods. */
 import {
   type CounterSeries,
   diskBuckets,

@@ -1,3 +1,7 @@
+/**
+ * The member's metrics registry. It uses etcd's names where they exist, so that etcd's dashboards and alerts work. Components report events
+ * to counters and histograms; gauges read the member's state at each scrape.
+ */
 import type { SlowRequestLog } from '../log/slow-requests.ts';
 import { etcdClusterVersion, etcdVersion } from '../version.ts';
 import { AccessMetrics } from './access.ts';

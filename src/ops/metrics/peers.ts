@@ -1,3 +1,4 @@
+/** Peer traffic metrics, under etcd's names. */
 import { type HistogramSeries, type HistogramVec, type MetricRegistry, powersOfTwo } from './collectors.ts';
 
 /** Traffic with one peer since the process started. */

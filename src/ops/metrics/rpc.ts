@@ -1,3 +1,4 @@
+/** Counts and times RPCs by method and status, under the metric names of go-grpc-prometheus and etcd. */
 import type { SlowRequestLog } from '../log/slow-requests.ts';
 import type { CounterSeries, CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 import type { EtcdCounters } from './etcd-counters.ts';
