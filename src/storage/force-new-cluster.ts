@@ -1,8 +1,9 @@
 /**
  * Implements `--force-new-cluster`: turns a member into the only member of a new cluster, in place. Its state and log are installed as the
- * next generation (see `storage.ts`), with a new cluster ID and a final configuration entry that lists only this member. Replacing IDENTITY
- * is the commit point, so a crash leaves either the old or the new cluster. Invariants (docs/internals/invariants.md): S6 (wrong data
- * directories are rejected), R11 (atomic snapshot installation), R13 (no participation after data loss).
+ * next generation (a new directory with a WAL and a backend), with a new cluster ID and a final configuration entry that lists only this
+ * member. Replacing the IDENTITY file is the commit point, so a crash leaves either the old or the new cluster.
+ * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected), R11 (atomic snapshot installation), R13 (no
+ * participation after data loss).
  *
  * The FORCED file records that the last start had the flag, so that a forgotten flag does not shrink the new cluster again.
  */
@@ -111,6 +112,7 @@ function soleMembership(latest: Membership, knownVersion: number, self: MemberId
   const members = latest.members.filter(({ id }) => id === self);
   if (members.length === 0) return undefined;
   const number = Math.max(membershipVersion(latest), knownVersion) + 1;
+  // No client request caused this change.
   const origin = { member: NO_MEMBER, boot: 0, seq: 0 };
   return { configuration: { voters: [self], learners: [] }, members, change: { number, autoPromote: [], origin } };
 }

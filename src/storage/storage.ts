@@ -95,7 +95,7 @@ export interface MemberStorageOptions {
   readonly quarantine: BackendQuarantine;
   readonly walProvider: WalProvider;
   readonly notice: (line: string, urgent?: boolean) => void;
-  /** Called before each step of an install or a repair. */
+  /** Called before each step of an install or a repair, so that tests can simulate a crash there. */
   readonly hook: StepHook;
 }
 
@@ -105,6 +105,7 @@ export class MemberStorage {
   readonly stage: SnapshotStage;
   /** Rejects if another process has taken over the data directory. */
   readonly assertOwned: Guard;
+  /** A repair closes this gate to pause backend writes. */
   readonly backendWrites = new WriteGate();
   /** Damage to IDENTITY or another small file that is not repaired yet. */
   smallFileDamage: string | undefined;

@@ -30,7 +30,7 @@ export class DiskBackend implements Backend {
   readonly #fileBytes: number | undefined;
   /** Obsolete version files, which are deleted once they have no readers. */
   readonly #retired: RetiredFiles;
-  /** Opened on the first change. */
+  /** Opened by the first write or merge. */
   #files: VersionFiles | undefined;
   /** Serializes writes and merges. */
   readonly #queue = new SerialQueue();
@@ -100,7 +100,7 @@ export class DiskBackend implements Backend {
     }
   }
 
-  /** Like `chunks`, but expands each `RecordPack` (`storage/format/record-pack.ts`) into single records. */
+  /** Like `chunks`, but expands each pack (consecutive key versions in one buffer) into single records. */
   async *scan(): AsyncIterable<BackendRecord[]> {
     for await (const chunk of this.chunks()) yield unpackRecords(chunk);
   }

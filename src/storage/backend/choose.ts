@@ -17,7 +17,7 @@ import type { BackendQuarantine } from './quarantine.ts';
 
 /** A decision that `activateBackend` has yet to apply to the disk. */
 export type BackendChoice =
-  /** The current backend: lost, or intact and open. An intact one may be empty if the WAL has every entry. */
+  /** The current backend: lost (missing or unusable), or intact and open. An intact one may be empty if the WAL has every entry. */
   | BackendReadResult
   /** An intact quarantined backend in `directory`. It is closed. */
   | (LoadedState & { readonly type: 'quarantined'; readonly directory: string })
@@ -98,8 +98,8 @@ export async function activateBackend(
 }
 
 /**
- * Explains why the backend does not match the log, if so. One that ends before the log's base, or in a different term, is a stale or
- * foreign copy.
+ * Explains why the backend does not match the log, or returns undefined if it does. A backend that ends before the log begins, or in a
+ * different term, is a stale or foreign copy.
  */
 function findLogMismatch({ appliedIndex, appliedTerm }: StateMachine, log: LoadedLog): string | undefined {
   const term = appliedIndex === log.base.index ? log.base.term : log.entries[appliedIndex - log.base.index - 1]?.term;

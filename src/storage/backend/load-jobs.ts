@@ -16,10 +16,11 @@ export interface Jobs {
 
 export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Promise<Jobs[K]['output']> } = {
   check: findTableDamage,
-  read: async (part) => {
+  read: async (source) => {
     const loader = new VersionPartLoader();
     const add = (item: RecordOrPack): boolean => loader.add(item);
-    if (!(await ('tables' in part ? mergeTables(part, add) : visitVersions(part, add, true)))) return undefined;
+    const isValid = await ('tables' in source ? mergeTables(source, add) : visitVersions(source, add, true));
+    if (!isValid) return undefined;
     // Yield regularly, so that the main thread can give the workers their next jobs.
     return runInSlices(loader.finishInSteps());
   },

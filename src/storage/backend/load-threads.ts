@@ -1,6 +1,6 @@
 /**
- * Distributes loading jobs among the main thread and a few workers. If a worker fails, the main thread reruns its job, so errors are only
- * ever reported from the main thread.
+ * Distributes the jobs that load the backend at startup among the main thread and a few workers. If a worker fails, the main thread reruns
+ * its job, so errors are only ever reported from the main thread.
  */
 import { Worker } from 'node:worker_threads';
 import { packageUrl } from '../../platform/package-files.ts';

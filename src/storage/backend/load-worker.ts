@@ -1,4 +1,4 @@
-/** The entry point of a `LoadThreads` (`load-threads.ts`) worker. It runs one job at a time, and exits on an error. */
+/** A worker thread that helps to load the backend at startup (`load-threads.ts`). It runs one job at a time, and exits on an error. */
 import { parentPort } from 'node:worker_threads';
 import { type Jobs, jobs } from './load-jobs.ts';
 

@@ -3,9 +3,9 @@
  *
  *     page     id u64 · flags u16 · elements u16 · overflow pages u32 · the elements · their bytes
  *     leaf     per element: flags u32 (1: a bucket) · position u32, from this element on · key length u32 · value length u32
- *     branch   per element: position u32 · key length u32 · page u64; its key is the first one below it
+ *     branch   per element: position u32 · key length u32 · page u64; the key is the first key of that child page
  *     meta     pages 0 and 1: magic · version · page size · 0 (u32 each) · root bucket · freelist's page · end · txid · FNV-1a 64
- *     bucket   root page u64 · sequence u64; with root 0, a leaf page of its own follows within the value
+ *     bucket   root page u64 · sequence u64; if the root page is 0, the bucket is inline and its only leaf follows
  */
 
 export const pageBytes = 4096;

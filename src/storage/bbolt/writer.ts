@@ -24,7 +24,7 @@ interface PageItem {
   readonly child?: number;
 }
 
-/** Ends a page before the item that would overfill it. Every page except the last has at least two items. */
+/** Ends a page before the item that would overfill it. All but the last have at least two items, using overflow pages if needed. */
 class PageSplitter {
   #items = 0;
   #bytes = pageHeaderBytes;

@@ -25,7 +25,7 @@ export interface MemberKey {
 
 /** The contents of IDENTITY. */
 export interface Identity extends MemberKey {
-  /** The highest data format (`base/data-format.ts`) that this directory may contain. */
+  /** The highest on-disk format version (`base/data-format.ts`) that this directory may contain. */
   readonly dataFormat: number;
   /** Number of the current `gen-<g>` directory; from 1. */
   readonly generation: number;

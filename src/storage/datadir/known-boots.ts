@@ -23,7 +23,7 @@ export interface PeerBoot {
   readonly token: bigint;
 }
 
-/** Compares a boot with the known one: a newer start, the same one, or an older copy of the directory. */
+/** How a boot relates to the known one: it is a newer start, the same start, or a start from a stale copy of the directory. */
 export type BootVerdict = 'new' | 'same' | 'older';
 
 export class KnownBoots {

@@ -23,8 +23,8 @@ export async function readLastHolder(paths: DataPaths): Promise<string> {
 }
 
 /**
- * Whether the member last ran under this kernel. Only then does the lock prove that its process has ended, because locks on a shared disk
- * are unreliable between hosts.
+ * Whether the member last ran on this host, with no reboot since. Only then does the lock prove that its process has ended, because locks
+ * on a shared disk are unreliable between hosts.
  */
 export async function lastRanHere(paths: DataPaths): Promise<boolean> {
   const bootId = kernelBootId();

@@ -29,12 +29,12 @@ export interface CreateMemberOptions {
   readonly identity: MemberKey;
   /** The same members as in `initial`, if that has any. */
   readonly membership: Membership;
-  /** The first write group: the hard state and entry 1, the initial configuration. Empty for a member that joins. */
+  /** The WAL's first write: the hard state and entry 1, the initial configuration. Empty for a member that joins. */
   readonly initial: WriteGroup;
   /** The base of the log, if it does not begin at index 1. `fill` must then write a backend that ends there. */
   readonly base?: LogBase;
   readonly fill?: (backend: DiskBackend) => Promise<void>;
-  /** The data format that the filled backend needs. */
+  /** The on-disk format version (`base/data-format.ts`) that the records from `fill` need. */
   readonly dataFormat?: number;
   readonly walProvider?: WalProvider;
   readonly hook?: StepHook;
@@ -90,9 +90,9 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
 }
 
 /**
- * Writes DISOWNED, so that this directory never starts again after peers have found it to be a stale or emptied copy. Otherwise, restarts
- * by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is about to
- * exit.
+ * Writes the DISOWNED file, so that this directory never starts again after peers have found it to be a stale or emptied copy. Otherwise,
+ * restarts by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is
+ * about to exit.
  *
  * `bootId` is undefined before this process has booted. Returns false without writing unless IDENTITY records that boot: where locks are
  * unreliable, another process may have taken over. `wasRemoved` means that the member was removed from the cluster, and is not stale.
@@ -108,6 +108,7 @@ export function disownMember(
   const found = parseIdentity(files.identity, readFileSync(files.identity));
   if (found.boot !== bootId.boot || found.bootToken !== bootId.bootToken) return false;
   const text = wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`;
+  // The Buffer is needed because Node's `writeFileSync` ignores `flush` for strings.
   writeFileSync(files.disowned, Buffer.from(text), { mode: 0o600, flush: true });
   syncDirectoryBlocking(paths.member);
   return true;

@@ -1,7 +1,7 @@
 /**
  * Checks that this process still owns its data directory. Where locks are unreliable, as on a network file system that lost contact with
  * this host, a second process may take over while this one is suspended, and writes by both would corrupt the WAL. Every start writes a new
- * boot number and random token to the IDENTITY file, so a change reveals a takeover. The file is read before the first write after a pause,
+ * start count and random token to the IDENTITY file, so a change reveals a takeover. The file is read before the first write after a pause,
  * periodically during continuous writes, and before a rename or a removal.
  *
  * No check can stop a write that is in flight when the process is suspended. The new owner makes it harmless by replacing the file

@@ -10,7 +10,7 @@ export type Term = number;
 /** Log index; the first entry has index 1. A safe integer. */
 export type Index = number;
 
-/** The type of an entry's payload. `empty` opens a leader's term. */
+/** The type of an entry's payload. `empty` is the no-op entry that a new leader appends. */
 export type EntryKind = 'empty' | 'commands' | 'configuration';
 
 /** An immutable log entry. The transport, the log and the state machine share its `payload`. */

@@ -1,6 +1,6 @@
 /**
  * A deterministic in-memory backend with fault injection, for the simulator and tests. Completed batches count as being on disk.
- * Invariants (docs/internals/invariants.md): S1 (a batch is on disk when `done` is called), S2 (the reader must detect faults), D3 (a batch
+ * Invariants (docs/internals/invariants.md): S1 (a batch is on disk when `done` is called), S2 (corrupt data is never used), D3 (a batch
  * is atomic).
  */
 import { assert } from '../../base/assert.ts';
@@ -75,7 +75,7 @@ export class MemoryBackend implements Backend {
     return new Map(this.#records);
   }
 
-  /** Fault: the directory is replaced by a copy. */
+  /** Replaces all records, as if an operator had put back a copy of the directory. */
   restore(copy: MemoryBackendCopy): void {
     this.#records = new Map(copy);
   }

@@ -34,6 +34,7 @@ import {
 } from './wal-segment.ts';
 import { type SegmentInfo, WalTail } from './wal-tail.ts';
 
+/** The payloads that `copyIfSparse` copies between yields. A large payload counts as several. */
 const smallCopiesPerStep = 64;
 
 /** Requirements on the log; any mismatch is damage. */

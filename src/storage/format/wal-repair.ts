@@ -40,7 +40,7 @@ export interface LastWrite {
   readonly end: number;
 }
 
-/** The end of a log, as found. */
+/** The end of a log as recovery found it, before any repair. */
 export interface RecoveredEnd {
   readonly lastWrite: LastWrite;
   /** Header of the last segment. */
@@ -82,7 +82,7 @@ export function planRepairs(tail: WalTail, end: RecoveredEnd): RepairStep[] {
   return [...repairs, removeJournal];
 }
 
-/** Whether a log that ends at `position` lacks only fillers of this write. */
+/** Whether a log that ends at `position` has the last write's group, but lacks some of the padding after it. */
 export function lacksFillersOnly({ group }: LastWrite, segment: number, position: number): boolean {
   return group.filled && group.segment === segment && position < roundUpToPage(group.offset + group.sizeBytes);
 }

@@ -134,6 +134,7 @@ export class WalTail {
   plan(group: WriteGroup): WalStep[] {
     const state = this.#state;
     const hardState = group.hardState ?? state.hardState;
+    // A changed term or vote is stored twice, so that it survives damage to the group.
     const voteCopy = hardState.term !== state.hardState.term || hardState.vote !== state.hardState.vote;
     const last = this.#checkEntries(group);
     assert(hardState.commit <= last.index, 'S1: the commit saved is within the log saved');
@@ -219,6 +220,7 @@ export class WalTail {
     const needed = roundUpToPage(SECTOR_BYTES + groupBytes) + PAGE_BYTES;
     const createStep = this.#planCreate(number, Math.max(needed, state.segmentBytes));
     const steps: WalStep[] = [createStep];
+    // Seal the current segment. A new log has none.
     if (number > 1) steps.push(this.#append([], state.hardState, false, true));
     const { sizeBytes, header } = createStep;
     state.segments.push({ number, sizeBytes, base: state.last, lowestIndex: Number.POSITIVE_INFINITY });

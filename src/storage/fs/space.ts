@@ -23,7 +23,7 @@ const fuseType = 0x65735546;
 const fuseBlockBytesMax = 64 * 1024;
 const defaultBlockBytes = 4096;
 
-/** The result of `statfs`. `frsize` is its unit; some versions of Node lack it. */
+/** The result of `statfs`. `bavail` counts free blocks of `frsize` bytes. Some versions of Node do not report `frsize`. */
 export interface FileSystemSpace {
   readonly type: number;
   readonly bavail: number;

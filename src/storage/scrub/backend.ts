@@ -1,5 +1,5 @@
 /**
- * Verifies an open backend as a start would: LevelDB's files first, then every record against the stored hash of the whole state.
+ * Runs the startup checks on a backend that is in use: LevelDB's files first, then every record against the stored hash of the whole state.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S11 (periodic checks find file damage).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -43,7 +43,7 @@ async function confirmedMetadataDamage(backend: DiskBackend): Promise<string | u
 async function verifyRecords(backend: DiskBackend, reader: ScrubReader): Promise<void> {
   const source = await openSnapshot(backend, reader.read);
   try {
-    // Packs come from the files of key versions, which `reader.read` has already counted toward the rate limit.
+    // A `RecordPack` comes from a file of key versions, which `reader.read` has already counted toward the rate limit.
     for await (const chunk of source.chunks)
       await reader.throttle(
         chunk.reduce((sum, item) => sum + (item instanceof RecordPack ? 0 : recordsByteLength(item)), 0),

@@ -1,4 +1,4 @@
-/** Verifies a segment of an open log. Unlike recovery, this knows where the log ends, so it also detects damage to the last write. */
+/** Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged last write. */
 import { stat } from 'node:fs/promises';
 import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
 import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
@@ -9,7 +9,7 @@ export interface ExpectedSegment {
   readonly path: string;
   readonly header: Buffer;
   readonly sizeBytes: number;
-  /** Where its synced writes end: at an offset, or at the seal that closes a full segment. The spare is preallocated and still empty. */
+  /** The offset at which its synced writes end. A `sealed` segment is full and has an end marker; a `spare` is preallocated and empty. */
   readonly end: number | 'sealed' | 'spare';
 }
 
@@ -27,6 +27,7 @@ export async function findSegmentDamage(
   return runInSlices(verifyGroups(bytes, length));
 }
 
+/** A group is the data of one synced write (`format/wal-group.ts`). */
 function* verifyGroups(bytes: Buffer, end: number): Generator<undefined, string | undefined> {
   const key = segmentKey(bytes);
   for (let offset = SECTOR_BYTES; offset < end; ) {

@@ -8,7 +8,7 @@ import { ScrubReader } from './reader.ts';
 
 export interface SmallFile {
   readonly path: string;
-  /** The title of its checksummed text. Undefined for a marker file, which only has to exist. */
+  /** The kind of file that its first line must name, such as `identity`. Undefined for a marker file, which only has to exist. */
   readonly title?: string;
   /** Writes it again from memory. */
   rewrite(): Promise<void>;

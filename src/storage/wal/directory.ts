@@ -10,7 +10,7 @@ import { makeDirectory } from '../fs/durable.ts';
 const btrfs = 0x9123683e;
 const chattrTimeoutMs = 5_000;
 
-/** Creates the directory if it is missing. Only files that are created later are affected. */
+/** Creates the directory if it is missing. `chattr +C` affects only the files that are created afterwards. */
 export async function makeLogDirectory(directory: string): Promise<void> {
   await makeDirectory(directory);
   if ((await statfs(directory)).type !== btrfs) return;

@@ -1,5 +1,5 @@
 /**
- * The file-based WAL. It executes the steps that `WalTail` plans as synced writes, and manages the file descriptors and the spare segment.
+ * The file-based WAL. `WalTail` plans each write's steps (file operations). This class runs them, and manages the open segment files.
  * After a write fails, all later ones fail too. Invariants (docs/internals/invariants.md): S1, S2, S4, S5, R6, R13.
  *
  * The spare is the next segment, preallocated in the background so that a rollover costs only two syncs. It also reserves disk space. If it
@@ -61,14 +61,14 @@ export interface FsWalOpenOptions extends FsWalOptions {
   readonly identity: WalIdentity;
   /** The log must reach this index: the backend's applied index. */
   readonly lastAtLeast?: Index;
-  /** Whether to fence off a previous process that may still be writing to the log. */
+  /** Whether to replace the newest segments with copies, which a previous process that is still running cannot write to. */
   readonly shouldFence?: boolean;
 }
 
 export interface OpenedFsWal {
   readonly wal: FsWal;
   readonly loaded: LoadedLog;
-  /** The last group was incomplete and was dropped as a torn write. The caller should log this. */
+  /** The last write was torn (incomplete), and its entries were dropped. The caller should log this. */
   readonly droppedTornGroup: boolean;
 }
 

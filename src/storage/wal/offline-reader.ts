@@ -1,6 +1,6 @@
 /**
  * Reads the WAL of a stopped member without locking, repairing or changing anything. It omits entries that a later leader overwrote, and
- * those before the log's base. Each pass rereads the files, and holds at most two segments and one entry in memory.
+ * those that were trimmed. Each pass rereads the files, and holds at most two segments and one entry in memory.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -117,7 +117,7 @@ async function scan(
     return placeholder;
   });
   const segments = names.filter((name) => name !== repairJournalName);
-  // The journal holds the writes that an interrupted start left undone. They are applied to the bytes in memory.
+  // A start that crashed while repairing the end of the log leaves a journal of its writes. Apply them in memory only.
   const hasJournal = names.includes(repairJournalName);
   const repairs = hasJournal ? decodeRepairJournal(await readFile(join(directory, repairJournalName))) : [];
   const missing = findMissingSegment(repairs, segments);

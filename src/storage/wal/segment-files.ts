@@ -1,5 +1,5 @@
 /**
- * Preallocates, reads, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the
+ * Preallocates, lists, writes and removes WAL segment files, in the order that durability requires: write, sync, rename, sync the
  * directory. Tests can replace the system calls. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive power loss).
  */
 import * as fs from 'node:fs';
@@ -128,7 +128,7 @@ export class SegmentFiles {
     }
   }
 
-  /** Executes and syncs one repair step. */
+  /** Executes and syncs one of the file operations with which recovery repairs the end of the log. */
   async applyRepair(step: RepairStep): Promise<void> {
     if (step.type === 'remove') return this.remove(step.segment);
     const fd = step.type === 'create' ? await this.create(step) : await this.open(step.segment);

@@ -18,7 +18,7 @@ export type Database = Level<Uint8Array, Uint8Array>;
 export type LevelSnapshot = ReturnType<Database['snapshot']>;
 type Batch = ReturnType<Database['batch']>;
 
-/** Methods that the types of `level` lack, as they also cover other stores. */
+/** Methods of the native LevelDB binding. The `level` package omits them from its types, which also cover browser storage. */
 interface NativeMethods {
   compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
   getProperty(name: string): string;

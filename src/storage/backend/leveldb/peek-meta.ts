@@ -31,7 +31,7 @@ export async function peekMeta(directory: string): Promise<MetaRecord | UnknownR
   let newest: MetaVersion | undefined;
   const listed = await tablesInUse(directory).catch(() => undefined);
   for (const name of await readdir(directory)) {
-    // A large backend has thousands of tables, and few of them begin with the meta record.
+    // Skip the tables whose lowest key is above that of the meta record. A large backend has thousands of them.
     if ((listed?.get(name)?.lowest[0] ?? 0) !== 0) continue;
     if (!/^\d+\.log$|\.(ldb|sst)$/.test(name)) continue;
     const path = join(directory, name);

@@ -18,7 +18,7 @@ const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
 /** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
 const trailerBytes = 5;
-/** Bytes to check in one step. */
+/** The bytes to check between two points at which the caller may yield to the event loop. */
 const stepBytes = 32 * 1024;
 
 export interface TableFiles {

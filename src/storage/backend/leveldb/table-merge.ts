@@ -47,7 +47,7 @@ export async function mergeTables(range: TableRange, visit: RecordVisitor): Prom
   return merger.visitBelow(to);
 }
 
-/** Whether the error only means that the files differ from their listing, so that the caller should read through LevelDB instead. */
+/** Whether the error only means that the files could not be parsed directly, so that the caller should use LevelDB's iterator. */
 export function shouldFallBackToLevel(error: unknown): boolean {
   return error instanceof MalformedTableError || error instanceof VersionFileError || isNotFoundError(error);
 }
@@ -112,6 +112,7 @@ class TableMerger {
     let index = cursors.length - 1;
     for (; index > 0; index--) {
       const other = cursors[index - 1] as TableCursor;
+      // Among equal keys, the newest entry is visited first.
       if ((cursor.compare(other.key, other.keyLength) || other.sequence - cursor.sequence) < 0) break;
       cursors[index] = other;
     }

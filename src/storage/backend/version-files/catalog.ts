@@ -1,7 +1,7 @@
 /**
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
- * each. The records sort after the versions that LevelDB holds itself, and never leave the member. A golden test freezes their layouts.
- * Each ends in a CRC-32, like those of `state/schema/records.ts`.
+ * each. The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
+ * layouts. Each ends in a CRC-32, like those of `state/schema/records.ts`.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
  *
  *     record  key                        | value
@@ -23,6 +23,7 @@ export const catalogRange = { from: Uint8Array.of(VERSION_FAMILY, 0xff), to: Uin
 export const POSITION_BYTES = VERSION_KEY_BYTES - 1;
 const LIST_NUMBER_OFFSET = 2 + POSITION_BYTES;
 const KEY_BYTES = LIST_NUMBER_OFFSET + 4;
+/** Takes the place of `n` in the key of a `file` record, which therefore sorts after the file's `swept` records. */
 const FILE_RECORD_NUMBER = 0xffff_ffff;
 const FILE_RECORD_BYTES = 28;
 

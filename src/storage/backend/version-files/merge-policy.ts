@@ -12,7 +12,7 @@ const groupMax = 8;
 export interface MergeRules {
   /** The size at which a file is full. */
   readonly fileBytes: number;
-  /** Files with lower numbers are rewritten if they contain any swept version. */
+  /** Set by defragmentation: files with lower numbers are rewritten if they contain any swept version. */
   readonly reclaimBelow: number;
   readonly isEligible: (file: VersionFile) => boolean;
 }

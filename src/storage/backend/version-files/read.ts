@@ -1,5 +1,5 @@
 /**
- * Reads the live versions from version files. A file that is missing, short or unreadable counts as damage.
+ * Reads the live key versions from the backend's version files. A file that is missing, short or unreadable counts as damage.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  *
  * The files are append-only. A version that compaction has deleted (swept) stays in its file, and is skipped because the catalog lists it
@@ -30,8 +30,8 @@ export interface VersionFileSet {
 
 /** A chunk ends with the pack that brings it to this size. */
 const chunkBytes = 128 * 1024;
-/** Larger than the number of versions that one read of a `FileWindow` can hold. */
-const allInWindow = 2 ** 20;
+/** A limit on the versions per pack that is never reached, because a `FileWindow` (the read buffer) holds fewer. */
+const unlimitedCount = 2 ** 20;
 
 /** Returns whether to continue. It must not retain the pack's memory. */
 type PackVisitor = (pack: RecordPack) => boolean;
@@ -135,7 +135,7 @@ class LiveVersions {
 
   /** Returns false if `visit` stopped the scan. Each step yields its cost: 1, plus 1 per 2 KiB read. */
   *visitInSteps(visit: PackVisitor): Generator<number, boolean> {
-    for (let pack = this.#next(allInWindow); pack !== undefined; pack = this.#next(allInWindow)) {
+    for (let pack = this.#next(unlimitedCount); pack !== undefined; pack = this.#next(unlimitedCount)) {
       if (typeof pack !== 'number' && !visit(pack)) return false;
       yield valueCost(typeof pack === 'number' ? pack : pack.end - pack.start);
     }
