@@ -243,9 +243,8 @@ function diskFailureMessage(path: string): string {
 
 /** Returns the newer membership. The backend may be empty or predate this member's addition, whereas MEMBERS is written at every change. */
 function newerMembership(state: Membership | undefined, file: Membership | undefined): Membership | undefined {
-  return state === undefined || (file !== undefined && membershipVersion(file) > membershipVersion(state))
-    ? file
-    : state;
+  if (state === undefined || file === undefined) return state ?? file;
+  return membershipVersion(file) > membershipVersion(state) ? file : state;
 }
 
 /** Decodes the last applied configuration entry, or else the first one in the log. */

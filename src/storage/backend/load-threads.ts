@@ -60,7 +60,7 @@ export class LoadThreads {
     first = async (): Promise<boolean> => true,
   ): Promise<Jobs[K]['output'][]> {
     const outputs: Jobs[K]['output'][] = [];
-    const queue = [...inputs.entries()];
+    const queue = inputs.map((input, index) => ({ input, index }));
     let shouldContinue = true;
     const next = (): (typeof queue)[number] | undefined => (shouldContinue ? queue.shift() : undefined);
     const recordOutput = (index: number, output: Jobs[K]['output']): void => {
@@ -70,15 +70,15 @@ export class LoadThreads {
     const runOnWorker = async (worker: Worker): Promise<void> => {
       for (let job = next(); job !== undefined; job = next()) {
         const response = this.#workers.has(worker)
-          ? await sendJob<Jobs[K]['output']>(worker, [name, job[1]])
+          ? await sendJob<Jobs[K]['output']>(worker, [name, job.input])
           : undefined;
         if (response === undefined) return void queue.push(job);
-        recordOutput(job[0], response[0]);
+        recordOutput(job.index, response.output);
         this.workerJobCount += 1;
       }
     };
     const runOnMainThread = async (): Promise<void> => {
-      for (let job = next(); job !== undefined; job = next()) recordOutput(job[0], await jobs[name](job[1]));
+      for (let job = next(); job !== undefined; job = next()) recordOutput(job.index, await jobs[name](job.input));
     };
     try {
       const workers = Promise.all([...this.#workers].map(runOnWorker));
@@ -100,13 +100,13 @@ export class LoadThreads {
 }
 
 /** Resolves with the job's output, or with undefined if the worker fails. */
-function sendJob<T>(worker: Worker, job: unknown): Promise<[T] | undefined> {
+function sendJob<T>(worker: Worker, job: unknown): Promise<{ output: T } | undefined> {
   return new Promise((resolve) => {
-    const finish = (response?: [T]): void => {
+    const finish = (response?: { output: T }): void => {
       worker.off('message', onMessage).off('messageerror', onFailure).off('exit', onFailure);
       resolve(response);
     };
-    const onMessage = (output: T): void => finish([output]);
+    const onMessage = (output: T): void => finish({ output });
     const onFailure = (): void => finish();
     worker.on('message', onMessage).on('messageerror', onFailure).on('exit', onFailure).postMessage(job);
   });

@@ -3,6 +3,7 @@
  * acknowledged data. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), S6 (wrong data directories are rejected),
  * R13 (no participation after data loss).
  */
+import { errorCode } from '../../platform/error-code.ts';
 
 /** Classifies the error for exit codes and tests, so that no caller has to parse the message. */
 export type DataDirErrorKind =
@@ -48,7 +49,7 @@ export function corruptFileError(path: string, name: string, reason: string): Da
 /** Turns a file system error into one line with a path and a remedy. */
 export function fileSystemError(path: string, action: string, cause: unknown): DataDirError {
   if (cause instanceof DataDirError) return cause;
-  const code = cause instanceof Error && 'code' in cause ? String(cause.code) : String(cause);
+  const code = errorCode(cause);
   return new DataDirError('fileSystem', path, `cannot ${action} (${code}); ${remedyFor(code, action)}`, cause);
 }
 

@@ -4,7 +4,7 @@
  * only a warning.
  */
 
-import { NO_MEMBER } from '../format/entry.ts';
+import { type MemberId, NO_MEMBER } from '../format/entry.ts';
 import {
   isValidConfiguration,
   type MemberDescriptor,
@@ -37,7 +37,7 @@ export function parseMembers(bytes: Buffer): Membership | undefined {
   const number = parseCount(new Map(parsed.lines).get('number'));
   if (number === undefined) return undefined;
   const members: MemberDescriptor[] = [];
-  const voters = new Set<MemberDescriptor>();
+  const ids: Record<'voter' | 'learner', MemberId[]> = { voter: [], learner: [] };
   for (const [role, value] of parsed.lines) {
     if (role !== 'voter' && role !== 'learner') continue;
     const [idWord, ...words] = value.split(' ');
@@ -45,13 +45,12 @@ export function parseMembers(bytes: Buffer): Membership | undefined {
     const texts = words.map(tryDecodeUri);
     const name = texts.pop();
     if (id === undefined || name === undefined || !texts.every((text) => text !== undefined)) return undefined;
-    const member = { id, name, peerUrls: texts };
-    members.push(member);
-    if (role === 'voter') voters.add(member);
+    members.push({ id, name, peerUrls: texts });
+    ids[role].push(id);
   }
-  members.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
-  const selectIds = (isVoter: boolean) => members.filter((item) => voters.has(item) === isVoter).map(({ id }) => id);
-  const configuration = { voters: selectIds(true), learners: selectIds(false) };
+  const compareIds = (a: MemberId, b: MemberId): number => Number(a - b);
+  members.sort((a, b) => compareIds(a.id, b.id));
+  const configuration = { voters: ids.voter.sort(compareIds), learners: ids.learner.sort(compareIds) };
   if (!isValidConfiguration(configuration)) return undefined;
   // The file does not store which learners await promotion or which request made the change, so those fields are empty.
   const change = { number, autoPromote: [], origin: { member: NO_MEMBER, boot: 0, seq: 0 } };

@@ -1,10 +1,11 @@
 /** Classifies the errors of file system calls. */
+import { errorCode } from '../../platform/error-code.ts';
 
 /** Linux file systems report failed checksums and damaged metadata as EBADMSG and EUCLEAN, which libuv has no names for. */
 const damageCodes = ['ENOENT', 'ENOTDIR', 'EISDIR', 'EIO', 'Unknown system error -74', 'Unknown system error -117'];
 
 export function hasErrorCode(error: unknown, ...codes: string[]): error is NodeJS.ErrnoException {
-  return error instanceof Error && 'code' in error && codes.includes(String(error.code));
+  return error instanceof Error && codes.includes(errorCode(error));
 }
 
 export function isNotFoundError(error: unknown): boolean {

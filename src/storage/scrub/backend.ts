@@ -19,10 +19,9 @@ const confirmAfterMs = [20, 100];
 /** Reports any damage through `backend.owner.onDamage`, and rejects with `BackendUnreadableError`. */
 export async function scrubBackend(backend: DiskBackend, identity: WalIdentity, reader: ScrubReader): Promise<void> {
   try {
-    const description =
-      (await findOwnerMismatch(backend.directory, identity, reader.read).catch(
-        (error) => `OWNER: ${describeReadError(error)}`,
-      )) ?? (await confirmedMetadataDamage(backend));
+    const describeOwnerError = (error: unknown): string => `OWNER: ${describeReadError(error)}`;
+    const ownerDamage = await findOwnerMismatch(backend.directory, identity, reader.read).catch(describeOwnerError);
+    const description = ownerDamage ?? (await confirmedMetadataDamage(backend));
     if (description !== undefined) throw new BackendUnreadableError(backend, description);
     await verifyRecords(backend, reader);
   } catch (error) {

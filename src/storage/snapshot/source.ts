@@ -126,10 +126,8 @@ function throwIfDamage(backend: BackendSource, result: unknown): void {
 export function reportIfDamage(backend: BackendSource, error: unknown): unknown {
   if (!backend.isOpen) return error;
   const { kind, text } = classifyBackendError(error);
-  const result =
-    kind === 'damaged' && !(error instanceof BackendUnreadableError)
-      ? new BackendUnreadableError(backend, text, error)
-      : error;
+  const needsWrapping = kind === 'damaged' && !(error instanceof BackendUnreadableError);
+  const result = needsWrapping ? new BackendUnreadableError(backend, text, error) : error;
   if (result instanceof BackendUnreadableError) backend.owner.onDamage(result.description);
   return result;
 }

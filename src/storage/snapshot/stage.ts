@@ -283,9 +283,6 @@ function verifyComplete({ header, backend, verifier, damage }: IncomingSnapshot)
       `the image is of (${appliedIndex}, ${appliedTerm}), its head said (${index}, ${term})`,
     );
   }
-  const dataFormat = Math.max(
-    verifier.dataFormat,
-    backend.mayUseVersionFiles ? versionFilesDataFormat : oldestDataFormat,
-  );
-  return { format: verifier.format, dataFormat, membership };
+  const filesFormat = backend.mayUseVersionFiles ? versionFilesDataFormat : oldestDataFormat;
+  return { format: verifier.format, dataFormat: Math.max(verifier.dataFormat, filesFormat), membership };
 }

@@ -32,10 +32,8 @@ export interface TableRange {
 export async function mergeTables(range: TableRange, visit: RecordVisitor): Promise<boolean> {
   const { directory, from = emptyBytes, to } = range;
   const tables = [...range.tables]
-    .filter(
-      ([, { lowest, highest }]) =>
-        compareBytes(highest, from) >= 0 && (to === undefined || compareBytes(lowest, to) < 0),
-    )
+    .filter(([, { highest }]) => compareBytes(highest, from) >= 0)
+    .filter(([, { lowest }]) => to === undefined || compareBytes(lowest, to) < 0)
     .sort(([, a], [, b]) => compareBytes(a.lowest, b.lowest));
   const files = new FileReader(tables.map(([name]) => join(directory, name)));
   const merger = new TableMerger(visit, files);

@@ -153,11 +153,8 @@ export class VersionFiles {
    */
   async merge(owner: BackendOwner): Promise<boolean> {
     const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
-    const group = chooseMerge(this.#files, {
-      fileBytes: this.#fileBytes,
-      reclaimBelow: this.#reclaimBelow,
-      isEligible,
-    });
+    const rules = { fileBytes: this.#fileBytes, reclaimBelow: this.#reclaimBelow, isEligible };
+    const group = chooseMerge(this.#files, rules);
     const [first] = group;
     if (first === undefined || !(await this.#hasSpaceFor(group))) return false;
     const merged = new Appender(this.#level, () => ++this.#lastNumber, first.firstKey);
