@@ -31,7 +31,7 @@ const stampOf = (id: bigint) => machine.lessor.stampAt(machine.lessor.slotOf(id)
 const remainingOf = (id: bigint) => machine.lessor.remainingMsAt(machine.lessor.slotOf(id));
 const stamped = (id: bigint) => ({ id, stamp: stampOf(id) });
 const expire = (...ids: bigint[]) => driver.do({ type: 'expire', term: driver.term, leases: ids.map(stamped) });
-const keysOf = (id: bigint) => machine.leaseKeys(id).map(text);
+const keysOf = (id: bigint) => machine.lessor.keysOf(id).map(text);
 
 function result(outcome: Outcome): Result {
   if (!outcome.ok) throw new Error(`rejected: ${outcome.reason}`);

@@ -149,10 +149,8 @@ export class SlotTree {
     const first = Math.min(at, other);
     const [left, right] = branch.children.slice(first, first + 2) as [Leaf, Leaf];
     // Ascending keys are more common than descending ones, so fill the left leaf.
-    left.rebalance(
-      right,
-      other < at ? Math.min(LEAF_MAX - 1, left.size + LEAF_MAX / 2) : (left.size + right.size) >>> 1,
-    );
+    const leftSize = other < at ? Math.min(LEAF_MAX - 1, left.size + LEAF_MAX / 2) : (left.size + right.size) >>> 1;
+    left.rebalance(right, leftSize);
     branch.separators[first] = this.#keys.keyAt(right.slots[0] as number);
     return true;
   }
@@ -184,7 +182,7 @@ export class SlotTree {
   #ascend(node: TreeNode, from: ByteString, to: ByteString | undefined, visit: VisitSlot): boolean {
     if (node instanceof Leaf) {
       const end = to === undefined ? node.size : lowerBound(this.#keys, node, to);
-      const first = from === '' ? 0 : lowerBound(this.#keys, node, from);
+      const first = lowerBound(this.#keys, node, from);
       const { slots } = node;
       for (let i = first; i < end; i++) if (!visit(slots[i] as number)) return false;
       return end === node.size;
@@ -235,13 +233,9 @@ function splitBranch(branch: Branch): Split {
   // Use `slice`, because a truncated array keeps its capacity.
   branch.separators = branch.separators.slice(0, cut - 1);
   branch.children = branch.children.slice(0, cut);
-  right.size = totalSize(right.children);
+  right.size = right.children.reduce((sum, { size }) => sum + size, 0);
   branch.size -= right.size;
   return { separator, right };
-}
-
-function totalSize(children: readonly TreeNode[]): number {
-  return children.reduce((sum, { size }) => sum + size, 0);
 }
 
 /** Merges children `at` and `at + 1` if they fit into one node. An empty child always fits, so none remains. */

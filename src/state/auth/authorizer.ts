@@ -80,9 +80,8 @@ export class Authorizer {
   *checkLease(caller: Caller | undefined, id: LeaseId, access: 'read' | 'write'): Steps<Denial | undefined> {
     const user = this.#restrictedUser(caller);
     if (typeof user !== 'object') return user;
-    return (yield* this.#coversLease(this.#users.effectivePermissions(user)[access], id))
-      ? undefined
-      : 'permissionDenied';
+    const ranges = this.#users.effectivePermissions(user)[access];
+    return (yield* this.#coversLease(ranges, id)) ? undefined : 'permissionDenied';
   }
 
   *checkKeys(caller: Caller | undefined, keys: Iterable<Keyed>): Steps<Denial | undefined> {

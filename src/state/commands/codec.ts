@@ -17,16 +17,13 @@ import type { Origin, OriginatedCommand, Publish, Txn } from './command.ts';
 import { requiredEntryFormat } from './kinds.ts';
 import { pack, text } from './msgpack.ts';
 import { Cursor, decodeTuple, MalformedCommand, TupleReader } from './tuple-reader.ts';
-import { encodeTxnInSteps, packCommand, readCommand, readOrigin, readStrings } from './tuples.ts';
+import { encodeTxnInSteps, readCommand, readOrigin, readStrings } from './tuples.ts';
+
+export { encodeCommand } from './tuples.ts';
 
 /** Commands or txn operations processed per step, that is, between two yields of a `Steps` generator. */
 const opsPerStep = 384;
 const LENGTH_BYTES = 4;
-
-/** Encodes a command. The bytes are never overwritten. */
-export function encodeCommand(command: OriginatedCommand): Uint8Array {
-  return packCommand(command);
-}
 
 /**
  * Encodes the fields of a large txn in advance. A txn that fits in one step is left as is, because the pre-encoded bytes are an extra copy

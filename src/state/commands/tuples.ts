@@ -44,7 +44,8 @@ const txnFieldCount = 3;
 /** A txn of at most this size is decoded in one step. */
 const shortTxnBytes = 2_048;
 
-export function packCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
+/** The returned bytes are never overwritten. */
+export function encodeCommand({ origin, command, caller }: OriginatedCommand): Uint8Array {
   const kind = KIND[commandKind(command)];
   // `boot` counts the proposing member's starts, and `seq` its proposals. `since` is the auth revision of the caller's password.
   const tuple: Tuple[number][] = [uint64(origin.member), int(origin.boot), int(origin.seq)];
@@ -309,7 +310,7 @@ function readCompares(fields: TupleReader, depth: number): Compare[] {
   return fields.list(readCompare);
 }
 
-/** Encodes the fields of a large txn in steps. `packCommand` later copies the bytes. */
+/** Encodes the fields of a large txn in steps. `encodeCommand` later copies the bytes. */
 export function* encodeTxnInSteps(txn: Txn, pauses: PauseCounter): Steps<Txn> {
   const joined: Uint8Array[] = [];
   const parts: Uint8Array[] = [];

@@ -107,9 +107,8 @@ export class KeyLoader {
     let [low, high] = [0, addresses.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const { modRevision: revision, sub } = this.#loaded.blocks.at(
-        ((addresses[middle] as VersionAddress) + base) >>> 0,
-      );
+      const address = ((addresses[middle] as VersionAddress) + base) >>> 0;
+      const { modRevision: revision, sub } = this.#loaded.blocks.at(address);
       if (isBefore({ revision, sub }, start)) low = middle + 1;
       else high = middle;
     }

@@ -28,13 +28,8 @@ export class KeyRanks {
   rank(block: Block, at: number): number {
     const start = keyStartAt(block, at);
     const length = keyLengthAt(block.words, at);
-    const shared = commonPrefixLength(
-      block.view,
-      start,
-      this.#view,
-      this.#start,
-      Math.min(length, this.#length, rankedBytesMax),
-    );
+    const comparedBytes = Math.min(length, this.#length, rankedBytesMax);
+    const shared = commonPrefixLength(block.view, start, this.#view, this.#start, comparedBytes);
     let rank = rankedBytesMax - shared;
     for (let i = shared; i < shared + NEXT_BYTES; i++)
       rank = rank * 256 + (i < length ? (block.bytes[start + i] as number) : 0);

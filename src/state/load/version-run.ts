@@ -68,10 +68,8 @@ export class RunBuilder {
   #grow(): void {
     const length = Math.max(capacityMin, growthFactor * this.#addresses.length);
     const memory = allocBlockMemory(5 * length);
-    const [addresses, startsRevision] = [
-      new Uint32Array(memory, 0, length),
-      new Uint8Array(memory, 4 * length, length),
-    ];
+    const addresses = new Uint32Array(memory, 0, length);
+    const startsRevision = new Uint8Array(memory, 4 * length, length);
     addresses.set(this.#addresses);
     startsRevision.set(this.#startsRevision);
     this.#addresses = addresses;

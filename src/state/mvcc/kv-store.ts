@@ -134,7 +134,7 @@ export class KvStore {
     };
     const version = this.#add(newest, content, hash);
     this.#lessor.attach(version.slot, slot);
-    this.#queueWrite(version);
+    this.records.putVersion(version);
     if (!put.prevKv || previous === undefined) return { type: 'put', prevKv: undefined };
     if (isSmallResult([previous])) return { type: 'put', prevKv: toKeyValue(previous) };
     return withLazyKvs({ type: 'put' }, 'prevKv', { versions: [previous], withValues: true });
@@ -173,12 +173,12 @@ export class KvStore {
       lease: recordsCause ? lease : NO_LEASE,
     };
     this.#lessor.attach(newest.slot, NO_SLOT);
-    this.#queueWrite(this.#add(newest, content));
+    this.records.putVersion(this.#add(newest, content));
   }
 
   /** Adds the only change of the revision that a `bump` command has skipped to (see `createBumpMarker` in `bump.ts`). */
   addMarker(marker: VersionContent): void {
-    this.#queueWrite(this.#add(undefined, marker));
+    this.records.putVersion(this.#add(undefined, marker));
   }
 
   /** Removes the oldest `count` versions of a key from memory and from the backend. */
@@ -214,10 +214,6 @@ export class KvStore {
   compact({ revision }: Compact): DoneResult | Rejection {
     const reason = this.compaction.compact(revision);
     return reason === undefined ? { type: 'done', touched: 1 } : rejectWith(reason);
-  }
-
-  #queueWrite(version: KeyVersion): void {
-    this.records.putVersion(version);
   }
 
   /** Adds a version to a key. `previous` is its current newest version, if any. */

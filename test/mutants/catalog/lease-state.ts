@@ -56,8 +56,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/mvcc/kv-store.ts',
-        '    this.#lessor.attach(version.slot, slot);\n    this.#queueWrite(version);',
-        '    if (previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);\n    this.#queueWrite(version);',
+        '    this.#lessor.attach(version.slot, slot);\n    this.records.putVersion(version);',
+        '    if (previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);\n    this.records.putVersion(version);',
       ),
     ],
     caughtBy: ['L9', 'L5', 'D1', 'K1'],

@@ -100,7 +100,7 @@ export function diffState(machine: StateMachine, model: Model): string | undefin
   for (const id of ids) {
     const difference = diffLease(machine, leaseView(model, id));
     if (difference !== undefined) return `lease ${id}: ${difference}`;
-    const keys = machine.leaseKeys(id).map(text);
+    const keys = machine.lessor.keysOf(id).map(text);
     if (!isEqual(keys, model.keysOf(id))) return `lease ${id}: keys ${show(keys)}`;
   }
   const all = range('\0', '\0');

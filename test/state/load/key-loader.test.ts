@@ -69,7 +69,7 @@ describe('a loaded state', () => {
     machine.lessor.keys.blocks.availableBytes - machine.lessor.keys.availableBytes,
     [...machine.liveVersions()].map(({ key, modRevision, lease }) => `${key} ${modRevision} ${lease}`).join(),
     Array.from({ length: 12_000 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))).join(),
-    [5n, -6n].map((id) => Buffer.concat(machine.leaseKeys(id)).toString()),
+    [5n, -6n].map((id) => Buffer.concat(machine.lessor.keysOf(id)).toString()),
     machine.range(range('/', '0', { revision: 9_000, countOnly: true })),
   ];
 

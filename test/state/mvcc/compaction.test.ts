@@ -142,7 +142,7 @@ describe('compaction retains', () => {
     for (const value of ['1', '2', '3']) driver.do(put('a', value, { lease: 7n }));
     compact(4);
     sweepAll();
-    expect(machine.leaseKeys(7n).map(text)).toEqual(['a']);
+    expect(machine.lessor.keysOf(7n).map(text)).toEqual(['a']);
     driver.do({ type: 'revoke', id: 7n });
     compact(5);
     expect([keysAt(5), events(5), sweepAll()]).toEqual([[], ['delete a'], 1]);

@@ -62,7 +62,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
       }
       const observe = ({ machine }: MachineDriver): unknown[] => [
         machine.digest(),
-        machine.leaseKeys(5n),
+        machine.lessor.keysOf(5n),
         Array.from({ length: 60 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))),
         machine.range(range('0', '1', { revision: Math.max(2, machine.compactRevision) })),
       ];

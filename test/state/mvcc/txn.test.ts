@@ -97,7 +97,7 @@ describe('a nested txn', () => {
   it('attaches its keys to their leases', () => {
     driver.do({ type: 'grant', id: 5n, ttlMs: 1_000 });
     driver.do(txn([], [txn([], [put('a', '1', { lease: 5n })])]));
-    expect(machine.leaseKeys(5n).map(text)).toEqual(['a']);
+    expect(machine.lessor.keysOf(5n).map(text)).toEqual(['a']);
     driver.do({ type: 'revoke', id: 5n });
     expect(values()).toEqual([]);
   });

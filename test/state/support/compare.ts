@@ -49,7 +49,7 @@ export function expectMatchesModel(machine: StateMachine, model: Model, label: s
       label,
     ).toEqual([stamp, granted, remaining]);
     const keys = model.keysOf(id);
-    expect(machine.leaseKeys(id).map(text), label).toEqual(keys);
+    expect(machine.lessor.keysOf(id).map(text), label).toEqual(keys);
     expect(machine.lessor.keyCountAt(slot), label).toBe(keys.length);
     attached += keys.length;
   }

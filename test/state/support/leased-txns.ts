@@ -11,7 +11,7 @@ export function checkTxnLeases(seed: number): void {
   const driver = new MachineDriver(new StateMachine());
   driver.do({ ...txn([], [put('a', '', { lease: 1n })]), leases: [{ id: 1n, ttlMs: 5_000 }] });
   driver.do(txn([], [del('a'), put('b', '', { lease: 1n })]));
-  if (driver.machine.leaseKeys(1n).length !== 1) fail('L18', 'a lease was removed despite its new key');
+  if (driver.machine.lessor.keysOf(1n).length !== 1) fail('L18', 'a lease was removed despite its new key');
   const machine = new StateMachine();
   const model = new Model();
   for (const { entry, applied } of randomLog(new Prng(seed, 'leased txns'), machine, 150)) {
