@@ -1,4 +1,4 @@
-/** Quantiles of measurements. */
+/** Quantiles of measurements, shared by the benchmarks in `scripts/` and the fault tests in `cluster/`. */
 
 /** The quantile `q` (0 to 1) of values in any order, without interpolation; 0 if there are none. */
 export function quantile(values: ArrayLike<number>, q: number): number {

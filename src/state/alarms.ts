@@ -44,7 +44,7 @@ export class Alarms extends SmallStore {
     return { type: 'done', touched: 1 };
   }
 
-  /** Disarms the alarms of all other members. */
+  /** Disarms the alarms of members that are not in `memberIds`. */
   retain(memberIds: ReadonlySet<MemberId>): void {
     const remaining = this.#raised.filter(({ member }) => memberIds.has(member));
     if (remaining.length < this.#raised.length) this.#set(remaining);
@@ -86,5 +86,5 @@ function compareAlarms(a: RaisedAlarm, b: RaisedAlarm): number {
  * keep-alives continue.
  */
 function isBlockedWhenCorrupt(command: Command): boolean {
-  return command.type === 'txn' ? !isReadOnly(command) : commandTraits[command.type].changesData;
+  return command.type === 'txn' ? !isReadOnly(command) : commandTraits[command.type].isBlockedWhenCorrupt;
 }

@@ -11,13 +11,13 @@ import type { KeyVersion } from './mvcc/memory/key-version.ts';
 /** Per-version overhead counted against the quota. It approximates the memory used. */
 export const versionQuotaBytes = 64;
 /**
- * etcd's per-version overhead for a pending write. It must not change: it also counts towards the response size limit, which is checked at
- * apply time, so members with different values would diverge.
+ * The overhead that etcd assumes for a put when it checks the quota. It must not change: it also counts towards the response size limit,
+ * which is checked at apply time, so members with different values would diverge.
  */
 export const chargedVersionBytes = 256;
 export const leaseQuotaBytes = 64;
 
-/** Txns of at least this size are encoded and measured in steps (see `base/steps.ts`), whether local or forwarded. */
+/** Txns of at least this size are encoded and measured in steps (see `base/steps.ts`), including those that a follower forwards. */
 export const largeTxnBytes = 16 * 1024;
 const opsPerStep = 256;
 

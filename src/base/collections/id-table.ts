@@ -32,7 +32,7 @@ export class IdTable {
   /** During growth, the array that will replace `#cells`. It contains the slots below `#rehashedSlots`, which is 0 at other times. */
   #nextCells = this.#cells;
   #rehashedSlots = 0;
-  /** Number of cells of `#nextCells` whose pages have been touched. */
+  /** Number of cells of `#nextCells` whose memory pages have been written once (see `#touchPage`). */
   #touchedCells = 0;
   /** The high and low half of each slot's id. In a free slot, the low half links to the next free slot. */
   readonly #idHalves = new Int32Column();

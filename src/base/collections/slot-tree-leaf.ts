@@ -44,7 +44,7 @@ export class Leaf {
     return slots;
   }
 
-  /** The number of direct entries, which for a branch of the tree differs from its size. */
+  /** Lets the tree treat leaves like branches, whose width is their number of children. */
   get width(): number {
     return this.size;
   }

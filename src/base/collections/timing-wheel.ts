@@ -92,7 +92,7 @@ export class TimingWheel {
     const end = Math.floor(nowMs);
     let moves = 0;
     while (this.#cursor <= end) {
-      // Cascade from the higher levels first. The loop can be resumed after any move.
+      // Cascade: move the slots of each bucket that starts now to lower levels, highest first. This can resume after any move.
       for (let level = LEVELS - 1; level >= 0; level--) {
         const width = WIDTHS[level] as number;
         if (this.#cursor % width !== 0) continue;
@@ -125,8 +125,8 @@ export class TimingWheel {
 
   /**
    * Returns the first millisecond up to `untilMs` at which a slot is due or a higher bucket cascades. Returns undefined if there is none.
-   * After scanning `scanMax` postponed slots, it returns a time that is at most `lateMsMax` too late. Call it right after `advance` has
-   * returned true for the current time.
+   * The search gives up after `scanMax` postponed slots, and then returns the time that it has reached plus `lateMsMax`, the delay that the
+   * caller tolerates. Call it right after `advance` has returned true for the current time.
    */
   nextDue(untilMs: number, scanMax: number, lateMsMax = 0): number | undefined {
     let scanned = 0;

@@ -14,6 +14,7 @@ export function mergeIntervals(intervals: readonly Interval[]): Ranges {
   for (const next of intervals.filter(isNonEmpty).sort((a, b) => compareByteStrings(a.from, b.from))) {
     const last = union.at(-1);
     if (last === undefined || (last.to !== undefined && last.to < next.from)) union.push(next);
+    // The intervals overlap or touch. Extend the last one if `next` reaches beyond it.
     else if (last.to !== undefined && covers(next, last.to)) union[union.length - 1] = { from: last.from, to: next.to };
   }
   return union;

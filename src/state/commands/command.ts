@@ -108,7 +108,7 @@ export function withLeases({ compares, success, failure }: Txn, leases: readonly
   return { type: 'txn', compares, success, failure, leases };
 }
 
-/** Quota bytes of new versions, and bytes of existing values that are written again. */
+/** What a txn adds to the storage quota: its new key versions, and the existing values that its `ignore_value` puts copy. */
 export interface Growth {
   readonly newBytes: number;
   readonly rewrittenBytes: number;
@@ -198,9 +198,7 @@ export interface Freeze {
   /** The reason that the requester gave. */
   readonly why: string;
 }
-/**
- * Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock.
- */
+/** Records the remaining time of a `Freeze`. The leader proposes it periodically, because the state has no clock. */
 export interface FreezeCheckpoint {
   readonly type: 'frozen';
   /** The remaining duration stored in the state when this was proposed. The command is ignored if that value has changed since. */

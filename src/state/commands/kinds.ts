@@ -49,29 +49,29 @@ export const CALLER_TAG_EXTRAS = 17;
 interface CommandTraits {
   /** Whether members propose it on their own, never for a client. It then needs no authenticated user. */
   readonly isInternal: boolean;
-  /** Whether it may grant or remove leases, change keys or compact them. A CORRUPT alarm blocks such commands. */
-  readonly changesData: boolean;
+  /** Whether a CORRUPT alarm blocks it. Read-only txns are exempt. */
+  readonly isBlockedWhenCorrupt: boolean;
 }
 
 export const commandTraits: Readonly<Record<Command['type'], CommandTraits>> = {
-  grant: { isInternal: false, changesData: true },
-  revoke: { isInternal: false, changesData: true },
-  put: { isInternal: false, changesData: true },
-  deleteRange: { isInternal: false, changesData: true },
-  txn: { isInternal: false, changesData: true },
-  compact: { isInternal: false, changesData: true },
-  alarm: { isInternal: false, changesData: false },
-  changeMember: { isInternal: false, changesData: false },
-  authChange: { isInternal: false, changesData: false },
-  freeze: { isInternal: false, changesData: false },
-  expire: { isInternal: true, changesData: true },
-  checkpoint: { isInternal: true, changesData: false },
-  clear: { isInternal: true, changesData: false },
-  publish: { isInternal: true, changesData: false },
-  sweep: { isInternal: true, changesData: false },
-  raise: { isInternal: true, changesData: false },
-  frozen: { isInternal: true, changesData: false },
-  bump: { isInternal: true, changesData: false },
+  grant: { isInternal: false, isBlockedWhenCorrupt: true },
+  revoke: { isInternal: false, isBlockedWhenCorrupt: true },
+  put: { isInternal: false, isBlockedWhenCorrupt: true },
+  deleteRange: { isInternal: false, isBlockedWhenCorrupt: true },
+  txn: { isInternal: false, isBlockedWhenCorrupt: true },
+  compact: { isInternal: false, isBlockedWhenCorrupt: true },
+  alarm: { isInternal: false, isBlockedWhenCorrupt: false },
+  changeMember: { isInternal: false, isBlockedWhenCorrupt: false },
+  authChange: { isInternal: false, isBlockedWhenCorrupt: false },
+  freeze: { isInternal: false, isBlockedWhenCorrupt: false },
+  expire: { isInternal: true, isBlockedWhenCorrupt: true },
+  checkpoint: { isInternal: true, isBlockedWhenCorrupt: false },
+  clear: { isInternal: true, isBlockedWhenCorrupt: false },
+  publish: { isInternal: true, isBlockedWhenCorrupt: false },
+  sweep: { isInternal: true, isBlockedWhenCorrupt: false },
+  raise: { isInternal: true, isBlockedWhenCorrupt: false },
+  frozen: { isInternal: true, isBlockedWhenCorrupt: false },
+  bump: { isInternal: true, isBlockedWhenCorrupt: false },
 };
 
 /** Returns the entry format that a command requires, given the first tag after the fields that identify its proposer. */

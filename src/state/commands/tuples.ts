@@ -279,7 +279,7 @@ function readRange(fields: TupleReader): Range {
   };
 }
 
-/** `depth` is 1 for the outermost txn. The operations count towards the next pause. */
+/** `depth` is 1 for the outermost txn. It never yields, but counts each operation in `pauses`, so that the caller yields sooner. */
 function readTxn(fields: TupleReader, depth: number, pauses: PauseCounter): Txn {
   const compares = readCompares(fields, depth);
   const read = (op: TupleReader): TxnOp => {

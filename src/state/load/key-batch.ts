@@ -10,7 +10,7 @@ export class KeyBatch {
   count = 0;
   /** The address in `Blocks` (`state/mvcc/memory/blocks.ts`) of each key's newest version. */
   readonly newest: Int32Array;
-  /** Among the finished keys, those that are deleted and those that are attached to a lease. Both lists are ascending. */
+  /** The deleted keys, and those attached to a lease, in ascending order. `endKey` adds a key once its newest version is known. */
   dead: KeySlot[] = [];
   leased: KeySlot[] = [];
   /** The flags of the newest version of the last key so far. */

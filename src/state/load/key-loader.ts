@@ -193,6 +193,7 @@ export class KeyLoader {
     this.#prefetchedTo = to;
   }
 
+  /** Returns `previous` if both versions belong to the same key, and otherwise 0. */
   #ifSameKey(previous: VersionAddress, address: VersionAddress): VersionAddress {
     const { blocks } = this.#loaded;
     return haveSameKey(blocks.blockAt(previous), wordOffset(previous), blocks.blockAt(address), wordOffset(address))

@@ -12,7 +12,7 @@ import { KeyRanks } from './key-rank.ts';
 
 export interface SortedAddresses {
   readonly sorted: Uint32Array;
-  /** Added to each address, because blocks are renumbered when they are adopted from another thread. */
+  /** Added to each address. A worker thread numbers its blocks from 0, and they get new numbers when the main thread takes them over. */
   readonly base: VersionAddress;
 }
 

@@ -91,7 +91,8 @@ export class KeySort {
   }
 
   /**
-   * Returns the length of the group's common prefix. The window grows gradually, because one early mismatch wastes all longer comparisons.
+   * Returns the length of the group's common prefix. Each pass compares the next `window` bytes of every key. The window starts small,
+   * because a single key that differs early makes the longer comparisons of the other keys useless.
    */
   *#commonPrefixDepth(group: Group): Generator<number, number> {
     const first = this.#addresses[group.from] as VersionAddress;

@@ -31,6 +31,7 @@ export function* hashKv(kv: KvStore, revision: number): Steps<KvHash | Rejection
   if (revision > 0 && revision < compacted) return rejectWith('compacted');
   const at = revision > 0 ? revision : current;
   const sum = kv.records.sum.copy();
+  // Add the hashes of the removed versions to those of the retained ones.
   sum.addSum(kv.swept);
   const pauses = new PauseCounter(kv.keysPerStep);
   let buffer = new BufferView(Buffer.alloc(1024));
@@ -47,5 +48,6 @@ export function* hashKv(kv: KvStore, revision: number): Steps<KvHash | Rejection
       if (at < kv.revisions.compacted) return rejectWith('compacted');
     }
   }
+  // The sum consists of four 32-bit words (lanes). etcd's response has room for one.
   return { type: 'hash', hash: (sum.lanes[0] as number) || emptyHash, revision: at, compactRevision: compacted };
 }

@@ -56,7 +56,7 @@ export interface Page {
   readonly rest: Interval | undefined;
 }
 
-/** Valid until the key changes. */
+/** A key's hash and newest version. Valid until the key changes. */
 export interface SeekResult {
   readonly hash: number;
   readonly newest: KeyVersion | undefined;
@@ -210,8 +210,8 @@ export class KeyIndex {
       }
       return versions;
     };
-    const [ofLive, ofDead] = [readValues(live), readValues(dead)];
-    const versions = ofDead.length === 0 ? ofLive : sortedByKey([...ofLive, ...ofDead]);
+    const [liveKeyValues, deadKeyValues] = [readValues(live), readValues(dead)];
+    const versions = deadKeyValues.length === 0 ? liveKeyValues : sortedByKey([...liveKeyValues, ...deadKeyValues]);
     this.work += (live.length + dead.length) / readsPerChange;
     return { versions, rest: end === undefined ? undefined : { from: `${end}\0`, to } };
   }

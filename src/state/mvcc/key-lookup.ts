@@ -10,7 +10,7 @@ import { keyStartAt } from './memory/block.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot } from './memory/key-version.ts';
 
-/** A step ends when either limit is reached. */
+/** A step (one call of `hashMore`) ends when either limit is reached. */
 const keysPerStepMax = 256;
 const bytesPerStep = 64 * 1024;
 
@@ -19,7 +19,7 @@ export class KeyLookup {
   readonly #table: SlotHashTable;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
-  /** The hash table contains exactly the occupied slots below this one. */
+  /** The hash table contains exactly the occupied slots below this one. `slotsMax` means that the table is complete. */
   #hashedTo = slotsMax;
   #reserveSteps: Generator<void, void> | undefined;
   #batch = { slots: new Int32Array(0), hashes: new Int32Array(0) };

@@ -14,6 +14,7 @@ export class RecordChecker {
 
   /** Returns the record in contiguous form, valid until the next call, or undefined on a checksum mismatch. */
   verify(record: BackendRecord): VerifiedRecord | undefined {
+    // An unsealed record has no checksum of its own. It was just encoded, or was verified as part of a larger buffer.
     if (record instanceof UnsealedRecord) return record;
     const joined = record instanceof ContiguousRecord ? record : this.#join(record);
     const { buffer, start, keyLength } = joined;

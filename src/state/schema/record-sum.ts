@@ -5,7 +5,7 @@
  */
 import { addHash, hashBytes } from '../../base/binary/hash.ts';
 
-/** The hash of a multiset of records, as four 32-bit sums. */
+/** The hash of a multiset of records, as four independent 32-bit sums (lanes). */
 export class RecordSum {
   readonly lanes = new Uint32Array(4);
   readonly #hash = new Uint32Array(4);

@@ -221,7 +221,7 @@ export class WatchHub {
     return events;
   }
 
-  /** Whether scanning a revision for this watcher takes more than one step. */
+  /** Whether a revision has more changes to scan for this watcher than fit in one step. */
   #isLarge(watcher: Watcher, revision: number): boolean {
     const count = this.#history.changeCount(revision);
     if (count <= this.scansPerStep) return false;

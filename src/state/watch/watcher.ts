@@ -28,7 +28,7 @@ export function toKeyRange(spec: WatchSpec): Interval | undefined {
   return from < to ? { from, to } : undefined;
 }
 
-/** The index range within a revision that contains all of a watcher's events. */
+/** Of the changes in `revision`, only those with an index in [from, to) can match the watcher. */
 interface MatchSpan {
   readonly revision: number;
   readonly from: number;

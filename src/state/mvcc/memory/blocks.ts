@@ -23,7 +23,7 @@ const blocksMax = 2 ** (32 - OFFSET_BITS);
 const blockBytesMax = 8 << OFFSET_BITS;
 /** A small store gets small blocks. */
 const blockBytesMin = 16 * 1024;
-/** Size of a tombstone without its key: header, lease, the two words of a wide version, and padding. */
+/** Size of a tombstone without its key: header, lease, two optional words for large field values, and padding. */
 const tombstoneHeaderBytesMax = 40;
 
 export class Blocks {

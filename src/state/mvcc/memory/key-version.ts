@@ -192,6 +192,7 @@ export class KeyVersion {
     return (this.#flags() & FLAG.lease) === 0 ? 0 : this.#word(HEADER_WORDS + half) | 0;
   }
 
+  /** The word offset of the counters, which are the create revision and the version. */
   #countersAt(flags: number): number {
     return HEADER_WORDS + (flags & FLAG.lease);
   }

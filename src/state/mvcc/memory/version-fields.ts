@@ -32,6 +32,7 @@ export class VersionFields {
     this.valueLength = valueLengthAt(words, at);
     this.leaseLow = hasLease ? (words[leaseAt] as number) | 0 : 0;
     this.leaseHigh = hasLease ? (words[leaseAt + 1] as number) | 0 : 0;
+    // The counters (create revision and version) are not stored for a key's first put or for a deletion.
     if ((flags & FLAG.counters) === 0) {
       this.createRevision = isPut ? this.modRevision : 0;
       this.version = isPut ? 1 : 0;

@@ -63,7 +63,7 @@ export class VersionList<V extends KeyVersion | undefined = KeyVersion> implemen
   }
 }
 
-/** A list of store addresses, resolved against a copy of the block table taken at the same time. */
+/** Versions given by their addresses in the store. `blocks` is a copy of the store's block list, because block numbers are reused. */
 export class VersionSlice implements Sequence<KeyVersion> {
   readonly #blocks: readonly (Block | undefined)[];
   readonly #addresses: List<VersionAddress>;

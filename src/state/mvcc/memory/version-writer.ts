@@ -1,4 +1,7 @@
-/** Appends key versions to blocks, the store's off-heap buffers. See `block.ts` for the layout. */
+/**
+ * Appends key versions to blocks, the store's off-heap buffers. See `block.ts` for the layout. A slot is the small integer that identifies
+ * a key. A version is narrow if its key length, value length and sub-revision fit in one word, and wide otherwise.
+ */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import { high32, low32 } from '../../../base/binary/int64.ts';
