@@ -16,12 +16,12 @@ interface Batch {
 
 export class FragmentWindow {
   #inFlightBytes = 0;
-  #inFlight: Batch[] = [];
-  #acknowledged: Batch[] = [];
+  readonly #inFlight: Batch[] = [];
+  readonly #acknowledged: Batch[] = [];
 
   canSend(nowMs: number): boolean {
     if (this.#inFlightBytes < windowBytesMin) return true;
-    this.#acknowledged = this.#acknowledged.filter(({ atMs }) => nowMs - atMs <= sampleMs);
+    this.#dropOldAcknowledged(nowMs);
     return this.#inFlightBytes < this.#acknowledged.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
@@ -40,7 +40,13 @@ export class FragmentWindow {
     }
     if (bytes === 0) return false;
     this.#inFlightBytes -= bytes;
+    this.#dropOldAcknowledged(nowMs);
     this.#acknowledged.push({ atMs: nowMs, bytes });
     return true;
+  }
+
+  #dropOldAcknowledged(nowMs: number): void {
+    const batches = this.#acknowledged;
+    while (batches[0] !== undefined && nowMs - batches[0].atMs > sampleMs) batches.shift();
   }
 }

@@ -1,3 +1,5 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { FragmentWindow } from '../../../src/transport/peer/fragment-window.ts';
 
@@ -45,4 +47,21 @@ test('a later pong acknowledges batches whose pong was skipped', () => {
   expect(window.acknowledge(500, 501)).toBe(true);
   expect(window.canSend(501)).toBe(true);
   expect(window.acknowledge(500, 502)).toBe(false);
+});
+
+test('memory stays bounded if the window never fills', () => {
+  setFlagsFromString('--expose-gc');
+  const collectGarbage: () => void = runInNewContext('gc');
+  const window = new FragmentWindow();
+  const batches = 300_000;
+  collectGarbage();
+  const before = process.memoryUsage().heapUsed;
+  for (let nowMs = 0; nowMs < batches; nowMs++) {
+    window.recordSent(kibibyte, nowMs);
+    window.acknowledge(nowMs, nowMs);
+    window.canSend(nowMs);
+  }
+  collectGarbage();
+  expect((process.memoryUsage().heapUsed - before) / batches).toBeLessThan(8);
+  expect(window.canSend(batches)).toBe(true);
 });
