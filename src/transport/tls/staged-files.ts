@@ -46,11 +46,9 @@ export class StagedFiles {
         const directory = mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
         const target = existsSync(path) ? realpathSync(path) : path;
         created.push(directory ?? tempPath(target));
-        writeFileSync(tempPath(target), data, {
-          flag: 'wx',
-          flush: true,
-          mode: /\.(key|p12)$/.test(path) ? 0o600 : 0o644,
-        });
+        const mode = /\.(key|p12)$/.test(path) ? 0o600 : 0o644;
+        // A Buffer rules out Node's fast path for UTF-8 strings, which ignores `flush`.
+        writeFileSync(tempPath(target), Buffer.from(data), { flag: 'wx', flush: true, mode });
         copyPermissions(target, tempPath(target));
         targets.push(target);
       }
