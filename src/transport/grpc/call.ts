@@ -62,7 +62,7 @@ export interface CallConnection {
    */
   addBacklog(bytes: number): void;
   encodeStatusMessage(message: string): string;
-  /** The send budget is nearly exhausted, so the next response need not be produced. */
+  /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly full: boolean;
   /** Calls `run` after the current chunk has been parsed. */
   scheduleRun(call: { run(): void }): void;
@@ -90,7 +90,7 @@ export class Call
   /** The RPC has completed, failed, been cancelled or timed out. Later input is ignored. */
   #finished = false;
   #endListeners: ((reason: unknown) => void)[] | undefined;
-  /** A message is only partly written. */
+  /** A response message is only partly written. */
   isMidMessage = false;
   #method: Method | undefined;
   #reader: MessageReader | undefined;
@@ -100,7 +100,7 @@ export class Call
   /** Receives the requests of a `bidi` call. */
   #sink: Sink | undefined;
   #paused = false;
-  /** Bytes that arrived during a pause, if any. */
+  /** Request bytes that arrived between `pause` and `resume` and are not parsed yet. */
   #pausedInput: InputBuffer | undefined;
   /** Buffered bytes of an incomplete message. */
   #partialBytes = 0;

@@ -233,6 +233,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#host.scheduleSend(this);
   }
 
+  /** A lingering stream is one whose response has ended while the client is still sending. */
   onLingering(): void {
     setImmediate(() => this.http2.streams.resetLingering());
   }

@@ -110,9 +110,10 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     setImmediate(() => this.#endReading());
   }
 
-  /** True after a slow iteration of the Raft loop, or too many bytes or too much time: code that V8 has not yet optimized is slow. */
+  /** True if the Raft loop has just been slow, or if this event loop iteration has read too many bytes or for too long. */
   get isReadBudgetSpent(): boolean {
     if (isLongTurn() || this.#readBytes >= readBytesPerIterationMax) return true;
+    // Bytes alone do not bound the time, because code that V8 has not yet optimized is much slower.
     return performance.now() - this.#readingSinceMs > stepsMsMax;
   }
 

@@ -86,7 +86,7 @@ export class Stream {
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
   headersSent = false;
-  /** END_STREAM was received, and was sent. */
+  /** Whether the client (remote) and the server (local) have sent END_STREAM. */
   remoteEnded = false;
   localEnded = false;
   /** Removed from its connection. */

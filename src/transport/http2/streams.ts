@@ -218,7 +218,7 @@ export class Streams implements StreamOwner {
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
-  /** Not counted by the flood guard, which may throw only while frames are being read. */
+  /** A reset on the server's own initiative. `FloodGuard` must not count it, because only `Connection.read` catches its errors. */
   reset(stream: Stream, code: number): void {
     this.#remove(stream, true);
     this.#sendReset(stream.id, code);
@@ -250,7 +250,7 @@ export class Streams implements StreamOwner {
     }
   }
 
-  /** Responds to a frame of the client with a reset. */
+  /** Responds to a frame of the client with a reset. Throws a `ConnectionError` if the client causes too many. */
   #reject(id: number, code: number): void {
     this.#floodGuard.countIdleFrame();
     this.#sendReset(id, code);

@@ -5,7 +5,8 @@
  * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected), S9 (unauthenticated peers cause no damage).
  *
  * Each side first sends a `Hello`, which names its boot: one start of a member, with a counter and a random token. On the wire, `ask` is a
- * bootstrap probe, `look` a status request, `refusal` a rejection, and `marks` the secrets with which members authenticate each other.
+ * bootstrap probe (a member without data asks whether it has run before), `look` a status request, `refusal` a rejection, and `marks` the
+ * secrets with which members authenticate each other.
  */
 import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
@@ -72,9 +73,7 @@ export interface AcceptorEvents {
   onRejected(address: string, member: MemberId | undefined, rejection: Rejection): void;
 }
 
-interface IncomingConnection {
-  readonly boot: number;
-  readonly token: bigint;
+interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
 }
 
@@ -85,6 +84,7 @@ export interface IncomingCounters {
 }
 
 export class Acceptor {
+  /** This member's own identity, secrets and settings, which it also dials with. In comments, "the dialer" is the remote member. */
   readonly #dialer: Dialer;
   readonly #options: AcceptorOptions;
   readonly #snapshots: SnapshotAcceptor;

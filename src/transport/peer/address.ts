@@ -7,7 +7,7 @@ export interface PeerAddress {
   readonly url: string;
   /** Other URLs of the same member. */
   readonly otherUrls?: readonly string[];
-  /** Ignores the URL that the member advertises. */
+  /** Only these URLs are dialed, and not the one that the member advertises in its handshake. */
   readonly fixed?: boolean;
 }
 

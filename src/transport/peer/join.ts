@@ -10,7 +10,7 @@ import { localPeerInfo, newestPeerProtocol, writeHello } from './handshake/hello
 import { readRejection } from './handshake/rejection.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 
-/** `members` is the payload of the applied configuration entry. */
+/** `members` is the member list, encoded as in the Raft log's configuration entries. */
 export interface JoinResponse {
   readonly clusterId: bigint;
   readonly members: Uint8Array;

@@ -140,7 +140,7 @@ export class Link {
     await this.#running;
   }
 
-  /** Limits refills, because a fast link drains immediately and would accept megabytes in one iteration. */
+  /** Refills the socket a few times per event loop iteration, because a fast link would accept megabytes. A slow Raft loop defers it. */
   #onDrain(): void {
     if (this.#outbox.messages === 0) return;
     if (this.#drains++ === 0) {

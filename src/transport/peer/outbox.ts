@@ -14,6 +14,7 @@ import { messageTypes } from './wire/message-types.ts';
 
 /** One or more complete frames that are dequeued together. */
 interface Batch {
+  /** The buffers to write, in order. */
   pieces: readonly Buffer[];
   bytes: number;
   messages: number;
@@ -53,7 +54,7 @@ class Lane {
     return frame.bytes;
   }
 
-  /** Dequeues the next batch or fragment. A fragmented message counts in `messages` of its last fragment. */
+  /** Dequeues the next batch or fragment. For a fragment, `messages` is 1 if it completes its message, and otherwise 0. */
   take(allowFragments: boolean): Batch | undefined {
     const batch = this.#batches[this.#first];
     if (batch === undefined || (batch.fragments !== undefined && !allowFragments)) return undefined;

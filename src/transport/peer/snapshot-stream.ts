@@ -38,7 +38,7 @@ import {
 
 /** Stores incoming snapshots, one at a time (see `createSnapshotReceiver`). Each successful `begin` is followed by one `end` or `abort`. */
 export interface SnapshotReceiver {
-  /** Prepares for a stream in the sender's `dataFormat`. An exception rejects the stream, and its message goes to the sender. */
+  /** `dataFormat` is the version of the sender's stored data. An exception rejects the stream, and its message goes to the sender. */
   begin(header: SnapshotHeader, dataFormat: number): void | Promise<void>;
   /** Chunks arrive in key order, each after the previous call has finished. */
   chunk(records: readonly RecordOrPack[]): void | Promise<void>;

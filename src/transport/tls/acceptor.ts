@@ -5,6 +5,7 @@
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
 import { diagnosisProtocol, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
+import { remoteHost } from '../socket/remote-host.ts';
 import { CertificatePolicy } from './certificate-policy.ts';
 import { setServerContext } from './context.ts';
 import { HandshakeScheduler } from './handshake-scheduler.ts';
@@ -45,7 +46,7 @@ export class TlsAcceptor {
   /** Connections rejected since the last log line about them. */
   #rejectedCount = 0;
   #lastRejectionLogMs = Number.NEGATIVE_INFINITY;
-  /** By flag, the last of `expiryWarningDays` that was logged. */
+  /** The last of `expiryWarningDays` that was logged for each certificate, by the flag that names its file. */
   readonly #warnedDays = new Map<string, number>();
   readonly #timer: NodeJS.Timeout;
   #reloading: Promise<void> = Promise.resolve();
@@ -182,7 +183,7 @@ export class TlsAcceptor {
 
   /** Closes the connection, after sending `response` if there is one. Clients retry, so the log is rate-limited. */
   #reject(secure: TLSSocket, why: string, response?: string): void {
-    const address = secure.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '');
+    const address = remoteHost(secure);
     secure.on('error', () => secure.destroy());
     if (response === undefined) secure.destroy();
     else secure.end(response, () => secure.destroy());

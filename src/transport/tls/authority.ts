@@ -159,7 +159,7 @@ function generalName(host: string): GeneralName {
   const { x509 } = asn1Packages;
   if (isIP(host) === 0) return new x509.GeneralName({ dNSName: host });
   if (isIP(host) === 4) return new x509.GeneralName({ iPAddress: host });
-  // The package misreads a zone and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in hexadecimal.
+  // `x509` misreads an IPv6 zone (%eth0) and the dotted form (::ffff:1.2.3.4). The URL parser rewrites the latter in hexadecimal.
   return new x509.GeneralName({ iPAddress: new URL(`http://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1) });
 }
 

@@ -171,7 +171,7 @@ export class CertificateFolder {
     this.#files.stage(`${path}.crt`, cert);
   }
 
-  /** Without extension. */
+  /** The path of a CA's certificate and key, without the file extension. */
   #authorityPath(name: AuthorityName): string {
     return join(this.path, 'authority', `${name}-ca`);
   }

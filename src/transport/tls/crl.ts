@@ -68,7 +68,7 @@ interface Element {
   readonly content: Buffer;
 }
 
-/** Splits consecutive DER values without decoding them. The package can decode a whole CRL only in one step, at kilobytes per entry. */
+/** Splits consecutive DER values without decoding them. `asn1js` can decode a whole CRL only at once, using kilobytes per entry. */
 function* split(bytes: Buffer): Generator<Element> {
   for (let offset = 0; offset < bytes.length; ) {
     const first = bytes[offset + 1] ?? 0;

@@ -27,7 +27,7 @@ export interface TlsMaterial {
 
 /** A certificate that this member presents. */
 interface OwnCertificate extends Identity {
-  /** Flag and path. */
+  /** The flag and path of its file, for messages. */
   readonly name: string;
   readonly options: SecureContextOptions & { readonly cert: string };
   readonly context: SecureContext;

@@ -9,7 +9,7 @@ import { errorCodes, frameHeaderBytes, frameTypes } from '../../http2/protocol.t
 import { peek } from '../../socket/peek.ts';
 import { detectProtocol } from './detect-protocol.ts';
 
-/** How many rejected sockets may stay open: as a fraction of the connection limit, and at most. */
+/** Rejected sockets that stay open are limited to this fraction of the connection limit, and to `lingeringMax`. */
 const lingeringShare = 1 / 16;
 const lingeringMax = 100;
 /** gRPC clients reconnect without backoff once they receive the server's preface, so the preface and the GOAWAY are delayed. */

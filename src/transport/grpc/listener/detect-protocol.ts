@@ -1,4 +1,4 @@
-/** Detects the protocol of a connection by peeking at its first bytes: "PRI" starts HTTP/2, and 22 a TLS handshake. */
+/** Detects the protocol of a connection from its first bytes: "PRI" starts HTTP/2, and the byte 22 a TLS handshake. */
 import { frameHeaderBytes, framePayloadBytesMax, frameTypes, preface as prefaceText } from '../../http2/protocol.ts';
 
 export type Protocol = 'http1' | 'http2';

@@ -25,7 +25,7 @@ export interface AcceptedConnection {
   trackBufferedBytes(count: () => number): void;
   /** Charges `bytes` to the send budget. Returns false if they do not fit, in which case the response should be rejected. */
   tryReserve(bytes: number): boolean;
-  /** The send budget is nearly exhausted, so the next response need not be produced. */
+  /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly full: boolean;
 }
 

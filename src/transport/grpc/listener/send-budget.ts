@@ -55,7 +55,7 @@ export class SendBudget {
     return true;
   }
 
-  /** Whether the connection is so near its limit that its next response need not be produced. */
+  /** Whether the connection is so near its limit that a further response would probably be rejected. */
   isFull(connection: BudgetedConnection): boolean {
     const threshold = (1 - reservedShare) * this.#limits.perConnectionBytesMax;
     if (connection.estimatedBytes <= threshold) return false;

@@ -55,7 +55,7 @@ export class ByteReader {
     return value === 1;
   }
 
-  /** One of `values`, encoded as its index in one byte. The first value stands in for an invalid one. */
+  /** One of `values`, encoded as its index in one byte. An invalid index marks the input as malformed and yields the first value. */
   oneOf<T>(values: readonly T[]): T {
     const value = values[this.u8()];
     if (value === undefined) this.fail();

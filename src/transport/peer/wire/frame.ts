@@ -17,7 +17,7 @@ import { ByteWriter } from './byte-writer.ts';
 export const frameHeaderBytes = 9;
 export const typeOffset = 8;
 
-/** Neither the wire numbers nor the names, which appear in rejections, may change. */
+/** The frame types and their numbers on the wire. The names must not change either, because error texts sent to peers contain them. */
 const typeNumbers = {
   hello: 1,
   /** Why the connection is rejected (`../handshake/rejection.ts`). */

@@ -4,7 +4,7 @@
  * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
  *
  * The message types document their fields; start at `node/peer-message.ts`. A data format is a version of the stored data and of the
- * messages (`base/data-format.ts`).
+ * messages (`base/data-format.ts`). A `round` numbers the heartbeats that confirm leadership, and a `boot` the starts of a member.
  */
 import { asBuffer, longLivedCopy } from '../../../base/bytes.ts';
 import type {

@@ -36,6 +36,6 @@ export const messageTypes: Readonly<Record<PeerMessage['type'], MessageType>> = 
   digestResponse: { tag: 17, dataFormat: 2, isUrgent: false },
   digestMismatch: { tag: 18, dataFormat: 2, isUrgent: false },
   ttlTransfer: { tag: 19, dataFormat: 2, isUrgent: false },
-  // Sent only to members whose hello sets `reportsHealth`.
+  // Sent only to members that announce `reportsHealth` in the handshake.
   health: { tag: 20, dataFormat: 2, isUrgent: true },
 };
