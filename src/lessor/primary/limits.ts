@@ -8,12 +8,18 @@ import {
 } from '../../base/limits.ts';
 
 /** See `base/limits.ts` for each. */
-export const defaultPrimaryLimits = {
+export interface PrimaryLimits {
+  readonly leasesPerCommandMax: number;
+  readonly expireKeysPerCommandMax: number;
+  readonly expireCommandsInFlightMax: number;
+  readonly clearCommandsInFlightMax: number;
+  readonly checkpointLeasesPerSecondMax: number;
+}
+
+export const defaultPrimaryLimits: PrimaryLimits = {
   leasesPerCommandMax,
   expireKeysPerCommandMax,
   expireCommandsInFlightMax,
   clearCommandsInFlightMax,
   checkpointLeasesPerSecondMax,
 };
-
-export type PrimaryLimits = Readonly<typeof defaultPrimaryLimits>;

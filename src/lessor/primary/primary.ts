@@ -140,12 +140,12 @@ export class Primary<Key> {
     const end = Math.min(unvisited.end, unvisited.start + promotionSliceLeasesMax);
     for (let slot = unvisited.start; slot < end; slot++) if (this.#table.isLive(slot)) this.#initDeadline(slot, nowMs);
     unvisited.start = end;
-    if (this.#isPromoting) return false;
+    if (this.#isPromoting()) return false;
     this.remainingTtls.discardTransfer();
     return true;
   }
 
-  get #isPromoting(): boolean {
+  #isPromoting(): boolean {
     const unvisited = this.#leaderState?.unvisited;
     return unvisited !== undefined && unvisited.start < unvisited.end;
   }
@@ -390,7 +390,7 @@ export class Primary<Key> {
   /** Whether work is left over, so that the next turn should follow immediately. */
   get hasPendingWork(): boolean {
     if (this.#leaderState === undefined) return false;
-    return this.#isPromoting || this.#leaderState.expiry.isBehind || this.#leaderState.checkpoints.isBehind;
+    return this.#isPromoting() || this.#leaderState.expiry.isBehind || this.#leaderState.checkpoints.isBehind;
   }
 
   /** Whether a renewal waits for a clear that the next `decide` can propose. */
@@ -414,7 +414,7 @@ export class Primary<Key> {
     const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
     const clears = this.decideClears(limits);
     // No lease may expire during promotion, because `continuePromotion` may still extend its deadline.
-    if (this.#isPromoting) return clears;
+    if (this.#isPromoting()) return clears;
     const expiryLimits = dueMs < graceEndMs ? { ...limits, expireCommandsInFlightMax: 0 } : limits;
     return clears.concat(checkpoints.decide(term, dueMs, limits), expiry.findExpiredLeases(term, dueMs, expiryLimits));
   }
@@ -444,7 +444,7 @@ export class Primary<Key> {
       oldestOverdueMs: leaderState?.expiry.oldestOverdueMs(Math.max(this.#nowMs, this.#dueMs)) ?? 0,
       queriesWaiting: this.#queries.waiting,
       blockedLeases: this.#queries.blockedLeases,
-      promoting: this.#isPromoting,
+      promoting: this.#isPromoting(),
     };
   }
 

@@ -133,7 +133,7 @@ export class LeaderTasks {
     return this.#raft.role === 'leader' ? this.#raft.term : undefined;
   }
 
-  get #isPrimary(): boolean {
+  #isPrimary(): boolean {
     return this.primary.term !== undefined && this.primary.term === this.leaderTerm;
   }
 
@@ -142,7 +142,7 @@ export class LeaderTasks {
    * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
    */
   get hasLatestState(): boolean {
-    return this.#isPrimary && this.#machine.appliedIndex === this.#raft.commit;
+    return this.#isPrimary() && this.#machine.appliedIndex === this.#raft.commit;
   }
 
   /** Whether work is left over, so that the next turn should follow immediately. */
@@ -174,7 +174,7 @@ export class LeaderTasks {
   syncRole(): readonly QueryKey[] {
     this.#leaseHistory.observe(this.#raft.leader, this.#clock);
     const unticketed = this.leaderTerm === undefined ? this.#inbox.splice(0) : [];
-    if (this.primary.term === undefined || this.#isPrimary) return unticketed;
+    if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
     const waiting = this.primary.demote();
     this.#isPromoting = false;
     this.#ttlsSentAt = undefined;
@@ -242,7 +242,7 @@ export class LeaderTasks {
 
   /** Whether this member is the primary and has queries without a round. */
   get needsTicket(): boolean {
-    return this.#inbox.length > 0 && this.#isPrimary;
+    return this.#inbox.length > 0 && this.#isPrimary();
   }
 
   assignTicket(ticket: number): void {
@@ -346,7 +346,7 @@ export class LeaderTasks {
 
   /** Returns the responses that can be sent now, in order. */
   takeResponses(): AddressedResponse<QueryKey>[] {
-    if (!this.#isPrimary) return [];
+    if (!this.#isPrimary()) return [];
     if (this.#areResponsesPaused()) return [];
     this.primary.commitTo(this.#raft.commit);
     return this.primary.takeResponses(this.#clock.leaseMs);

@@ -23,22 +23,22 @@ export class Configurations {
     this.append(entries);
   }
 
-  get #last(): IndexedConfiguration {
+  #last(): IndexedConfiguration {
     return this.#history.at(-1) as IndexedConfiguration;
   }
 
   get latest(): Configuration {
-    return this.#last.configuration;
+    return this.#last().configuration;
   }
 
   /** The membership of `latest`, or undefined if its entry has been applied and compacted. */
   get latestMembership(): Membership | undefined {
-    return this.#last.membership;
+    return this.#last().membership;
   }
 
   /** Index of the entry that holds `latest`, or the base if the log no longer has it. */
   get latestIndex(): Index {
-    return this.#last.from;
+    return this.#last().from;
   }
 
   /** Records the configurations among newly appended entries. Payloads from peers have already been validated. */
@@ -53,7 +53,7 @@ export class Configurations {
 
   /** Discards the configurations at `index` and above. */
   truncateFrom(index: Index): void {
-    while (this.#history.length > 1 && this.#last.from >= index) this.#history.pop();
+    while (this.#history.length > 1 && this.#last().from >= index) this.#history.pop();
   }
 
   /** Discards the configurations that were superseded at or before `index`. */

@@ -155,8 +155,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '    if (!this.#isPrimary) return [];\n    if (this.#areResponsesPaused',
-        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary) return [];\n    if (this.#areResponsesPaused',
+        '    if (!this.#isPrimary()) return [];\n    if (this.#areResponsesPaused',
+        '    if (this.#late.length > 0) return this.#late.splice(0);\n    if (!this.#isPrimary()) return [];\n    if (this.#areResponsesPaused',
       ),
       edit(
         primary,
