@@ -81,10 +81,8 @@ export class BackendWriter {
    */
   flush(machine: StateMachine, nowMs: number, diskLow: boolean): void {
     if (this.#writing) return;
-    if (this.#invalidation !== 'none') {
-      this.#writeInvalidation();
-      return;
-    }
+    if (this.#invalidation === 'wanted') this.#writeInvalidation();
+    if (this.#invalidation !== 'none') return;
     if (machine.pendingBackendBytes === 0) {
       this.#compactWhileIdle(nowMs, diskLow);
       return;
@@ -123,7 +121,6 @@ export class BackendWriter {
   }
 
   #writeInvalidation(): void {
-    if (this.#invalidation === 'done') return;
     this.#invalidation = 'done';
     this.#writing = true;
     this.#ports.backend.write(invalidationBatch(this.#backendIndex));

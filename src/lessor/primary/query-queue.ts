@@ -146,9 +146,8 @@ export class QueryQueue<Key> {
   /** Drops the consumed front of the queue once it is the larger half. */
   #compact(): void {
     if (this.#start * 2 < this.#queue.length) return;
-    const consumed = this.#start;
-    this.#queue = this.#queue.slice(consumed);
+    this.#queue = this.#queue.slice(this.#start);
+    this.#confirmedEnd -= this.#start;
     this.#start = 0;
-    this.#confirmedEnd -= consumed;
   }
 }

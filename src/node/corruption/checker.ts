@@ -14,6 +14,7 @@ import type { BackendWriter } from '../backend-writer.ts';
 import type { DigestMessage, DigestMismatch, DigestRequest } from '../peer-message.ts';
 import type { Diagnostic, Ports } from '../ports.ts';
 import type { ClientRequests } from '../requests/client-requests.ts';
+import type { ProposalResponse } from '../requests/response.ts';
 import { DigestComparison, type DigestReport, type Mismatch } from './digest-comparison.ts';
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
 
@@ -104,7 +105,7 @@ export class CorruptionChecker {
   /** Call after every applied entry. */
   onEntryApplied(machine: StateMachine): void {
     this.#pruneRaisedAlarms(machine);
-    if (this.#request !== undefined && machine.appliedIndex >= this.#request.index) this.#maybeReportDigest(machine);
+    if (this.#request !== undefined) this.#maybeReportDigest(machine);
   }
 
   /** Discards the digests of the replaced state, and resumes service. */
@@ -200,16 +201,13 @@ export class CorruptionChecker {
     for (const [member, inFlight] of this.#alarms) {
       if (inFlight) continue;
       this.#alarms.set(member, true);
-      this.#clients.proposals.submit(
-        { type: 'alarm', action: 'activate', member, kind: 'corrupt' },
-        digestCompareEveryMs,
-        (response) => {
-          if (response.type === 'outcome') this.#alarms.delete(member);
-          else if (this.#alarms.has(member)) this.#alarms.set(member, false);
-        },
-        nowMs,
-        machine.authorizer.proposalCaller(internalCaller),
-      );
+      const onResponse = ({ type }: ProposalResponse): void => {
+        if (type === 'outcome') this.#alarms.delete(member);
+        else if (this.#alarms.has(member)) this.#alarms.set(member, false);
+      };
+      const alarm = { type: 'alarm', action: 'activate', member, kind: 'corrupt' } as const;
+      const caller = machine.authorizer.proposalCaller(internalCaller);
+      this.#clients.proposals.submit(alarm, digestCompareEveryMs, onResponse, nowMs, caller);
     }
   }
 

@@ -53,10 +53,13 @@ export class Quota {
    * counts only if `isLatest`, meaning that no member has a newer state than `machine`.
    */
   admit(command: Command, machine: StateMachine, isLatest: boolean, nowMs: number, onRejected?: () => void): boolean {
-    if (this.#lacksSpaceFor(command, machine)) this.#raiseAlarm(machine, nowMs, onRejected);
-    else if (isLatest && machine.alarms.checkCommand(command) === 'noSpace') onRejected?.();
-    else return true;
-    return false;
+    if (this.#lacksSpaceFor(command, machine)) {
+      this.#raiseAlarm(machine, nowMs, onRejected);
+      return false;
+    }
+    const isBlockedByAlarm = isLatest && machine.alarms.checkCommand(command) === 'noSpace';
+    if (isBlockedByAlarm) onRejected?.();
+    return !isBlockedByAlarm;
   }
 
   #lacksSpaceFor(command: Command, machine: StateMachine): boolean {

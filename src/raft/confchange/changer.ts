@@ -38,8 +38,8 @@ export function applyConfChange(
   if (rejection !== undefined) return rejection;
   const { action, member: id } = change;
   const peerUrls = change.peerUrls.toSorted();
-  const adding = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
-  const without = (ids: readonly MemberId[]): MemberId[] => ids.filter((each) => each !== id);
+  const withId = (ids: readonly MemberId[]): MemberId[] => [...ids, id].sort((a, b) => (a < b ? -1 : 1));
+  const withoutId = (ids: readonly MemberId[]): MemberId[] => ids.filter((each) => each !== id);
   let { members } = membership;
   let { voters, learners } = membership.configuration;
   let autoPromote = membership.change?.autoPromote ?? [];
@@ -48,8 +48,8 @@ export function applyConfChange(
     case 'add':
     case 'addLearner':
       members = sortById([...members, { id, name: '', peerUrls }]);
-      learners = adding(learners);
-      if (action === 'add') autoPromote = adding(autoPromote);
+      learners = withId(learners);
+      if (action === 'add') autoPromote = withId(autoPromote);
       break;
     case 'update': {
       const member = members.find((each) => each.id === id);
@@ -58,11 +58,15 @@ export function applyConfChange(
       break;
     }
     case 'remove':
+      members = others;
+      voters = withoutId(voters);
+      learners = withoutId(learners);
+      autoPromote = withoutId(autoPromote);
+      break;
     case 'promote':
-      if (action === 'remove') members = others;
-      voters = action === 'remove' ? without(voters) : adding(voters);
-      learners = without(learners);
-      autoPromote = without(autoPromote);
+      voters = withId(voters);
+      learners = withoutId(learners);
+      autoPromote = withoutId(autoPromote);
       break;
     default:
       unreachable(action);
