@@ -16,6 +16,7 @@ export interface LeaseSearch {
   /** Selects only ids greater than this one. 0 starts at the beginning. */
   readonly after: LeaseId;
   readonly countMax: number;
+  /** Selects only leases that have no keys. */
   readonly withoutKeys: boolean;
   /** The maximum number of keys to return per lease. */
   readonly keysMax: number;
@@ -36,7 +37,7 @@ export interface FoundLeases {
   readonly next: LeaseId;
 }
 
-/** One step takes about 0.1 ms. */
+/** A scan yields to other work after this many slots, which take about 0.1 ms. */
 const slotsPerStep = 8_192;
 /** The cost of collecting an id, relative to that of skipping a slot. */
 const collectWork = 32;
@@ -131,7 +132,7 @@ class SmallestIds {
   #last = 2n ** 64n - 1n;
   /** Whether ids were dropped, so that another page exists. */
   #hasMore = false;
-  /** The prefixes of `#after` and `#last`, as returned by `Lessor.idPrefixAt`. */
+  /** The top 52 bits of `#after` and `#last`, as returned by `Lessor.idPrefixAt`. */
   readonly #afterPrefix: number;
   #lastPrefix = Number.POSITIVE_INFINITY;
 

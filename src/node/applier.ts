@@ -14,6 +14,7 @@ import type { Ports } from './ports.ts';
 export class Applier {
   readonly #applyEntry: (entry: Entry) => Steps<void>;
   readonly #sizes: StepSizes | undefined;
+  /** How many more steps are kept small, because they run slowly until V8 has compiled the code. */
   #coldStepsLeft: number;
   #machine: StateMachine | undefined;
   #entries: readonly Entry[] = [];
@@ -82,10 +83,7 @@ export class Applier {
     return false;
   }
 
-  /**
-   * Counts a cold step. The first steps of a process are kept small, because they run slowly until V8 has compiled the code. Only steps
-   * that yield count, because short entries run little of the same code.
-   */
+  /** Restores the normal step size after the last cold step. Short entries, which never yield, run other code and do not count. */
   #countColdStep(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;
   }

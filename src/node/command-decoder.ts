@@ -76,7 +76,7 @@ export class CommandDecoder {
     return commands;
   }
 
-  /** Also computes how much each large transaction adds to the state, so that the quota check need not do that in one step. */
+  /** Also computes how much each large transaction adds to the state, so that the quota check does not block the loop doing so. */
   *#decodeForwarded(message: ForwardCommands): Steps<DecodedMessage> {
     const commands = yield* decodeForwarded(message.commands);
     for (let i = 0; i < commands.length; i++) {

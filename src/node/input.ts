@@ -73,7 +73,8 @@ export type Input =
 export interface SpaceReport {
   readonly type: 'diskSpace';
   readonly freeBytes: number;
+  /** The free disk space below which commands that grow the state are rejected. */
   readonly reserveBytes: number;
-  /** There is no memory left for growth. */
+  /** Whether too little memory is left for the state to grow. */
   readonly memoryLow?: boolean;
 }

@@ -29,7 +29,7 @@ export interface ForwardRejection extends Envelope {
   readonly seqs: readonly number[];
 }
 
-/** A query that only the primary can answer: renew a lease, or return its remaining time. */
+/** A query that only the leader can answer: renew a lease, or return its remaining time. */
 export interface PeerQuery {
   /** A sequence number, unique within one boot of the sender. */
   readonly seq: number;

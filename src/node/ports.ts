@@ -73,7 +73,7 @@ export interface SnapshotsPort {
    */
   send(to: MemberId, term: number): void;
   /**
-   * Replaces the backend with the staged snapshot and the WAL with `log`. Both take effect atomically, when the data directory's IDENTITY
+   * Replaces the backend with the received snapshot and the WAL with `log`. Both take effect atomically, when the data directory's IDENTITY
    * file is replaced. Completes with a `snapshotInstalled` input.
    */
   install(header: SnapshotHeader, log: WriteGroup): void;

@@ -18,6 +18,7 @@ const workPerTurnMin = 64;
 
 interface SnapshotLoad {
   readonly header: SnapshotHeader;
+  /** Yields the amount of work done since it last yielded, or 0 if no records are available. */
   readonly steps: ReturnType<typeof loadStateInSteps>;
   /** Set while waiting for the disk. The host sends `snapshotRead` when more records are available. */
   isWaiting: boolean;

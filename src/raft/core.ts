@@ -40,8 +40,9 @@ interface ReadIndexRequest {
 export interface RoundInFlight {
   /** Replies that echo this number or a later one were sent after the round began. */
   readonly number: number;
+  /** The commit index when the round began. */
   readonly index: Index;
-  /** The highest local ticket that the round confirms, or 0. */
+  /** The number of this member's last ReadIndex request (see `ReadTickets`) that the round confirms, or 0. */
   readonly upTo: number;
   /** The followers' requests that the round confirms. */
   readonly requests: ReadonlyMap<MemberId, ReadIndexRequest>;
@@ -143,7 +144,7 @@ export class Core {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /** The number of changes of term or vote that were made, submitted to the WAL, and synced. None exceeds the one before it. */
+  /** Counts of the changes of term or vote: made, submitted to the WAL, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;

@@ -89,6 +89,7 @@ function acceptLeader(core: Core, from: MemberId): boolean {
   return true;
 }
 
+/** Whether the current term is known to have a leader other than the peer `member`. */
 export function hasOtherLeader(core: Core, member: MemberId): boolean {
   return core.role === 'leader' || (core.leader !== NO_MEMBER && core.leader !== member);
 }

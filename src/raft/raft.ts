@@ -112,6 +112,7 @@ export class Raft {
   get lastIndex(): Index {
     return this.#core.log.lastIndex;
   }
+  /** The last compacted entry. */
   get base(): LogBase {
     return this.#core.log.base;
   }
@@ -205,6 +206,7 @@ export class Raft {
     if (core.leadership !== undefined) maybeCommit(core, core.leadership);
   }
 
+  /** Whether calling `persisted` now would have no effect until a follower responds. */
   get canDeferPersisted(): boolean {
     return canDeferPersisted(this.#core);
   }
@@ -226,7 +228,7 @@ export class Raft {
   }
 
   /**
-   * Begins to install a staged and verified snapshot. Returns the complete log to store with it, or undefined if the snapshot is rejected
+   * Begins to install a saved and verified snapshot. Returns the complete log to store with it, or undefined if the snapshot is rejected
    * (old term, not newer than the commit index, or a write is outstanding). Blocks all other writes until `finishInstall`.
    */
   beginInstall(header: SnapshotHeader): WriteGroup | undefined {

@@ -59,7 +59,7 @@ export function discardState(core: Core): void {
   core.needsSnapshot = true;
 }
 
-/** Moves the log base to the installed snapshot and acknowledges it to the leader. */
+/** Makes the log start after the installed snapshot, and acknowledges the snapshot to the leader. */
 export function finishInstall(core: Core): void {
   const { header } = core.finishInstall();
   const { index, term, configuration } = header.meta;

@@ -22,6 +22,7 @@ export interface FollowerStatus {
   readonly paused: boolean;
   /** Ticks since its last message. */
   readonly silentTicks: number;
+  /** The stage of sending it a snapshot. */
   readonly stream: SnapshotStreamState;
   readonly needsSnapshot: boolean;
   /** Whether it has responded recently, in this term, and needs no snapshot. */

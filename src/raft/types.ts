@@ -3,6 +3,7 @@ import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } fro
 import type { Configuration } from '../storage/format/membership.ts';
 import type { Message, SnapshotHeader } from './message.ts';
 
+/** The last entry that a snapshot includes, and the configuration at that entry. */
 export type SnapshotMeta = SnapshotHeader['meta'];
 
 /** A member's role in its term (Raft thesis §3.4, §9.6). */

@@ -6,7 +6,7 @@
  * Invariants (docs/internals/invariants.md): L6 (a checkpoint is within bounds and never increases between renewals), L7 (each lease stays
  * scheduled, exactly once).
  *
- * `../lessor.ts` explains slots and stamps. A turn is one iteration of the Raft loop.
+ * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`). A turn is one iteration of the Raft loop.
  */
 
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';

@@ -5,7 +5,7 @@
  * Invariants (docs/internals/invariants.md): L6 (checkpoints never add lease time), L8 (outdated lease commands are ignored),
  * L19 (unrelated entries never delay renewals).
  *
- * `../lessor.ts` explains slots and stamps.
+ * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
 import type { Clear } from '../../state/commands/command.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';
@@ -16,6 +16,7 @@ import type { PrimaryLimits } from './limits.ts';
 /** The clears of one term. */
 export class ClearBatcher {
   readonly #table: LeaseTable;
+  /** The commands issued for each lease and not yet applied. */
   readonly #decisions: PendingDecisions;
   /** The slots that need a clear and are not yet part of a command. */
   readonly #requested = new Set<number>();

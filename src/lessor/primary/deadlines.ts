@@ -1,6 +1,6 @@
 /**
  * All arithmetic on lease deadlines. Times are `LessorClock` (`clock.ts`) milliseconds, and TTLs are whole milliseconds. A clock may run
- * fast by up to ρ = 1/500, so deadlines are extended and remaining TTLs reduced by that fraction.
+ * fast by up to ρ = 1/500, so deadlines are extended by that fraction. Reported remaining TTLs exclude the extension.
  * Invariants (docs/internals/invariants.md): L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add
  * lease time).
  */

@@ -3,7 +3,8 @@
  * promotion, only ever extended, and discarded at demotion (L3).
  * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L14 (deadline order, bounded batches).
  *
- * `../lessor.ts` explains slots and stamps. A *decision* is a command for a lease that the primary has issued but not yet applied.
+ * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
+ * A *decision* is a command for a lease that the primary has issued but not yet applied.
  */
 import { assert } from '../../base/assert.ts';
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
@@ -14,7 +15,7 @@ import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
-/** A renewal does not move its lease in the wheel, so `nextDueMs` must skip such leases. If there are too many, it may be this late. */
+/** How late the result of `nextDueMs` may be if it has to skip too many renewed leases, which keep their old position in the wheel. */
 const lateMsMax = 20;
 
 /** The deadlines of one term. */
@@ -22,7 +23,7 @@ export class Expiry {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
   readonly #wheel: TimingWheel;
-  /** The earliest deadline of each command in flight, oldest first. */
+  /** The earliest deadline and the number of leases of each command in flight, oldest first. */
   readonly #inFlight: { readonly oldestMs: number; readonly leases: number }[] = [];
   #isBehind = false;
   /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */

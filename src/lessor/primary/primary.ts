@@ -8,7 +8,8 @@
  * delays no other lease), L19.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
- * is one iteration of the Raft loop. `../lessor.ts` explains slots, stamps and key-bound leases.
+ * is one iteration of the Raft loop. A *query* is a renewal or a time-to-live request. A *slot* is a lease's row in the table, and a
+ * *stamp* is its version number. A *key-bound* lease is revoked with its last key.
  */
 import { assert } from '../../base/assert.ts';
 import { promotionSliceLeasesMax } from '../../base/limits.ts';

@@ -11,7 +11,7 @@
  * Invariants (docs/internals/invariants.md): L1 (no early expiry), L7 (failover adds bounded lease time). `test/model` checks both rules in
  * every order of events.
  *
- * `../lessor.ts` explains slots and stamps.
+ * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
 import { Float64Column } from '../../base/collections/columns.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';

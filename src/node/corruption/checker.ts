@@ -25,7 +25,7 @@ import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-sc
 export type SuspendReason = 'corrupt' | 'noLeader';
 
 export class CorruptionChecker {
-  /** Called during the turn in which service is suspended. It must not call back into the node. */
+  /** Called synchronously when service is suspended. It must not call back into the node. */
   onSuspended: () => void = () => undefined;
   readonly #raft: Raft;
   readonly #ports: Pick<Ports, 'peers' | 'report'>;

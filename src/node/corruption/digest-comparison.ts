@@ -156,7 +156,7 @@ export class DigestComparison {
     }
   }
 
-  /** Whether all dissenters have discarded theirs, and the others agree, await a snapshot or are down. */
+  /** Whether all dissenters have discarded their state, and the other followers agree, await a snapshot or are down. */
   #hasNoCompetingState({ dissenters }: TermState): boolean {
     const digests = this.#round?.digests;
     const own = digests?.get(this.#raft.id);

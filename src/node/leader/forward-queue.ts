@@ -110,7 +110,7 @@ function countedBytes({ encoded }: ForwardedCommand): number {
 }
 
 /**
- * Whether only the leader may create the command. Such commands are never forwarded (L13). Besides the lessor's, `sweep`
+ * Whether only the leader may create the command. Such commands are never forwarded (L13). Of those named below, `sweep`
  * removes compacted key versions, `raise` upgrades the data format, and `frozen` records how much longer lease expiry is suspended.
  */
 function isLeaderOnly(command: Command): boolean {

@@ -7,7 +7,7 @@
  * (`frozen`) of a *freeze*, a period in which an operator has suspended lease expiry (L17).
  *
  * A *query* is a renewal or a time-to-live request. It waits for a *round* of ReadIndex heartbeats, and its *ticket* is the number of its
- * ReadIndex request. A *turn* is one iteration of the Raft loop. `src/lessor/lessor.ts` explains slots and stamps.
+ * ReadIndex request. A *turn* is one iteration of the Raft loop. A *slot* is a lease's row in the table, and a *stamp* its version number.
  */
 import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';

@@ -50,7 +50,7 @@ export class MembershipChanges {
   #queue: Request[] = [];
   /** A data format that every member is known to support. */
   #commonFormat = oldestDataFormat;
-  /** Commands to reject at the end of this turn because a member cannot decode them. */
+  /** Commands to reject in the next call of `turn`, because a member cannot decode them. */
   #unsupported: Pick<Request, 'origin' | 'term'>[] = [];
   /** As of the last call of `turn`: the latest configuration in the log, and the applied membership, encoded and decoded. */
   #latest: Configuration | undefined;
@@ -82,7 +82,7 @@ export class MembershipChanges {
     return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
   }
 
-  /** Returns true if a member cannot decode the command, which then must not enter the log. The rejection is sent later in the turn. */
+  /** Returns true if a member cannot decode the command, which then must not enter the log. `turn` sends the rejection. */
   rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
     if (!this.needsFormatCheck(command)) return false;
     const format = dataFormatOfCommand(command);

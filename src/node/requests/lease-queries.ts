@@ -1,5 +1,5 @@
 /**
- * Tracks the renewals and time-to-live queries of this member's clients until the primary responds. They change no replicated state, so
+ * Tracks the renewals and time-to-live queries of this member's clients until the leader responds. They change no replicated state, so
  * they are safely resent after a change of leader or term, and a renewed TTL then starts when the resent query arrives.
  * Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
@@ -93,7 +93,7 @@ export class LeaseQueries {
     else this.resolve(seq, { type, grantedMs: response.grantedMs, remainingMs: response.remainingMs });
   }
 
-  /** Completes a query with the primary's response. */
+  /** Completes a query with the leader's response. */
   resolve(seq: number, response: LeaseResponse): void {
     const query = this.#pending.get(seq);
     if (query !== undefined) this.#complete(query, response);

@@ -9,7 +9,7 @@ export type UnavailableReason =
   | 'noLeader'
   /** A queue is full or the disk cannot keep up. The request had no effect. */
   | 'overloaded'
-  /** The quota or the disk reserve is reached. The request had no effect. */
+  /** The quota is reached, or disk space or memory is low. The request had no effect. */
   | 'noSpace'
   /** This member's state differs from the others'. The request had no effect. */
   | 'corrupt'

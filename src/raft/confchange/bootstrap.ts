@@ -66,7 +66,7 @@ export function initialMembership(token: string, members: readonly MemberDescrip
   return { clusterId: hash64(['cluster', token, ...lines]), membership, payload: encodeMembership(membership) };
 }
 
-/** A cluster restored from a snapshot gets a new id, except for these bits, which come from the id that its command-line flags yield. */
+/** The *configured* id is the one computed from the command-line flags. A restored cluster's new id keeps these bits of it. */
 const configuredIdMask = 0xffffn;
 
 /**
