@@ -19,6 +19,7 @@ import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
 
 /** The part of Raft that `LeaderTasks` and `Proposer` use. */
 interface StubRaft {
+  readonly id: MemberId;
   role: 'leader' | 'follower';
   term: number;
   leader: bigint;
@@ -48,6 +49,7 @@ export class ModelMember {
     this.id = id;
     const member = this;
     this.raft = {
+      id,
       get commit() {
         return member.commit;
       },
