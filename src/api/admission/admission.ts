@@ -14,10 +14,11 @@ import { FairQueue, type Ticket } from './fair-queue.ts';
 import { heaviestClients } from './heaviest-clients.ts';
 
 const sampleIntervalMs = 5_000;
+/** A queue's window limits its work in flight, in estimated microseconds of CPU time. */
 const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
 /**
- * Renewals have a known cost, and must keep their throughput while other work makes the member slow. Their window (the limit on work in
- * flight) therefore has a high minimum.
+ * Renewals have a known cost, and must keep their throughput while other work makes the member slow. Their window therefore has a
+ * high minimum.
  */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**

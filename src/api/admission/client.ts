@@ -39,6 +39,7 @@ export class Client {
     this.lockCleanups = new Flow(owner);
     this.renewals = new Flow(owner);
     this.largeReads = new Flow(owner);
+    // Each shared limit also totals the accounts of one user or, without authentication, of one host.
     const group = user === '' ? address.replace(/:[^:]*$/, '') : `user ${user}`;
     this.accounts = {
       request_bytes: limits.request_bytes.account(group),

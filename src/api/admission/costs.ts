@@ -5,7 +5,7 @@
 
 const requestUs = 20;
 const bytesPerUs = 100;
-/** A transaction is not decoded before it is admitted, so its first bytes are assumed to be small operations. */
+/** A txn is admitted before it is decoded, so its operations cannot be counted. Instead, up to this many of its bytes cost extra. */
 const operationBytesMax = 4_096;
 const operationBytesPerUs = 10;
 
@@ -33,6 +33,7 @@ export function requestWeight(bytes: number): number {
   return bytes + 4_096;
 }
 
+/** Returns how much one watcher counts against the limit on watchers. */
 export function watcherWeight(keyBytes: number): number {
   return 1 + Math.floor(keyBytes / 1_024);
 }

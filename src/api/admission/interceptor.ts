@@ -39,6 +39,7 @@ const lockMethods: readonly string[] = ['/v3lockpb.Lock/Lock', '/v3electionpb.El
 /** These stay open indefinitely, and count as watchers. */
 const watchMethods: readonly string[] = ['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'];
 
+/** Wraps a method in admission control. */
 export function admitMethod(method: Method, name: string, admission: Admission): Method {
   switch (method.kind) {
     case 'unary':

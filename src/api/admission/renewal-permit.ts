@@ -39,7 +39,7 @@ export class RenewalPermit {
     if (++this.#finished === this.#used) this.#ticket.release(succeeded);
   }
 
-  /** Call after the first request, which may be empty or invalid. */
+  /** Call after reading the request that obtained this permit. It starts no renewal if it is empty or invalid. */
   releaseIfUnused(): void {
     if (this.#used === 0) this.#ticket.release(false);
   }

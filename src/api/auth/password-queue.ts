@@ -41,7 +41,7 @@ export class PasswordQueue {
   readonly #queues = new Map<string, AddressQueue>();
   /** Addresses whose latest password was wrong. Together they run one check at a time. */
   readonly #failing = new Set<string>();
-  #failingIsRunning = false;
+  #isCheckingFailingAddress = false;
   #running = 0;
   #waiting = 0;
 
@@ -49,7 +49,7 @@ export class PasswordQueue {
     this.#runningMax = runningMax;
   }
 
-  /** Runs `work` when it is due; a result of false means a wrong password. Rejects with `too many requests` at a limit. */
+  /** Runs `work` when its address is next; a result of false means a wrong password. Rejects with `too many requests` at a limit. */
   run<Result>({ address, user }: PasswordSource, work: () => Promise<Result>): Promise<Result> {
     const queue = this.#queues.get(address) ?? { address, waiting: [], failedUsers: new Set(), running: new Set() };
     if (this.#waiting >= waitingMax || isFull(queue, user)) return Promise.reject(rpcError('tooManyRequests'));
@@ -70,7 +70,7 @@ export class PasswordQueue {
     // A queue that is moved to the end is visited again by this loop.
     for (const [address, queue] of this.#queues) {
       if (this.#running >= this.#runningMax) return;
-      if (queue.waiting.length === 0 || (this.#failingIsRunning && this.#failing.has(address))) continue;
+      if (queue.waiting.length === 0 || (this.#isCheckingFailingAddress && this.#failing.has(address))) continue;
       this.#queues.delete(address);
       this.#queues.set(address, queue);
       void this.#runFirst(queue);
@@ -80,14 +80,14 @@ export class PasswordQueue {
   async #runFirst(queue: AddressQueue): Promise<void> {
     const job = queue.waiting.shift() as Job;
     const isFailing = this.#failing.has(queue.address);
-    if (isFailing) this.#failingIsRunning = true;
+    if (isFailing) this.#isCheckingFailingAddress = true;
     this.#waiting--;
     this.#running++;
     queue.running.add(job);
     await job
       .run()
       .then((correct) => (correct ? this.#recordSuccess(queue) : this.#recordFailure(queue, job.user)), job.reject);
-    if (isFailing) this.#failingIsRunning = false;
+    if (isFailing) this.#isCheckingFailingAddress = false;
     this.#running--;
     queue.running.delete(job);
     if (queue.running.size === 0 && queue.waiting.length === 0) this.#queues.delete(queue.address);

@@ -20,7 +20,8 @@ export class Passwords {
   readonly #threads = new BcryptThreads();
   readonly #queue = new PasswordQueue(Math.min(availableParallelism(), threadsMax));
   /**
-   * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout keeps its position.
+   * Checks in flight, by an HMAC of the credentials. A check outlives its RPC, so a client that retries after a timeout keeps its position
+   * in the queue.
    */
   readonly #pending = new Map<string, Promise<boolean>>();
   /** When checks succeeded, by the same HMAC. */

@@ -27,6 +27,7 @@ export interface ClientPortOptions extends ServicesOptions {
   readonly log?: Pick<Logger, 'warn'>;
   /** etcd's --max-concurrent-streams. */
   readonly streamsPerConnection?: number;
+  /** Unsent bytes of one stream at which backpressure starts. */
   readonly streamBufferBytes?: number;
   /** Limit on the total size of partially received JSON bodies. */
   readonly jsonBodiesBytes?: number;
@@ -42,6 +43,7 @@ export interface ClientPortOptions extends ServicesOptions {
   readonly gateway?: boolean;
   /** Whether to serve the web console, which needs the gateway; true by default. */
   readonly console?: boolean;
+  /** etcd's --host-whitelist and --cors. */
   readonly guard?: HttpAccessRules;
   /** Whether the common name of a client certificate authenticates a user. */
   readonly certificatesNameUsers?: boolean;

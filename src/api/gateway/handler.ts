@@ -24,6 +24,7 @@ export interface GatewayOptions {
   readonly metrics: Metrics;
   readonly onBug: (error: unknown) => void;
   readonly logins: Logins;
+  /** Undefined if the JSON gateway is disabled. */
   readonly api?: JsonApi | undefined;
   readonly hasConsole?: boolean;
   readonly guard?: HttpAccessRules | undefined;

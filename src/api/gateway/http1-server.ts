@@ -20,7 +20,7 @@ export interface HttpTimeouts {
 
 interface ConnectionState {
   readonly connection: AcceptedConnection;
-  /** The client sends no more. */
+  /** The client has closed its sending side. */
   halfClosed: boolean;
   readonly onTimeout: () => void;
   /** Responses not yet sent completely. */

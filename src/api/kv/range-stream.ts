@@ -64,7 +64,7 @@ export async function streamRange(
   }
 }
 
-/** Avoids reading `kvs` of a large result, which would copy all its keys and values. */
+/** A large result refers to the stored versions (`found`). Reading its `kvs` would copy all keys and values. */
 function getVersions(result: RangeResult): Sequence<KeyVersion> {
   return result.found?.versions ?? result.kvs.map((kv) => createDetachedVersion({ ...kv, sub: 0 }));
 }

@@ -95,7 +95,7 @@ export function kvService(api: Api): ServiceMethods {
   ): Promise<UnaryResponse> => {
     const { txn, readOnly, serializable } = await parsed;
     if (readOnly) {
-      // The txn was admitted as a write, before it was decoded.
+      // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write queue.
       ctx.ticket?.release(false);
       await waitUntilReadable(member, ctx, serializable);
       const read = await readInSteps<TxnResult>(api, ctx, (state) => {
@@ -143,6 +143,7 @@ export function kvService(api: Api): ServiceMethods {
       }));
       if (shortcut && !isEquivalentToGrant(member, newLeases)) throw rpcError('noShortcut');
       const response = await runTxn(parseTxn(flatTxnRequest.decode(txn), ctx), newLeases, ctx, requestBytes);
+      // For Lease/Explain, record the client of each lease that exists after the txn, as LeaseGrant does.
       for (const { id } of newLeases)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
           member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, true), member.clock.nowMs());

@@ -34,8 +34,8 @@ export function checkDeleteRange(message: DeleteRangeRequest): void {
 const keyLookupCost = 1 / 4;
 
 /**
- * Checks the number and depth of a txn's operations, each operation, and that no key is written twice. `opsMax` limits each of the three
- * lists. The limit of a nested txn is reduced by the length of its parent's longest list.
+ * Checks the number and depth of a txn's operations, each operation, and that no key is written twice. `opsMax` limits the compares and
+ * each branch. The limit of a nested txn is reduced by the length of its parent's longest list.
  */
 export function* checkTxn(message: TxnRequest, opsMax: number): Steps<void> {
   const pauses = new PauseCounter(txnOpsPerStep);
@@ -57,7 +57,7 @@ export function checkSimpleTxn(message: TxnRequest, opsMax: number): void {
   for (const op of message.failure) checkLeaf(op);
 }
 
-/** Checks the compares and the lengths of the three lists. Returns the greatest length. */
+/** Checks the compares and the lengths of `compare`, `success` and `failure`. Returns the greatest length. */
 function checkLists(message: TxnRequest, opsMax: number, depth: number): number {
   const ops = Math.max(message.compare.length, message.success.length, message.failure.length);
   if (ops > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');

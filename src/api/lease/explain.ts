@@ -115,6 +115,7 @@ function describeRenewals(
 ): Sparse<Message<'LeaseRenewals'>> | undefined {
   const nowMs = member.clock.nowMs();
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
+  // The history has its own clock, on which `nowMs` is the same instant as `monoMs` on the member's clock.
   const revokedMs =
     revocation === undefined
       ? Number.POSITIVE_INFINITY

@@ -57,7 +57,7 @@ export const batchKeepAliveFormat: KeepAliveFormat = {
   },
 };
 
-/** Returns the header of the oldest request. */
+/** Returns the header of the oldest request, so that a response never confirms a lease at a revision after its revocation. */
 function earliestHeader(renewals: readonly Renewal[]): HeaderField {
   return renewals.reduce((first, each) => (each.header.revision < first.header.revision ? each : first)).header;
 }

@@ -76,7 +76,7 @@ function* filterReadable(
   return readable;
 }
 
-/** Adds the remaining TTLs from the leader, and drops leases that no longer exist. */
+/** Adds the remaining TTLs from the leader, and drops leases that no longer exist. A lease with `withItsKeys` ends with its last key. */
 async function addTtls(
   { member, admission }: Api,
   leases: readonly FoundLease[],

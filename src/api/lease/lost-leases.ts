@@ -132,6 +132,7 @@ export class LostLeases {
     if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
     return {
       revocation,
+      // The history has its own clock, on which `nowMs` is the same instant as `monoMs` on `#clock`.
       revokedMs: (this.#leaseHistory.monoMs ?? this.#clock.nowMs()) - (this.#leaseHistory.nowMs - revocation.atMs),
       renewal,
       probe,

@@ -21,7 +21,7 @@ export class LockKeyOrder {
     return this.#track(key, (pending) => pending.leaves.then(() => work(() => pending.joined++)));
   }
 
-  /** Runs after earlier joins, and not at all if one of them takes over the key. */
+  /** Runs `work` after all earlier operations. Skips it if a pending join succeeds meanwhile, because that call then uses the key. */
   leave(key: string | symbol, work: () => Promise<void>): Promise<void> {
     return this.#track(key, (pending) => {
       const { joined } = pending;

@@ -81,7 +81,7 @@ export class LockQueues {
   }
 }
 
-/** Only this call uses the lease, so revoking it removes the key, whatever happened to it. */
+/** For a server-granted lease, which only this call uses. Revoking it removes the key even if the outcome of the join is unknown. */
 async function revokeUnlessAcquired(
   host: QueueHost,
   lease: LeaseId,

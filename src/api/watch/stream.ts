@@ -129,6 +129,7 @@ export class WatchStream implements Sender {
     this.#member = member;
     this.#withCauses = withCauses;
     this.#shared = shared;
+    // Not `shared.headers`: that caches one encoded header, and each stream may be at a different revision.
     this.#headers = new ResponseHeaders(member);
     this.#incoming = incoming;
     this.#outgoing = outgoing;
@@ -300,7 +301,7 @@ export class WatchStream implements Sender {
     entry.quiet = false;
     const { events } = this.#shared;
     const before = events.encoded;
-    const run = events.run(pulled.events);
+    const run = events.encode(pulled.events);
     if (bytesMax === undefined) this.#responses.add(frame, run);
     else this.#responses.addFragmented(frame, run, bytesMax);
     return 1 + Math.floor((events.encoded - before) / eventsPerPull);

@@ -50,7 +50,7 @@ export class JsonScanner {
   #literalOffset = 0;
   #hexLeft = 0;
   #started = false;
-  /** The last byte belongs to the value: a brace or bracket. */
+  /** Whether the value ended with a closing brace or bracket, so that the byte just read is part of it. */
   #closed = false;
   #reason = '';
 

@@ -123,7 +123,7 @@ export class JsonText {
     return end + 1;
   }
 
-  /** Whether an odd number of backslashes precedes it. */
+  /** Whether an odd number of backslashes precedes the character at `offset`. */
   #isEscaped(offset: number): boolean {
     let before = offset;
     while (this.#text[before - 1] === '\\') before--;

@@ -20,7 +20,7 @@ const itemsPerStep = 512;
 /** Encodes a LeaseLeasesResponse. `header` is a complete encoded field. */
 export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>): Steps<Uint8Array> {
   const pauses = new PauseCounter(itemsPerStep);
-  // An id takes up to ten bytes, its fields three more.
+  // An id takes up to ten bytes, and its two tags and one length take three more.
   const bytes = Buffer.allocUnsafe(header.length + ids.length * 14);
   let offset = putCopy(bytes, 0, header);
   for (const id of ids) {

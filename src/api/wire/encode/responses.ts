@@ -141,7 +141,10 @@ export function encodeRevisionHeader(revision: number): Uint8Array {
   return bytes;
 }
 
-/** A put has only a key-value. A delete has `deleted` before its key-values, and a range has `more` and `count` after them. */
+/**
+ * A put's response has only the previous key-value. A delete's has `deleted` before its key-values, and a range's has `more` and `count`
+ * after them.
+ */
 function sizedOp(header: Uint8Array, result: OpResult): SizedMessage {
   const deleted = result.type === 'deleteRange' ? result.deleted : 0;
   const kvField = result.type === 'deleteRange' ? 3 : 2;

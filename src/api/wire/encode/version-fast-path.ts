@@ -4,7 +4,7 @@
  * (state/mvcc/memory/block.ts), and calls only functions that V8 inlines.
  *
  * Word 1 of a version is its mod revision, word 2 has its flags, and word 3 the lengths of its key and value. After the header come the
- * lease and the counters (create revision and version), each only if its flag is set. The value of each flag is the field's size in words.
+ * lease and the counters (create revision and version), each only if its flag is set. These two flags equal their fields' sizes in words.
  */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import {
@@ -16,7 +16,7 @@ import {
 } from '../../../state/mvcc/memory/block.ts';
 import { bytesType, halvesSize, putHalves, varintType } from './fields.ts';
 
-/** The bits of a version's third word that rule out the fast path: the flags of uncommon layouts, and the high part of the revision. */
+/** The bits of word 2 that rule out the fast path: the flags of uncommon layouts, and the high part of the revision. */
 const SLOW_PATH_MASK = ((FLAG.wide | FLAG.largeValue | FLAG.deletion) << 24) | 0xff_ffff;
 const TAG = {
   key: (1 << 3) | bytesType,

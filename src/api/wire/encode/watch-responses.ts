@@ -83,8 +83,8 @@ export class EventCache {
     return this.#cachedBytes;
   }
 
-  /** Encodes the events of a pull. Watchers that got the same list from the hub share the result. */
-  run(events: readonly EventView[]): EncodedEvents {
+  /** Encodes events as a run. Watchers that got the same list from the hub share the result. */
+  encode(events: readonly EventView[]): EncodedEvents {
     if (events === this.#lastEvents) {
       this.#lastRun.join();
       return this.#lastRun;

@@ -55,7 +55,7 @@ test('both encoders produce the same bytes, fragments and JSON', () => {
       };
       const frame = { header, watchId: watchIdField(id) };
       const regular = new WatchResponses();
-      const run = new EventCache().run(toEventViews(events));
+      const run = new EventCache().encode(toEventViews(events));
       if (bytesMax === undefined) regular.add(frame, run);
       else regular.addFragmented(frame, run, bytesMax);
       const messages = regular.take();

@@ -109,11 +109,11 @@ test('a response is encoded exactly as by protobufjs', () => {
     const input = generateCase(random);
     const events = new EventCache();
     const responses = new WatchResponses();
-    responses.add(createFrame(input), events.run(input.events));
+    responses.add(createFrame(input), events.encode(input.events));
     // The second and third watchers of the same events get the joined buffer.
-    responses.add(createFrame(input), events.run(input.events));
-    responses.add(createFrame(input), events.run(input.events));
-    responses.add(createFrame(input), events.run(input.events.slice(0, 1)));
+    responses.add(createFrame(input), events.encode(input.events));
+    responses.add(createFrame(input), events.encode(input.events));
+    responses.add(createFrame(input), events.encode(input.events.slice(0, 1)));
     expect(responses.bytes).toBeGreaterThan(0);
     const [whole, second, third, one] = takeMessages(responses);
     expectSame(whole as Uint8Array, encodeWithProtobufjs(input, input.events, false), `round ${round}`);
@@ -138,8 +138,8 @@ test('W4: as in etcd, fragments stay below the limit, have at least one event, a
     const bytesMax = random.pick([1, 200, 1_000, 5_000, 20_000, 100_000]);
     const responses = new WatchResponses();
     // Cover both shared and unshared runs.
-    for (let others = random.below(3); others > 0; others--) events.run(input.events);
-    responses.addFragmented(createFrame(input), events.run(input.events), bytesMax);
+    for (let others = random.below(3); others > 0; others--) events.encode(input.events);
+    responses.addFragmented(createFrame(input), events.encode(input.events), bytesMax);
     const parts = takeMessages(responses);
     let from = 0;
     for (const [at, part] of parts.entries()) {
@@ -173,10 +173,10 @@ test('W12: a run is cached for the next watcher unless it is large', { tags: ['s
   };
   const events = new EventCache();
   const [short, long] = [view(watchCachedBatchBytesMax / 2), view(watchCachedBatchBytesMax)];
-  expect(events.run(short)).toBe(events.run(short));
-  const once = events.run(long);
-  expect(events.run(long)).not.toBe(once);
-  expect(events.run(short)).not.toBe(events.run(long));
+  expect(events.encode(short)).toBe(events.encode(short));
+  const once = events.encode(long);
+  expect(events.encode(long)).not.toBe(once);
+  expect(events.encode(short)).not.toBe(events.encode(long));
 });
 
 test('W12: an event is encoded once while it is cached, and the cache is bounded', () => {
@@ -193,7 +193,7 @@ test('W12: an event is encoded once while it is cached, and the cache is bounded
     prevKv: undefined,
   });
   const events = new EventCache(10_000);
-  const encode = (event: EventView): Uint8Array => events.run([event]).pieces[0] as Uint8Array;
+  const encode = (event: EventView): Uint8Array => events.encode([event]).pieces[0] as Uint8Array;
   const first = view(0, 100);
   const original = encode(first);
   expect(encode(first)).toBe(original);
