@@ -4,7 +4,7 @@
  * mapping is grpc-gateway's.
  */
 import { STATUS_CODES } from 'node:http';
-import { codes, RpcError } from '../wire/errors.ts';
+import { codes, type RpcError } from '../wire/errors.ts';
 import { jsonString } from './json/go-quote.ts';
 
 const statuses: Readonly<Record<keyof typeof codes, number>> = {
@@ -45,14 +45,3 @@ export function streamErrorJson(error: RpcError): string {
   const text = jsonString(error.message);
   return `{"error":{"grpc_code":${code},"http_code":${status},"message":${text},"http_status":${statusText},"code":${code}}}`;
 }
-
-/** Errors raised by the gateway itself. The texts match etcd's gateway and gRPC. */
-export const gatewayErrors = {
-  badTimeout: (value: string): RpcError => new RpcError('InvalidArgument', `invalid grpc-timeout: ${value}`),
-  tooLong: (bytes: number, bytesMax: number): RpcError =>
-    new RpcError('ResourceExhausted', `grpc: received message larger than max (${bytes} vs. ${bytesMax})`),
-  /** For a body that was not read to its end. */
-  tooLongToRead: (): RpcError => new RpcError('ResourceExhausted', 'grpc: received message larger than max'),
-  unimplemented: (name: string): RpcError =>
-    new RpcError('Unimplemented', `The server does not implement the method ${name}`),
-} as const;

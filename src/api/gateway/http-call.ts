@@ -8,7 +8,7 @@ import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { callEnded, RpcError, rpcError } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Outgoing } from '../wire/transport.ts';
-import { errorJson, gatewayErrors, httpStatus, streamErrorJson } from './errors.ts';
+import { errorJson, httpStatus, streamErrorJson } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { protobufToJson } from './json/encode.ts';
 import { encodeJsonParts } from './json/encode-parts.ts';
@@ -249,7 +249,7 @@ export class HttpCall implements CallContext, Outgoing {
     const text = String(header);
     const [, count, unit] = /^([+-]?\d+)([HMSmun])$/.exec(text) ?? [];
     if (count === undefined) {
-      this.reject(gatewayErrors.badTimeout(text));
+      this.reject(new RpcError('InvalidArgument', `invalid grpc-timeout: ${text}`));
       return undefined;
     }
     const ms = Number(count) * (unitMs[unit ?? ''] ?? 0);

@@ -1,6 +1,6 @@
 /**
  * etcd's JSON gateway. A POST to /v3/… (or /v1/… for leasehold's own methods) invokes the gRPC method that declares this path in `proto/`.
- * The body must arrive before the HTTP request timeout, which is suspended while the method runs.
+ * The body must arrive before the HTTP request timeout, which is suspended while the method runs. Error texts match etcd's and gRPC's.
  */
 
 import type { Socket } from 'node:net';
@@ -11,7 +11,6 @@ import { remoteHost } from '../../transport/socket/remote-host.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
 import { type CodeName, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../wire/transport.ts';
-import { gatewayErrors } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { HttpCall } from './http-call.ts';
 import { JsonBody, type NextValue } from './json/body.ts';
@@ -34,6 +33,7 @@ export type RouteMatch = Route | 'notFound' | 'notAllowed';
 
 /** RPCs that may wait indefinitely for a lock, and then block others by holding it. */
 const lockingMethods = /\/(Lock|Campaign)$/;
+const tooLargeText = 'grpc: received message larger than max';
 
 export class JsonApi {
   readonly #options: JsonApiOptions;
@@ -104,8 +104,10 @@ export class JsonApi {
   #invoke(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, message: Uint8Array | RpcError): void {
     const { messageBytesMax, onBug } = this.#options;
     if (message instanceof RpcError) call.reject(message);
-    else if (method === undefined) call.reject(gatewayErrors.unimplemented(call.route.name));
-    else if (message.length > messageBytesMax) call.reject(gatewayErrors.tooLong(message.length, messageBytesMax));
+    else if (method === undefined)
+      call.reject(new RpcError('Unimplemented', `The server does not implement the method ${call.route.name}`));
+    else if (message.length > messageBytesMax)
+      call.reject(new RpcError('ResourceExhausted', `${tooLargeText} (${message.length} vs. ${messageBytesMax})`));
     else if (method.kind === 'serverStream') method.call(message, call, call);
     else {
       // A client that is gone must not get a lock.
@@ -191,7 +193,7 @@ export class JsonApi {
       case 'bad':
         return new RpcError(badJsonCode, next.reason);
       case 'rejected':
-        return next.cause === 'tooLong' ? gatewayErrors.tooLongToRead() : rpcError('tooManyRequests');
+        return next.cause === 'tooLong' ? new RpcError('ResourceExhausted', tooLargeText) : rpcError('tooManyRequests');
       case 'empty':
       case 'more':
         return new Uint8Array(0);

@@ -76,10 +76,8 @@ export function kvService(api: Api): ServiceMethods {
     if ('reason' in found) throw rejectionError(found.reason);
     if (!isSmallResult(found.versions))
       return respond({ result: toRangeResult(range, found), revision: state.revision }, ctx);
-    return accountResponse(
-      encodeSingleKeyResponse(headers.field(state.revision).bytes, found.versions.at(0), !range.keysOnly, found.count),
-      ctx,
-    );
+    const header = headers.field(state.revision).bytes;
+    return accountResponse(encodeSingleKeyResponse(header, found.versions.at(0), !range.keysOnly, found.count), ctx);
   };
   /** In a flat txn, the nested txns are still encoded. */
   const parseTxn = (flat: FlatTxnRequest, ctx: CallContext): MaybePromise<ParsedTxn> => {

@@ -43,11 +43,8 @@ export function leaseListService(api: Api): ServiceMethods {
       const ttlBelowMs = toNumber(message.leftBelowMs);
       const listed = await addTtls(api, readable, ctx);
       const matching = ttlBelowMs > 0 ? listed.filter(({ leftMs }) => leftMs < ttlBelowMs) : listed;
-      const response = await readScheduler.runSteps(
-        encodeListResponse(headers.field().bytes, matching, next),
-        ctx.peer,
-      );
-      return accountResponse(response, ctx);
+      const encoding = encodeListResponse(headers.field().bytes, matching, next);
+      return accountResponse(await readScheduler.runSteps(encoding, ctx.peer), ctx);
     }),
   };
 }

@@ -44,11 +44,14 @@ const probeTimeoutMs = 3 * pingTimeoutMs;
 const revocationsPerPoll = 10_000;
 const probesMax = 10_000;
 
+/** Whether the client's host has acknowledged all data sent on a connection; undefined if that is unknown. */
+type TcpCheck = (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
+
 export class LostLeases {
   readonly #leaseHistory: LeaseHistory;
   readonly #callers: LeaseCallers;
   readonly #clock: HostClock;
-  readonly #isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>;
+  readonly #isAcknowledged: TcpCheck;
   /** Ring buffers indexed like the revocations in `LeaseHistory`. A revocation is any removal of a lease, including by expiry. */
   readonly #renewals: (LastRenewal | undefined)[] = [];
   readonly #probesByRevocation: (ClientProbe | undefined)[] = [];
@@ -60,12 +63,7 @@ export class LostLeases {
   #nextUnexamined = 0;
   #nextUnreported = 0;
 
-  constructor(
-    leaseHistory: LeaseHistory,
-    callers: LeaseCallers,
-    clock: HostClock,
-    isAcknowledged: (ports: NonNullable<ConnectionLiveness['ports']>) => Promise<boolean | undefined>,
-  ) {
+  constructor(leaseHistory: LeaseHistory, callers: LeaseCallers, clock: HostClock, isAcknowledged: TcpCheck) {
     this.#leaseHistory = leaseHistory;
     this.#callers = callers;
     this.#clock = clock;

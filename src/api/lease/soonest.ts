@@ -14,6 +14,8 @@ import { type LeaseTtl, unwrapTtl } from './time-to-live.ts';
 const keysMax = 5;
 const keyBytesMax = 256;
 
+type LiveLease = LeaseTtl & { readonly id: LeaseId };
+
 export function soonestService({ member, headers, admission }: Api): ServiceMethods {
   return {
     '/leasehold.v1.Lease/Soonest': unary('Soonest', async ({ limit }, ctx) => {
@@ -58,11 +60,7 @@ async function findCandidates(
 }
 
 /** Queries the leader for the TTLs, and drops leases that no longer exist. */
-async function queryTtls(
-  member: Member,
-  ids: readonly LeaseId[],
-  ctx: CallContext,
-): Promise<(LeaseTtl & { id: LeaseId })[]> {
+async function queryTtls(member: Member, ids: readonly LeaseId[], ctx: CallContext): Promise<LiveLease[]> {
   const replies = await Promise.all(ids.map(async (id) => ({ id, reply: await member.timeToLive(id, ctx) })));
   return replies.flatMap(({ id, reply }) => {
     const ttl = unwrapTtl(reply);

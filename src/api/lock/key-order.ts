@@ -32,12 +32,8 @@ export class LockKeyOrder {
   }
 
   #track(key: string | symbol, start: (pending: PendingOps) => Promise<void>): Promise<void> {
-    const pending = this.#pending.get(key) ?? {
-      count: 0,
-      joined: 0,
-      all: Promise.resolve(),
-      leaves: Promise.resolve(),
-    };
+    const resolved = Promise.resolve();
+    const pending = this.#pending.get(key) ?? { count: 0, joined: 0, all: resolved, leaves: resolved };
     this.#pending.set(key, pending);
     pending.count++;
     const operation = start(pending).finally(() => {

@@ -31,13 +31,13 @@ export class ObserveStream {
     this.#range = oldestKeyRange(prefix);
     this.#observer = new ElectionObserver(api.member.hub, prefix, () => this.#flushSoon(queueMicrotask));
     onCallEnd(ctx, () => this.#close());
-    void this.#start(ctx);
+    void this.#start();
   }
 
   /** Starts at the cluster's current revision, which this member may not have applied yet. */
-  async #start(ctx: CallContext): Promise<void> {
+  async #start(): Promise<void> {
     try {
-      await this.#api.member.barrier(ctx);
+      await this.#api.member.barrier(this.#ctx);
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error;
       this.#fail(unknownError(unavailableError(error.reason)));

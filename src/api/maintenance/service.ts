@@ -48,12 +48,8 @@ export function maintenanceService(api: Api): ServiceMethods {
       const revision = Math.max(0, toNumber(message.revision));
       const hashed = await readScheduler.runSteps(member.state.hashKv(revision), ctx.peer);
       if (hashed.type === 'rejected') throw rejectionError(hashed.reason);
-      return {
-        header: headers.now(),
-        hash: hashed.hash,
-        compactRevision: hashed.compactRevision,
-        hashRevision: hashed.revision,
-      };
+      const { hash, compactRevision } = hashed;
+      return { header: headers.now(), hash, compactRevision, hashRevision: hashed.revision };
     }),
     '/etcdserverpb.Maintenance/MoveLeader': unary('MoveLeader', async (message, ctx) => {
       if (!member.status().isLeader) throw rpcError('notLeader');

@@ -124,7 +124,7 @@ export function* precompileCodecs(): Steps<void> {
 export function wireType<T>(name: string): WireType<T> {
   let cached: protobuf.Type | undefined;
   const type = (): protobuf.Type => {
-    cached ??= root().lookupType(name);
+    cached ??= lookupType(name);
     return cached;
   };
   return {

@@ -146,14 +146,8 @@ export function normalizeBytes(field: Uint8Array): Uint8Array {
 }
 
 export function keyValueMessage(kv: KeyValue): Sparse<KeyValueMessage> {
-  return {
-    key: kv.key,
-    createRevision: kv.createRevision,
-    modRevision: kv.modRevision,
-    version: kv.version,
-    value: kv.value,
-    lease: kv.lease === 0n ? 0 : toInt64(kv.lease),
-  };
+  const { key, createRevision, modRevision, version, value, lease } = kv;
+  return { key, createRevision, modRevision, version, value, lease: lease === 0n ? 0 : toInt64(lease) };
 }
 
 /**

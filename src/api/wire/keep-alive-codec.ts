@@ -106,10 +106,10 @@ export function encodeKeepAliveResponses(results: readonly RenewalResult[]): Fra
   for (const { hi, lo, header, ttl } of results)
     bytes += grpcPrefixBytes + header.bytes.length + halvesFieldSize(hi, lo) + numberFieldSize(ttl);
   const messages = new FramedMessages(bytes);
-  for (const result of results)
-    messages.endMessage(
-      putLease(messages.bytes, putCopy(messages.bytes, messages.offset, result.header.bytes), result),
-    );
+  for (const result of results) {
+    const offset = putCopy(messages.bytes, messages.offset, result.header.bytes);
+    messages.endMessage(putLease(messages.bytes, offset, result));
+  }
   return messages;
 }
 

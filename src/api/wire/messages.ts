@@ -68,37 +68,30 @@ export type WatchRequest = Message<'WatchRequest'>;
 export type WatchCreateRequest = Message<'WatchCreateRequest'>;
 export type WatchResponse = Message<'WatchResponse'>;
 
-export interface ReflectionRequest {
-  readonly host: string;
-  readonly messageRequest:
-    | 'fileByFilename'
-    | 'fileContainingSymbol'
-    | 'fileContainingExtension'
-    | 'allExtensionNumbersOfType'
-    | 'listServices'
-    | undefined;
-  readonly fileByFilename: string | null;
-  readonly fileContainingSymbol: string | null;
-  readonly fileContainingExtension: { readonly containingType: string; readonly extensionNumber: number } | null;
-  readonly allExtensionNumbersOfType: string | null;
-  readonly listServices: string | null;
+/** The fields of a oneof, and a property `Name` that holds the name of the field that is set. */
+type Oneof<Name extends string, Fields> = { readonly [Field in keyof Fields]: Fields[Field] | null } & {
+  readonly [Case in Name]: keyof Fields | undefined;
+};
+
+interface ReflectionQueries {
+  fileByFilename: string;
+  fileContainingSymbol: string;
+  fileContainingExtension: { readonly containingType: string; readonly extensionNumber: number };
+  allExtensionNumbersOfType: string;
+  listServices: string;
 }
-export interface ReflectionResponse {
+interface ReflectionResults {
+  fileDescriptorResponse: { readonly fileDescriptorProto: readonly Uint8Array[] };
+  allExtensionNumbersResponse: { readonly baseTypeName: string; readonly extensionNumber: readonly number[] };
+  listServicesResponse: { readonly service: readonly { readonly name: string }[] };
+  errorResponse: { readonly errorCode: number; readonly errorMessage: string };
+}
+export interface ReflectionRequest extends Oneof<'messageRequest', ReflectionQueries> {
+  readonly host: string;
+}
+export interface ReflectionResponse extends Oneof<'messageResponse', ReflectionResults> {
   readonly validHost: string;
   readonly originalRequest: ReflectionRequest | null;
-  readonly messageResponse:
-    | 'fileDescriptorResponse'
-    | 'allExtensionNumbersResponse'
-    | 'listServicesResponse'
-    | 'errorResponse'
-    | undefined;
-  readonly fileDescriptorResponse: { readonly fileDescriptorProto: readonly Uint8Array[] } | null;
-  readonly allExtensionNumbersResponse: {
-    readonly baseTypeName: string;
-    readonly extensionNumber: readonly number[];
-  } | null;
-  readonly listServicesResponse: { readonly service: readonly { readonly name: string }[] } | null;
-  readonly errorResponse: { readonly errorCode: number; readonly errorMessage: string } | null;
 }
 
 /** Each `X` for which `Names` has both `XRequest` and `XResponse`. */

@@ -17,7 +17,7 @@ import { versionFieldSize } from './version.ts';
 export type Piece = Uint8Array | VersionList | NestedMessage | LazyMessages;
 
 /** A repeated KeyValue field. */
-export interface VersionList {
+interface VersionList {
   readonly field: number;
   readonly found: VersionRefs;
 }
@@ -31,7 +31,7 @@ export interface NestedMessage {
 }
 
 /** A repeated field of small messages, which are built on demand to save memory. */
-export interface LazyMessages {
+interface LazyMessages {
   readonly field: number;
   readonly count: number;
   readonly build: (index: number) => readonly Piece[];

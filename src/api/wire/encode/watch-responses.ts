@@ -33,24 +33,12 @@ export class EncodedEvents {
 
   /** Joins the events into one piece when a second watcher gets them, as one piece is copied faster. */
   join(): void {
-    if (this.joined !== undefined) return;
-    if (this.pieces.length === 1) {
-      this.joined = this.pieces[0];
-      return;
-    }
-    const joined = Buffer.allocUnsafe(this.bytes);
-    this.#copy(joined, 0, 0, this.pieces.length);
-    this.joined = joined;
+    this.joined ??= this.pieces.length === 1 ? this.pieces[0] : Buffer.concat(this.pieces, this.bytes);
   }
 
   /** Writes the events from index `from` up to, not including, `to`; returns where they end. */
-  put(bytes: Uint8Array, offset: number, from: number, to: number): number {
-    const { joined } = this;
-    if (joined === undefined || to - from < this.pieces.length) return this.#copy(bytes, offset, from, to);
-    return putCopy(bytes, offset, joined);
-  }
-
-  #copy(bytes: Uint8Array, start: number, from: number, to: number): number {
+  put(bytes: Uint8Array, start: number, from: number, to: number): number {
+    if (this.joined !== undefined && to - from === this.pieces.length) return putCopy(bytes, start, this.joined);
     let offset = start;
     for (let index = from; index < to; index++) offset = putCopy(bytes, offset, this.pieces[index] as Uint8Array);
     return offset;

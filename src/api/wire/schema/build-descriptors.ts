@@ -62,13 +62,8 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
     const path = filePath(item);
     const existing = builders.get(path);
     if (existing !== undefined) return existing;
-    const builder = {
-      package: item.parent?.fullName.slice(1) ?? '',
-      imports: new Set<string>(),
-      messageType: [],
-      enumType: [],
-      service: [],
-    };
+    const packageName = item.parent?.fullName.slice(1) ?? '';
+    const builder = { package: packageName, imports: new Set<string>(), messageType: [], enumType: [], service: [] };
     builders.set(path, builder);
     return builder;
   }
