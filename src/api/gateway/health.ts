@@ -63,8 +63,8 @@ export async function checkHealth(member: Member, serializable: boolean, exclude
   const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !exclude.includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
   if (serializable) return '';
-  // A corrupt disk must not fail the `serializable` check above. Liveness probes use that one and would restart the member, whose memory may
-  // hold the only intact copy of its data.
+  // A corrupt disk must not fail the `serializable` check above. Liveness probes use that one and would restart the member, whose memory
+  // may hold the only intact copy of its data.
   if (status.diskDamage !== undefined && !exclude.includes('DISK_DAMAGED')) return 'DISK_DAMAGED';
   if (status.leader === NO_MEMBER) return 'RAFT NO LEADER';
   const failure = await linearizableRead(member);

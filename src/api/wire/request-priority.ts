@@ -1,8 +1,8 @@
 /**
  * Gives small requests priority over large responses. A write or renewal needs several turns (iterations of the Raft loop) on several
  * members. In each it would wait for a chunk of the large response, and also for a CPU if the members run on one small host. Large
- * responses therefore pause until such requests complete, for at most half of the time. If requests are still pending when a pause ends, the
- * next pause requires a moment without any: under constant load, pauses would slow the large responses for little gain.
+ * responses therefore pause until such requests complete, for at most half of the time. If requests are still pending when a pause ends,
+ * the next pause requires a moment without any: under constant load, pauses would slow the large responses for little gain.
  */
 
 const pauseMsMax = 8;
