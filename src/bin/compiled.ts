@@ -1,6 +1,6 @@
 /**
  * Caches V8's compiled code next to each program, to reduce CPU time at startup. A cache is valid for one V8 version and one set of flags
- * (such as a heap size in `NODE_OPTIONS`), so each combination has its own file. The build creates the first. If no file matches, one is
+ * (such as a heap size in `NODE_OPTIONS`), so each combination has its own file. The build creates one file. If no file matches, one is
  * created before the program runs; in a read-only directory, the program is compiled lazily instead.
  */
 import { accessSync, chmodSync, constants, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -49,7 +49,7 @@ export function scriptName(file: string): string {
   return basename(file);
 }
 
-/** V8's tag alone is not enough: two builds of Node can share it and still crash on each other's code. */
+/** V8's version tag alone is not enough: two builds of Node can share it and still crash on each other's code. */
 function cachePath(file: string): string {
   const runtime = JSON.stringify([cachedDataVersionTag(), process.arch, process.versions]);
   return `${file}.${crc32(runtime).toString(16)}.code`;

@@ -3,8 +3,7 @@
 import type { SrvRecord } from 'node:dns';
 import type { ClientOptions } from '../client/options.ts';
 import { parseEndpoint } from '../client/transport/endpoint.ts';
-import type { TlsOptions } from '../client/transport/grpc-channel.ts';
-import { grpcConnect } from '../client/transport/grpc-channel.ts';
+import { grpcConnect, type TlsOptions } from '../client/transport/grpc-channel.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
 import { badArgs, Exit, exitCodes, generalError } from './exit.ts';
 import type { FlagValues } from './global-flags.ts';

@@ -13,11 +13,7 @@ export const globalFlags: readonly Flag[] = [
     'Comma-separated member addresses: host:port, http://…, https://… or unix:///path',
     'list',
   ),
-  {
-    ...valueFlag('write-out', 'simple', `Output format: ${formats.join(', ')}`),
-    short: 'w',
-    choices: formats,
-  },
+  { ...valueFlag('write-out', 'simple', `Output format: ${formats.join(', ')}`), short: 'w', choices: formats },
   switchFlag('hex', 'Print byte strings and IDs in hexadecimal'),
   valueFlag('command-timeout', '5s', 'Timeout of a command, including the time to connect', 'duration'),
   valueFlag('dial-timeout', '2s', 'Timeout of one connection attempt, after which another member is tried', 'duration'),
@@ -49,18 +45,18 @@ const ignoredFlags: readonly Flag[] = [
 /** All flags that every command accepts. */
 export const allGlobalFlags: readonly Flag[] = [...globalFlags, ...ignoredFlags];
 
-/** Values of a command's flags and of the global ones. An empty variable counts as unset. */
+/** Values of a command's flags and of the global ones. An empty environment variable counts as unset. */
 export class FlagValues {
   readonly #commandFlags: readonly Flag[];
   readonly #given: ReadonlyMap<string, string>;
   readonly #env: Environment;
 
   /** Throws an `Exit` for an invalid value. */
-  constructor(own: readonly Flag[], given: ReadonlyMap<string, string>, env: Environment) {
-    this.#commandFlags = own;
+  constructor(commandFlags: readonly Flag[], given: ReadonlyMap<string, string>, env: Environment) {
+    this.#commandFlags = commandFlags;
     this.#given = given;
     this.#env = env;
-    for (const flag of [...own, ...allGlobalFlags]) checkFlag(flag, this.text(flag.name));
+    for (const flag of [...commandFlags, ...allGlobalFlags]) checkFlag(flag, this.text(flag.name));
   }
 
   text(name: string): string {

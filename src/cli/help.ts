@@ -47,10 +47,8 @@ export function familyHelp(family: string, commands: readonly Command[], style: 
   return [`${usageLine(`${family} <command> [flags]`, style)}\n`, section('Commands', rows, style), footer].join('\n');
 }
 
-export function commandHelp(
-  { name, summary, about, examples = [], flags = [], usage = '' }: Command,
-  style: Style,
-): string {
+export function commandHelp(command: Command, style: Style): string {
+  const { name, summary, about, examples = [], flags = [], usage = '' } = command;
   const words = [name, usage, '[flags]'].filter((word) => word !== '').join(' ');
   return [
     `${summary}.\n\n${usageLine(words, style)}\n`,
@@ -80,8 +78,8 @@ function section(title: string, rows: readonly Row[], style: Style): string {
   const lines = rows.map(([left, right]) => {
     const gap = ' '.repeat(Math.max(2, width + 2 - left.length));
     const indent = 2 + left.length + gap.length;
-    const lines = wrap(right, style.columns - indent).join(`\n${' '.repeat(indent)}`);
-    return right === '' ? `  ${style.name(left)}\n` : `  ${style.name(left)}${gap}${lines}\n`;
+    const wrapped = wrap(right, style.columns - indent).join(`\n${' '.repeat(indent)}`);
+    return right === '' ? `  ${style.name(left)}\n` : `  ${style.name(left)}${gap}${wrapped}\n`;
   });
   return `${style.title(title)}\n${lines.join('')}`;
 }

@@ -9,8 +9,7 @@ import { LeaseError } from '../client/errors.ts';
 import type { Credentials } from '../client/transport/tokens.ts';
 import { allCommands, groups, resolveCommand } from './command-table.ts';
 import { formatCompletions } from './completion.ts';
-import type { Command, Context } from './context.ts';
-import { localRead } from './context.ts';
+import { type Command, type Context, localRead } from './context.ts';
 import {
   clientOptions,
   discoverEndpoints,
@@ -27,7 +26,7 @@ import { Output } from './output/output.ts';
 import { createStyle, type Style } from './output/style.ts';
 import { loadTlsOptions, printReason } from './tls.ts';
 
-/** The part of a command's context that comes from the process. programs/leasectl.ts supplies the real one, and tests their own. */
+/** The part of a command's context that comes from the process. programs/leasectl.ts supplies it, except in tests. */
 export interface Host
   extends Pick<Context, 'env' | 'sink' | 'interrupted' | 'input'>,
     Partial<Pick<Context, 'lines' | 'promptSecret' | 'trapStopSignals' | 'screenSize'>> {

@@ -1,7 +1,6 @@
 /** Finds the endpoint of every member, for commands that query each of them. */
 import { LeaseError } from '../client/errors.ts';
-import type { Context } from './context.ts';
-import { localRead } from './context.ts';
+import { type Context, localRead } from './context.ts';
 
 export interface MemberEndpoint {
   /** Undefined if the member list is unavailable. */

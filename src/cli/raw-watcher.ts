@@ -17,6 +17,7 @@ const queuedMax = 100;
 export class RawWatcher implements Subscriber {
   readonly #streams: WatchStreamPool;
   readonly #createRequest: CreateRequest;
+  /** Tracks the revision to resume from, and drops events that were already delivered. */
   readonly #position: Position;
   #queue: WatchResponse[] = [];
   #isPaused = false;

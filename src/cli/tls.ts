@@ -44,7 +44,7 @@ function formatReadError(error: NodeJS.ErrnoException, path: string): string {
 
 const printed = new WeakMap<Sink, string>();
 
-/** Prints why connecting failed, unless all of it has been printed before. */
+/** Prints why connecting failed, unless each of the semicolon-separated causes in `reason` has already been printed. */
 export function printReason(sink: Sink, reason: string): void {
   const before = printed.get(sink) ?? '';
   if (reason.split('; ').every((part) => before.includes(part))) return;

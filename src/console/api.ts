@@ -44,6 +44,7 @@ export interface Report extends Totals {
   /** The longest pause of the member's process in the last ten minutes. */
   readonly longest_pause_ms?: string;
   readonly heaviest_clients?: readonly ClientLoadJson[];
+  /** The member's recent log lines. */
   readonly lines?: readonly LogLine[];
   readonly round_trips?: readonly { readonly member?: string; readonly microseconds?: string }[];
 }

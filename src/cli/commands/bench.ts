@@ -101,7 +101,7 @@ function createWorkloads({ values }: Context, leases: Leases): readonly Workload
 class Leases {
   readonly client: Client;
   readonly #ttlMs: number;
-  /** IDs are chosen by the client, so that a lease can be revoked even if its grant got no response. */
+  /** IDs count up from this random one. Choosing them here lets a lease be revoked even if its grant got no response. */
   readonly #firstId = (BigInt(Math.floor(Math.random() * 2 ** 45)) << 17n) + 1n;
   readonly #granted: bigint[] = [];
   #grantsStarted = 0;

@@ -18,10 +18,7 @@ const loads = {
 } as const;
 const longNames: Readonly<Record<string, keyof typeof loads>> = { small: 's', medium: 'm', large: 'l', xLarge: 'xl' };
 
-const loadFlag = (summary: string): Flag => ({
-  ...valueFlag('load', 's', summary),
-  choices: Object.keys(loads),
-});
+const loadFlag = (summary: string): Flag => ({ ...valueFlag('load', 's', summary), choices: Object.keys(loads) });
 const cleanupFlags: readonly Flag[] = [
   switchFlag('auto-compact', 'Compact the history afterwards'),
   switchFlag('auto-defrag', 'Defragment the endpoints afterwards'),

@@ -22,19 +22,14 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
     const endpoints = await listMemberEndpoints(context);
     const [results, reports] = await Promise.all([
       Promise.all(endpoints.map((member) => examineMember(context, member, endpoints))),
-      Promise.all(
-        endpoints.map(async ({ id = 0n, name, endpoint }) => ({
-          id,
-          name,
-          report: await fetchReport(context, endpoint),
-        })),
-      ),
+      Promise.all(endpoints.map(({ endpoint }) => fetchReport(context, endpoint))),
     ]);
     const unreachable = results.filter((each) => 'error' in each);
     const members = results.flatMap((each, i) =>
-      'metrics' in each ? [{ ...each, release: reports[i]?.report?.release }] : [],
+      'metrics' in each ? [{ ...each, release: reports[i]?.release }] : [],
     );
-    const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(reports)];
+    const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] }));
+    const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(health)];
     context.output.rows({
       simple: () => findings.map((each) => formatFinding(context, each)),
       table: () =>

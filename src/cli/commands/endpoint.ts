@@ -167,6 +167,7 @@ async function checkHealth(context: Context, endpoint: string): Promise<Health> 
   const { core } = await context.clientFor([endpoint]);
   let startMs = performance.now();
   // Restart the clock when the request is sent, so that `took` excludes connecting. An unreachable endpoint reports the whole wait.
+  // `inDoubt` means that an earlier attempt may have reached the member, so that its time still counts.
   const onAttempt = (inDoubt: boolean): void => {
     if (!inDoubt) startMs = performance.now();
   };

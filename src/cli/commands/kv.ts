@@ -30,6 +30,7 @@ const put: Command = {
       if (ttlMs === 0) throw badArgs('--ttl must be greater than 0s; omit it for a permanent key');
       if (request.lease !== 0n || request.ignoreLease === true)
         throw badArgs('--ttl creates a lease and cannot be combined with --lease or --ignore-lease');
+      // `leasedTxns` runs a transaction with a new lease of this TTL.
       const { leasedTxns } = await context.client();
       const txnWith = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
       const { response } = await leasedTxns.run(ttlMs, txnWith, { signal: context.interrupted });

@@ -49,6 +49,7 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     await withLock(context, parseLockRequest(name, context.values), async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
+      // The fencing token is the revision that created the lock's key.
       if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
       if (program.length > 0) return await runJob(context, holder, program);
       context.output.show(rangeView(ownKey));
@@ -106,11 +107,12 @@ const elect: Command = {
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
   await withSession(context, 0, async (client, session) => {
-    const terms = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
-    const { value: term } = await awaitAcquisition(session, terms.next());
-    if (term === undefined) throw generalError('context canceled');
-    context.output.show(rangeView(await readKey(context, term.key)));
-    if ((await waitUntilInterruptedOrLost(context, term)) === 'lost') throw generalError('elect: session expired');
+    const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
+    const { value: leadership } = await awaitAcquisition(session, leaderships.next());
+    if (leadership === undefined) throw generalError('context canceled');
+    context.output.show(rangeView(await readKey(context, leadership.key)));
+    if ((await waitUntilInterruptedOrLost(context, leadership)) === 'lost')
+      throw generalError('elect: session expired');
   });
 }
 

@@ -4,8 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { LeaseError } from '../../client/errors.ts';
-import type { Command, Context } from '../context.ts';
-import { localRead } from '../context.ts';
+import { type Command, type Context, localRead } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { messageJson } from '../output/message.ts';

@@ -1,6 +1,5 @@
 /** `leasectl txn` reads comparisons, success operations and failure operations, each ended by an empty line, and commits them. */
-import type { Command } from '../context.ts';
-import { requireNoArguments } from '../context.ts';
+import { type Command, requireNoArguments } from '../context.ts';
 import { badInput } from '../exit.ts';
 import { switchFlag } from '../flags.ts';
 import { txnView } from '../output/kv.ts';

@@ -101,7 +101,7 @@ async function fetchReport(
   }
 }
 
-/** Replays the events of a key and its lock queue since the last compaction. */
+/** Replays the events of a key and its lock queue since the last compaction. Keeps the last `pastMax` former holders. */
 async function readHolderHistory(context: Context, name: string, pastMax: number): Promise<HolderHistory> {
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: Buffer.from(name), rangeEnd: Buffer.from(`${name}0`) };

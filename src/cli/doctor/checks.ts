@@ -217,7 +217,7 @@ function checkCertificates(members: readonly MemberStatus[], nowSeconds: number)
   return finding('certificates', ok, says, 'replace the files: members reload them automatically');
 }
 
-/** Judges the member with the highest value. */
+/** Compares the highest value among the members with `max`. */
 function checkMetric(
   members: readonly MemberStatus[],
   { check, measure, max, format, fix }: MetricCheck,
@@ -228,12 +228,8 @@ function checkMetric(
   });
   const [worst] = values.sort((a, b) => b.value - a.value);
   if (worst === undefined) return undefined;
-  return finding(
-    check,
-    worst.value <= max,
-    `${format(worst.value)}${members.length > 1 ? ` (${worst.name})` : ''}`,
-    fix,
-  );
+  const says = `${format(worst.value)}${members.length > 1 ? ` (${worst.name})` : ''}`;
+  return finding(check, worst.value <= max, says, fix);
 }
 
 /** A member with its health report, which only leasehold provides. */

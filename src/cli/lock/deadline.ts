@@ -1,6 +1,6 @@
 /** Deadlines that processes on one host can share, and how long before lease expiry `leasectl lock` stops its command. */
 
-/** A point in time on both clocks. The monotonic clock may stop while the host is suspended, and the wall clock may be set back. */
+/** A point in time on two clocks, because the monotonic clock may stop while the host is suspended, and the wall clock may be set back. */
 export interface Deadline {
   readonly monotonicMs: number;
   readonly wallMs: number;

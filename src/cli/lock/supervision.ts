@@ -5,6 +5,7 @@ import { type Deadline, monotonicMs, msUntil } from './deadline.ts';
 
 /** Everything that the supervisor needs to know. Each update replaces the previous one. */
 export interface JobState {
+  /** Identifies the command's processes. Its `root` is the PID of the command itself. */
   readonly tree: TreeId;
   /** When to send SIGKILL. Each renewal of the lease postpones it. */
   readonly deadline: Deadline;
@@ -48,6 +49,7 @@ export class Supervision {
   /** The time of the last stop request, exit or phase change. */
   #changedMs = monotonicMs();
   #graceEndMs = Number.POSITIVE_INFINITY;
+  /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
   /** The result of the last scan. */
   #pids: readonly number[] = [];

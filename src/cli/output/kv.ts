@@ -77,19 +77,18 @@ export function txnView(message: TxnResponse): ResponseView<'TxnResponse'> {
     ],
     fields: (lines) => {
       lines.plain('Succeeded', message.succeeded);
-      for (const view of views) view?.fields?.(lines.header(view.message.header));
+      for (const view of views.filter((each) => each !== undefined)) {
+        lines.header(view.message.header);
+        view.fields?.(lines);
+      }
     },
   };
 }
 
 type OperationView = ResponseView<'RangeResponse' | 'PutResponse' | 'DeleteRangeResponse' | 'TxnResponse'>;
 
-function operationView({
-  responseRange,
-  responsePut,
-  responseDeleteRange,
-  responseTxn,
-}: ResponseOp): OperationView | undefined {
+function operationView(operation: ResponseOp): OperationView | undefined {
+  const { responseRange, responsePut, responseDeleteRange, responseTxn } = operation;
   if (responseRange) return rangeView(responseRange);
   if (responsePut) return putView(responsePut);
   if (responseDeleteRange) return deleteView(responseDeleteRange);

@@ -28,7 +28,7 @@ export interface ResponseView<N extends MessageName> {
   readonly simple: (style: KeyStyle) => readonly Piece[];
   /** Adds the fields that follow the response header. */
   readonly fields?: (lines: FieldLines) => void;
-  /** Defaults to the whole message. */
+  /** Defaults to the whole message. `hex` is the value of `--hex`. */
   readonly json?: (hex: boolean) => JsonObject;
   /** Defaults to the whole message. */
   readonly protobuf?: () => Uint8Array;

@@ -23,6 +23,7 @@ export interface Size {
 type Member = ClusterSample['members'][number];
 type Row = { readonly cells: readonly string[]; readonly isBad?: boolean };
 
+/** Width of the bar that shows the remaining fraction of a lease's TTL. */
 const barCells = 10;
 const clientsShown = 5;
 
@@ -35,9 +36,8 @@ export function renderScreen(
 ): readonly string[] {
   const truncate = (line: string): string => [...line].slice(0, size.columns).join('');
   const section = (titles: readonly string[], rows: readonly Row[], leftAligned: number): readonly string[] => {
-    const [header = '', ...lines] = alignColumns([titles, ...rows.map(({ cells }) => cells)], leftAligned).map(
-      truncate,
-    );
+    const aligned = alignColumns([titles, ...rows.map(({ cells }) => cells)], leftAligned);
+    const [header = '', ...lines] = aligned.map(truncate);
     return ['', style.name(header), ...lines.map((line, i) => (rows[i]?.isBad ? style.bad(line) : line))];
   };
   const members = current.members.map((member) => ({ ...member, name: member.name || member.id.toString(16) }));

@@ -146,13 +146,13 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const leaderChanges = best?.leaderChanges ?? [];
   // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been running since
   // `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change, which its crash may have caused.
-  const neededMs = (name: string): number =>
+  const requiredUptimeMs = (name: string): number =>
     Math.max(
       lastTtlAgoMs,
       ...leaderChanges.flatMap(({ agoMs }, index) => (leaderChanges[index - 1]?.leader === name ? [agoMs] : [])),
     );
   const restarted = received.flatMap(({ name, response: { remembersMs } }) =>
-    end !== undefined && Number(remembersMs) < neededMs(name) ? [{ name, reason: 'has restarted since' }] : [],
+    end !== undefined && Number(remembersMs) < requiredUptimeMs(name) ? [{ name, reason: 'has restarted since' }] : [],
   );
   return {
     live: life && {

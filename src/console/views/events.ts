@@ -22,7 +22,7 @@ let leader: string | undefined;
 export function recordExpiries({ expired, lagMs }: Rates, listed: readonly RemovedLease[]): void {
   if (expired === 0) return;
   const late = `${formatDelay(lagMs)} after ${expired === 1 ? 'its TTL' : 'their TTLs'}`;
-  const keys = listed.flatMap((lease) => (lease.keys === 'none' ? [] : [lease.keys])).join(', ');
+  const keys = joinKeys(listed);
   const [only] = listed;
   const isSingle = expired === 1 && only !== undefined;
   const period = isSingle ? `for ${only.ttl}` : 'in time';
@@ -40,7 +40,7 @@ export function recordExpiries({ expired, lagMs }: Rates, listed: readonly Remov
 export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly RemovedLease[]): void {
   const [first] = listed;
   if (first === undefined) return;
-  const keys = listed.flatMap((lease) => (lease.keys === 'none' ? [] : [lease.keys])).join(', ');
+  const keys = joinKeys(listed);
   const text =
     cause === 'deleted'
       ? `A client deleted or replaced ${keys}`
@@ -50,12 +50,17 @@ export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly Re
   releases.length = Math.min(releases.length, releasesMax);
 }
 
+/** The lease table shows `none` for a lease without keys. */
+function joinKeys(leases: readonly RemovedLease[]): string {
+  return leases.flatMap(({ keys }) => (keys === 'none' ? [] : [keys])).join(', ');
+}
+
 /** Call after each poll. Leader changes are shown even to a user who may not read the members' logs. */
 export function showEvents(status: ClusterStatus): void {
-  const hasLines = status.members.some(({ report }) => (report?.lines ?? []).length > 0);
+  const hasLogLines = status.members.some(({ report }) => (report?.lines ?? []).length > 0);
   const currentLeader = findLeader(status);
   const leaderName = currentLeader === undefined ? 'none' : memberName(currentLeader);
-  if (!hasLines && leader !== undefined && leader !== leaderName)
+  if (!hasLogLines && leader !== undefined && leader !== leaderName)
     observed.unshift({
       atMs: Date.now(),
       level: 'info',
@@ -78,6 +83,6 @@ export function showEvents(status: ClusterStatus): void {
   list.hidden = events.length === 0;
   setText(
     byId('events-note'),
-    hasLines ? '' : 'Member logs are visible only to root. These events were observed by this page.',
+    hasLogLines ? '' : 'Member logs are visible only to root. These events were observed by this page.',
   );
 }

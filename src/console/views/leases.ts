@@ -11,6 +11,7 @@ const note = byId('leases-note');
 /** A lease that was removed from the table. */
 export interface RemovedLease {
   readonly id: string;
+  /** `ttl` and `keys` are the texts of its table cells. */
   readonly ttl: string;
   readonly keys: string;
   /** Whether its TTL had run out. */
