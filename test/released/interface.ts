@@ -73,7 +73,7 @@ async function describeLeasectl(checkout: string) {
   ];
   return [
     ...describe('leasectl', globalFlags),
-    ...commands.flatMap(({ name, flags }) => describe(`leasectl ${name}`, flags)),
+    ...commands.flatMap(({ name, flags = [] }) => describe(`leasectl ${name}`, flags)),
   ];
 }
 
