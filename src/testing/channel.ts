@@ -16,14 +16,15 @@ import type { CallHeader } from './server-call.ts';
 
 export interface ChannelSettings {
   readonly pingMs: number;
+  readonly pingTimeoutMs?: number | undefined;
   /** Called for every call and every wait for a connection. */
   onRequest(): void;
 }
 
-/** The bounds of the reconnection backoff, and the longest wait for a ping's acknowledgement, as in client/transport/grpc-channel.ts. */
+/** The bounds of the reconnection backoff, and the default wait for a ping's acknowledgement, as in client/transport/grpc-channel.ts. */
 const backoffMsMin = 100;
 const backoffMsMax = 1_000;
-const pingTimeoutMsMax = 4_000;
+const pingTimeoutMsDefault = 4_000;
 /** Maximum time for one attempt to connect. */
 const dialMsMax = 20_000;
 
@@ -154,9 +155,9 @@ export class MemoryChannel implements Channel {
     this.#state = 'connecting';
     const attempt = ++this.#attempts;
     const isCurrent = (): boolean => this.#attempts === attempt && this.#state === 'connecting';
-    const { pingMs } = this.#settings;
+    const { pingMs, pingTimeoutMs = Math.min(pingMs, pingTimeoutMsDefault) } = this.#settings;
     const pings = {
-      client: { intervalMs: pingMs, timeoutMs: Math.min(pingMs, pingTimeoutMsMax) },
+      client: { intervalMs: pingMs, timeoutMs: pingTimeoutMs },
       server: { intervalMs: grpcPingMs, timeoutMs: grpcPingAckMsMax },
     };
     this.#timer = this.#host.after(dialMsMax, () => {

@@ -55,11 +55,13 @@ export class ClientProcess {
   client({ endpoints, ...options }: TestClientOptions = {}): Client {
     const { members } = this.#environment;
     const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
+    const pingTimeoutMs =
+      options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
     const client = new Client({
       ...options,
       endpoints: endpoints ?? members.map(({ plan }) => plan.endpoint),
       clock: this.#host,
-      connect: (endpoint) => this.#connect(endpoint, pingMs),
+      connect: (endpoint) => this.#connect(endpoint, pingMs, pingTimeoutMs),
     });
     this.#clients.add(client);
     return client;
@@ -144,14 +146,14 @@ export class ClientProcess {
     this.#clients.clear();
   }
 
-  #connect(endpoint: string, pingMs: number): Channel {
+  #connect(endpoint: string, pingMs: number, pingTimeoutMs?: number): Channel {
     const { target } = parseEndpoint(endpoint, false);
     const { members, network, onRequest } = this.#environment;
     const index = members.findIndex(({ plan }) => plan.endpoint === target);
     const member = members[index];
     if (member === undefined) throw invalidArgument(`no member of the cluster is at ${endpoint}`);
     for (const each of this.#channels) if (each.channel.closed) this.#channels.delete(each);
-    const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, onRequest });
+    const channel = new MemoryChannel(endpoint, this.#host, member, network, { pingMs, pingTimeoutMs, onRequest });
     this.#channels.add({ index, channel });
     return channel;
   }

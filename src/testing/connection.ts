@@ -115,10 +115,16 @@ export class ConnectionEnd {
       this.#pingTimer = this.host.after(intervalMs - idleMs, () => this.#keepAlive());
       return;
     }
-    const sentMs = this.host.monotonicMs();
     this.send(() => this.#other?.send(() => {}));
-    this.#pingTimer = this.host.after(timeoutMs, () => {
+    this.#awaitPingAck(this.host.monotonicMs(), timeoutMs);
+  }
+
+  /** Drops the connection unless a message arrives in time. Checks once per ping interval, so that a long timeout delays no ping. */
+  #awaitPingAck(sentMs: number, remainingMs: number): void {
+    const waitMs = Math.min(remainingMs, Math.max(1, this.#ping.intervalMs));
+    this.#pingTimer = this.host.after(waitMs, () => {
       if (this.#lastReceivedMs >= sentMs) this.#keepAlive();
+      else if (remainingMs > waitMs) this.#awaitPingAck(sentMs, remainingMs - waitMs);
       else {
         this.drop();
         this.#sendClose();

@@ -114,16 +114,24 @@ test('a call over a cut link times out, and its data arrives after healing', asy
   });
 });
 
-test('a client pings a silent connection after 6 s and drops it 4 s later, as a real client does', async () => {
+test.each([
+  { options: {}, dropMs: 10_000 },
+  { options: { ping: '2s' }, dropMs: 4_000 },
+  { options: { pingTimeout: '1s' }, dropMs: 7_000 },
+  { options: { pingTimeout: '20s' }, dropMs: 26_000 },
+])('a client with $options drops a silent connection after $dropMs ms', async ({ options, dropMs }) => {
   await using cluster = await TestCluster.start({ members: 1 });
   const process = cluster.process();
-  const client = process.client();
+  const client = process.client(options);
   await cluster.until(async () => {
     await client.put('k', '0');
+    // At least one ping is acknowledged first.
+    await cluster.advance('7s');
+    await client.get('k');
     process.cut(0);
     const startMs = process.clock.monotonicMs();
     await expect(client.put('k', '1', { timeout: '1m' })).rejects.toMatchObject({ code: 'unavailable' });
-    expect(process.clock.monotonicMs() - startMs).toBeCloseTo(10_000, -1);
+    expect(process.clock.monotonicMs() - startMs).toBeCloseTo(dropMs, -1);
   });
 });
 
