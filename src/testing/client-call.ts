@@ -18,7 +18,7 @@ export class ClientCall implements StreamCall, Caller {
   readonly #sink: StreamSink;
   readonly #onFinish: (call: ClientCall) => void;
   readonly #requests = new Window(requestBytesWaitingMax);
-  /** Only counts the bytes read; the sender has the limit. */
+  /** Counts the response bytes read, for flow control. Its limit is unused, because the member enforces its own. */
   readonly #responses = new Window(0);
   #connection: ConnectionEnd | undefined;
   /** Set when the call has reached the member. */

@@ -80,7 +80,7 @@ export class Host implements Clock {
     if (!this.#stopped) {
       const index = this.#timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1;
       this.#timers.splice(index, 0, timer);
-      if (index === 0) this.#arm();
+      if (index === 0) this.#scheduleNextStep();
     }
     return {
       cancel: () => {
@@ -131,19 +131,19 @@ export class Host implements Clock {
   /** Pauses the process; its clocks continue. */
   pause(): void {
     this.#paused = true;
-    this.#arm();
+    this.#scheduleNextStep();
   }
 
   /** Pauses the process and its monotonic clock, as when the machine sleeps. */
   suspend(): void {
-    if (!this.#suspended) this.#rebase(true);
+    if (!this.#suspended) this.#setSuspended(true);
     this.pause();
   }
 
   /** Ends a pause. Due timers and received messages are handled now, one step after the other. */
   resume(first: ResumeOrder): void {
     if (!this.#paused) return;
-    if (this.#suspended) this.#rebase(false);
+    if (this.#suspended) this.#setSuspended(false);
     this.#paused = false;
     const inbox = this.#inbox.splice(0);
     const nowMs = this.monotonicMs();
@@ -151,12 +151,12 @@ export class Host implements Clock {
     this.#timers = this.#timers.slice(due.length);
     for (const timer of due) this.timeline.after(0, () => this.receive(() => this.#run(timer)));
     for (const callback of inbox) this.timeline.after(0, () => this.receive(callback));
-    this.#arm();
+    this.#scheduleNextStep();
   }
 
   /** Stops the process: no timer runs and no message arrives until `start`. */
   stop(): void {
-    if (this.#suspended) this.#rebase(false);
+    if (this.#suspended) this.#setSuspended(false);
     this.#stopped = true;
     this.#paused = false;
     this.#timers = [];
@@ -168,7 +168,8 @@ export class Host implements Clock {
     this.#stopped = false;
   }
 
-  #rebase(suspended: boolean): void {
+  /** Stops or restarts the monotonic clock at its current reading. */
+  #setSuspended(suspended: boolean): void {
     this.#baseMs = this.monotonicMs();
     this.#sinceMs = this.timeline.nowMs;
     this.#suspended = suspended;
@@ -177,11 +178,11 @@ export class Host implements Clock {
   #removeCancelled(): void {
     this.#timers = this.#timers.filter(({ callback }) => callback !== undefined);
     this.#cancelled = 0;
-    this.#arm();
+    this.#scheduleNextStep();
   }
 
   /** Schedules a timeline step for the earliest timer. */
-  #arm(): void {
+  #scheduleNextStep(): void {
     this.timeline.cancel(this.#nextStep);
     this.#nextStep = undefined;
     const [first] = this.#timers;
@@ -192,7 +193,7 @@ export class Host implements Clock {
 
   #fireNext(): void {
     const first = this.#timers.shift();
-    this.#arm();
+    this.#scheduleNextStep();
     if (first !== undefined) this.#run(first);
   }
 

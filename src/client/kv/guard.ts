@@ -1,4 +1,4 @@
-/** Transaction conditions as they are sent, and the ones with which locks, elections and leases protect their keys. */
+/** Transaction conditions (etcd's `Compare`) in their wire form. */
 
 import type { Sparse } from '../wire/codec.ts';
 import type { Compare } from '../wire/messages.ts';
@@ -12,7 +12,7 @@ export interface Guard {
 export const compareResult = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const;
 export const compareTarget = { version: 0, createRevision: 1, modRevision: 2, value: 3, lease: 4 } as const;
 
-/** Tests a property of a key for equality. All three properties are 0 if the key does not exist. */
+/** Builds the condition that a property of a key equals `value`. Each property is 0 if the key does not exist. */
 export function keyHas(
   key: Uint8Array,
   property: 'createRevision' | 'modRevision' | 'lease',

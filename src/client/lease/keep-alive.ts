@@ -171,7 +171,7 @@ export async function keepAliveOnce(
         else fail(new LeaseError('lease_not_found', `${formatLeaseName(lease)} not found`));
       },
     };
-    // None of these calls back synchronously, because the client is open and the signal has not aborted.
+    // The client is open and the signal has not aborted, so `cleanUp` cannot run before these three constants are set.
     const tracked = renewer.track(lease, listener, { timeoutMs });
     const unsubscribe = onAbort(signal, () => fail(cancelledError(signal as AbortSignal, true)));
     const timer = core.clock.after(timeoutMs, () => fail(timeoutError(core, timeoutText, renewer.lastError)));

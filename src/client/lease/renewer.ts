@@ -94,7 +94,7 @@ export class Renewer {
     else
       lease.firstResponseTimeoutMs = Math.max(lease.firstResponseTimeoutMs, timeoutMs + elapsedMs(clock, lease.since));
     if (lease.deadlineSlot === undefined) this.#schedule.scheduleDeadlineCheck(lease);
-    this.#arm();
+    this.#scheduleTimer();
     return lease;
   }
 
@@ -133,7 +133,7 @@ export class Renewer {
       onOpen: () => {
         spreadMissedRenewals(this.#ready, this.#schedule, this.#core.clock);
         this.#flush();
-        this.#arm();
+        this.#scheduleTimer();
       },
       onWritable: () => this.#flush(),
       onResponse: (id, ttlMs, batch) => this.#onResponse(id, ttlMs, batch),
@@ -194,7 +194,7 @@ export class Renewer {
       }
       if (ids.length > 0) this.#stream.send(ids);
     }
-    this.#arm();
+    this.#scheduleTimer();
   }
 
   #enqueue(lease: TrackedLease): void {
@@ -215,7 +215,7 @@ export class Renewer {
     this.#schedule.scheduleDeadlineCheck(lease);
     if (this.#ready.has(lease)) lease.dueMs = sent.monotonicMs;
     else this.#renewAt(lease, firstDueMs(sent.monotonicMs, ttlMs, this.#core.clock.random()));
-    this.#arm();
+    this.#scheduleTimer();
   }
 
   /** Schedules the next renewal. Later ones follow at whole periods from `dueMs`. */
@@ -249,7 +249,7 @@ export class Renewer {
     this.#schedule.takeRenewals(nowMs, (lease) => this.#onRenewalDue(lease, nowMs));
     this.#flush();
     if (this.#leases.size === 0 && nowMs - this.#idleSinceMs >= idleTimeoutMs) this.#stream.stop();
-    this.#arm();
+    this.#scheduleTimer();
   }
 
   /**
@@ -265,7 +265,7 @@ export class Renewer {
   }
 
   /** Sets the timer for the next renewal, deadline or timeout. */
-  #arm(): void {
+  #scheduleTimer(): void {
     if (this.#closed) return;
     if (this.#leases.size === 0) {
       if (this.#stream.started) this.#timer.schedule(this.#idleSinceMs + idleTimeoutMs);
@@ -293,7 +293,7 @@ export class Renewer {
     if (this.#leases.size > 0 || this.#closed) return;
     this.#idleSinceMs = this.#core.clock.monotonicMs();
     this.#timer.cancel();
-    this.#arm();
+    this.#scheduleTimer();
   }
 
   #close(): void {
@@ -315,7 +315,7 @@ const idleTimeoutMs = 1_000;
 
 /**
  * Spreads missed renewals over time after a new stream opens. Leases that are urgent, that a caller waits for, or that have had no response
- * yet stay in `ready`, as does the one nearest to its deadline, which tests whether the member responds. The rest are rescheduled.
+ * yet stay in `ready`. So does the lease nearest to its deadline, whose renewal shows whether the member responds.
  */
 function spreadMissedRenewals(ready: ReadyQueue, schedule: Schedule, clock: Clock): void {
   const nowMs = clock.monotonicMs();

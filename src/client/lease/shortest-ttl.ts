@@ -3,8 +3,8 @@
  * This is cheap because there are few distinct TTLs.
  */
 
-/** Used while no TTL is known, in ms. */
-const defaultTtlMs = 60_000;
+/** The upper bound of the result, which also applies while no TTL is known. */
+const ttlMsMax = 60_000;
 
 export class ShortestTtl {
   /** TTL in ms → number of leases with it. */
@@ -12,11 +12,11 @@ export class ShortestTtl {
   #ttlMs: number | undefined;
 
   get ttlMs(): number {
-    this.#ttlMs ??= [...this.#counts.keys()].reduce((least, ttlMs) => Math.min(least, ttlMs), defaultTtlMs);
+    this.#ttlMs ??= [...this.#counts.keys()].reduce((least, ttlMs) => Math.min(least, ttlMs), ttlMsMax);
     return this.#ttlMs;
   }
 
-  /** Records that a lease's TTL changed. 0 stands for a lease that is not counted. */
+  /** Records that a lease's TTL changed. `fromMs` is 0 for a new lease, and `toMs` is 0 for a removed one. */
   change(fromMs: number, toMs: number): void {
     if (toMs > 0) {
       this.#counts.set(toMs, (this.#counts.get(toMs) ?? 0) + 1);

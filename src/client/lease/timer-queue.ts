@@ -96,6 +96,6 @@ export class TimerQueue<T> {
   }
 }
 
-/** The heap is rebuilt once its entries of removed slots outnumber the others by more than this. */
+/** The heap is rebuilt once its stale entries, whose slots were removed, outnumber the live ones by more than this. */
 const staleMax = 64;
 const ascending = (a: number, b: number): number => a - b;

@@ -64,6 +64,7 @@ export class TrackedLease {
   deadlineSlot: number | undefined;
   /** The first batch whose response a caller is waiting for; 0 if no caller waits. */
   awaitedBatch = 0;
+  /** The lease is no longer renewed: it was lost, or its last listener has left. */
   removed = false;
 
   constructor(id: bigint, since: Instant, firstResponseTimeoutMs: number, firstBatch: number) {

@@ -17,7 +17,7 @@ export interface Removal {
   readonly token: bigint | undefined;
   /** An unanswered request to create the key may still arrive. */
   readonly createInDoubt: boolean;
-  /** Released once the key is deleted or left to expire. */
+  /** A reference to the session that owns the key's lease. It is released once the key is deleted or left to expire. */
   readonly handle: SessionHandle;
 }
 
@@ -75,8 +75,8 @@ export class Cleanup {
   }
 
   /**
-   * Repeatedly deletes a key without a session, which an unanswered `tryLock` request may have created together with its lease, or may
-   * still create. Never rejects.
+   * Cleans up after a `tryLock` request that got no response. That request creates both a key and its lease, and may still arrive, so the
+   * key is deleted several times. Never rejects.
    */
   async removeStray(key: Uint8Array): Promise<void> {
     const { clock, closed } = this.#core;

@@ -19,7 +19,7 @@ import type { Wait } from './wait.ts';
 /** How long an `unimplemented` response is cached. It expires because the cluster may be upgraded. */
 const rejectionCacheMs = 60_000;
 
-/** `taken`: the lock is not free. `undecided`: fall back to acquiring it under a session. */
+/** `taken`: the lock is not free. `undecided`: fall back to the regular path, which grants a lease and then puts the key. */
 type TryResult = AcquiredKey | 'taken' | 'undecided';
 
 export class TryLockFastPath {

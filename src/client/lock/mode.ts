@@ -28,8 +28,8 @@ export function semaphoreMode(limit: unknown): Mode {
 
 /**
  * How many of the nearest older keys of its mode a waiter reads and watches. With capacity N, it is admitted when fewer than N older keys
- * remain, so it reads 2N - 1 and waits for N deletions. If those N keys had held the lock, no keys are left but the N - 1 others and those
- * of holders, so a waiter needs only a few reads, however long the queue was. Read locks have no capacity, and read none.
+ * remain. It reads 2N - 1 keys, and reads again after N of them are deleted. Keys are admitted in order, so unless those N gave up waiting,
+ * the waiter is then near the front, however long the queue was. A read lock has unlimited capacity, so it reads no keys of its own mode.
  */
 export function lookahead({ capacity }: Mode): number {
   return Number.isFinite(capacity) ? 2 * capacity - 1 : 0;

@@ -17,7 +17,7 @@ type TxnResponse = ResponseOf<'txn'>;
 /** The wire values of `RangeRequest.sortOrder` and `sortTarget`. */
 const sort = { ascend: 1, descend: 2, byCreate: 2 } as const;
 
-/** A queue's range and the mode and full key of one candidate. */
+/** A queue's range and the mode and full key of one candidate, which is a holder of the lock or a waiter. */
 export interface QueueKey {
   readonly queue: WireRange;
   readonly mode: Mode;
@@ -82,8 +82,11 @@ export interface Entry extends Revisions {
  * `onlyIfFree`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
  * counts.
  *
- * Response 0 is the candidate's own key. For an exclusive lock, 1 is the oldest key. Otherwise 1 counts all keys and 2 those of this mode,
- * and if a semaphore did not enter, 3 and 4 find keys with another limit.
+ * The responses, by index:
+ * - 0: the put of the candidate's key, or a read of that key if a compare failed.
+ * - For an exclusive lock, 1: the oldest key in the queue.
+ * - For other modes, 1: the number of keys in the queue, and 2: the number of those with this mode.
+ * - For a semaphore whose compare failed, 3 and 4: a key with another limit, if there is one.
  */
 export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, onlyIfFree: boolean): Txn {
   const { queue, mode, key } = candidate;

@@ -13,9 +13,9 @@ import type { Duration, KeyLike } from '../values.ts';
 export interface LeaseSource {
   /** Returns a held lease. Rejects if none is available. */
   lease(settings: CallSettings): Promise<Lease>;
-  /** Reports that the last lease was not found. Returns true if another should be tried immediately. */
+  /** Reports that the cluster does not have the lease last returned. Returns true if another should be tried immediately. */
   onLeaseNotFound(): boolean;
-  /** Reports that the last lease is not needed for now. */
+  /** Reports that the lease last returned need not be renewed, because another client has the key. */
   detach(): void;
   /** Whether a key under that lease belongs to this registration. */
   owns(lease: bigint): boolean;

@@ -7,7 +7,7 @@ import { getHeader } from '../wire/codec.ts';
 import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 
 export class Position {
-  /** 0 until the server has set the start. */
+  /** For a watch without a start revision, 0 until the server has created it. */
   #next: bigint;
   /** Events of the newest revision while more fragments are expected. */
   #fragments: WireEvent[] = [];

@@ -28,7 +28,7 @@ export function isPermanentError({ code, retryable }: LeaseError): boolean {
   return ['permission_denied', 'auth_failed', 'unimplemented', 'invalid_argument', 'closed'].includes(code);
 }
 
-/** A `Watch` of the client, whether on a stream or not. */
+/** A watch that has not ended. It may be on no stream for a while, for example until its consumer has caught up. */
 interface OpenWatch {
   clientClosed(error: LeaseError): void;
 }

@@ -23,7 +23,7 @@ export interface Subscriber {
   onStreamProgress?(response: WatchResponse): void;
   /** The start revision is compacted. The watch is no longer on the stream. */
   compacted(response: WatchResponse): void;
-  /** The server rejected the watch (`onCreate`) or cancelled it later, perhaps because of the stream. It is no longer on the stream. */
+  /** The server rejected the watch (`onCreate`) or cancelled it later, or the stream failed permanently. The watch is off the stream. */
   cancelled(error: LeaseError, onCreate: boolean, response?: WatchResponse): void;
 }
 
@@ -40,7 +40,7 @@ export class WatchStream implements StreamSink {
   readonly #byId = new Map<bigint, Subscriber>();
   readonly #idBySubscriber = new Map<Subscriber, bigint>();
   #outbox: Uint8Array[] = [];
-  #flushing = false;
+  #awaitingDrain = false;
 
   /** `onEnd` is called once, unless `close` comes first. */
   constructor(onEnd: (failure: CallFailure | undefined) => void) {
@@ -146,13 +146,13 @@ export class WatchStream implements StreamSink {
   /** Writes until the stream is full; continues when it has drained. */
   #flush(): void {
     const call = this.#call;
-    if (call === undefined || this.#flushing) return;
+    if (call === undefined || this.#awaitingDrain) return;
     for (let i = 0; i < this.#outbox.length; i++) {
       if (call.write(this.#outbox[i] as Uint8Array)) continue;
       this.#outbox = this.#outbox.slice(i + 1);
-      this.#flushing = true;
+      this.#awaitingDrain = true;
       void call.whenWritable().then(() => {
-        this.#flushing = false;
+        this.#awaitingDrain = false;
         this.#flush();
       });
       return;

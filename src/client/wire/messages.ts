@@ -49,13 +49,13 @@ export type NullableProperties<Name extends MessageName> = {
   readonly [Field in Extract<Fields<Name>, NullableField> as Field['name']]: Value<Field['type']> | null | undefined;
 };
 
-/** Nullable properties may be omitted, except in the administrative messages, which have no oneof. */
+/** A decoded message. Nullable properties are optional, except in the messages of `operator-schema.ts`, where decoding always sets them. */
 export type Message<Name extends MessageName> = PlainProperties<Name> &
   (Name extends keyof typeof operatorSchema ? NullableProperties<Name> : Partial<NullableProperties<Name>>);
 
 type MessagesByName = { readonly [Name in MessageName]: Message<Name> };
 
-/** The type of each message by its name. As an interface, it lets the compiler find the common fields of a generic `Messages[Name]`. */
+/** The type of each message by its name. Generic code that uses `Messages[Name]` compiles only if this is an interface. */
 export interface Messages extends MessagesByName {}
 
 export type ResponseHeader = Message<'ResponseHeader'>;

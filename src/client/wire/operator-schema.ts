@@ -1,6 +1,6 @@
 /**
  * The schema of administrative RPCs (alarms, members, users, snapshots, cluster status) and of some leasehold extensions.
- * `messages.ts` derives their types from these rows.
+ * `messages.ts` derives their types from these strings.
  */
 
 /** Each field is `name=number:type`; `*` marks a repeated field. */
