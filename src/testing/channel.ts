@@ -191,7 +191,7 @@ export class MemoryChannel implements Channel {
   #onRefused(reason: string): void {
     this.#timer?.cancel();
     this.#state = 'backoff';
-    this.#fail(refusedFailure(reason));
+    this.#failCalls(refusedFailure(reason));
     for (const finish of [...this.#waiters]) finish(this.#noConnection(`: ${reason}`));
     const backoffMs = Math.min(backoffMsMax, backoffMsMin * 1.6 ** this.#failures) * (0.8 + 0.4 * this.#host.random());
     this.#failures = Math.min(this.#failures + 1, 16);
@@ -204,10 +204,10 @@ export class MemoryChannel implements Channel {
     if (this.#connection !== end || this.#state === 'closed') return;
     this.#connection = undefined;
     this.#state = 'idle';
-    this.#fail(new CallFailure(grpcCodes.unavailable, 'Connection dropped', true));
+    this.#failCalls(new CallFailure(grpcCodes.unavailable, 'Connection dropped', true));
   }
 
-  #fail(failure: CallFailure): void {
+  #failCalls(failure: CallFailure): void {
     for (const call of [...this.#calls]) call.finish(failure);
   }
 

@@ -115,10 +115,8 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     if (this.#finished) return;
     const bytesMax = this.#server.member.options.maxRequestBytes + receiveSlackBytes;
     if (bytes.length > bytesMax) {
-      this.#sendStatus(
-        codes.ResourceExhausted,
-        `grpc: received message larger than max (${bytes.length} vs. ${bytesMax})`,
-      );
+      const details = `grpc: received message larger than max (${bytes.length} vs. ${bytesMax})`;
+      this.#sendStatus(codes.ResourceExhausted, details);
       return;
     }
     this.#unread.push(bytes);

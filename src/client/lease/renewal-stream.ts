@@ -4,7 +4,7 @@
  * belongs to exactly one batch, from whose send time the new TTL is counted. Lease state is managed by `Renewer` (client/lease/renewer.ts).
  */
 import { onAbort } from '../abort.ts';
-import { type Clock, readClocks, sleep } from '../clock.ts';
+import { readClocks, sleep } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { type CallFailure, LeaseError, toLeaseError } from '../errors.ts';
 import type { Channel, StreamSink } from '../transport/channel.ts';
@@ -41,7 +41,6 @@ interface StreamEnd {
 
 export class RenewalStream {
   readonly #core: Core;
-  readonly #clock: Clock;
   readonly #listener: RenewalStreamListener;
   /** Members without the batch protocol, until their stream breaks: a member that restarts may have been upgraded. */
   readonly #batchUnsupported = new WeakSet<Channel>();
@@ -58,7 +57,6 @@ export class RenewalStream {
 
   constructor(core: Core, listener: RenewalStreamListener) {
     this.#core = core;
-    this.#clock = core.clock;
     this.#listener = listener;
   }
 
@@ -107,7 +105,7 @@ export class RenewalStream {
   send(ids: readonly bigint[]): void {
     const active = this.#active;
     if (active === undefined) return;
-    const sent = readClocks(this.#clock);
+    const sent = readClocks(this.#core.clock);
     const batch: RenewalBatch = { number: ++this.#batchCount, sent };
     if (this.#inFlight.size === 0) this.#waitingSinceMs = sent.monotonicMs;
     for (const id of ids) this.#inFlight.set(id, batch);
@@ -147,8 +145,8 @@ export class RenewalStream {
       this.#inFlight = new Map();
       this.#listener.onBroken(unanswered, error);
       if (reason === 'unsupported') continue;
-      const backoffMs = reconnectBackoffMs(this.#failures++, this.#listener.shortestTtlMs(), this.#clock.random());
-      await sleep(this.#clock, backoffMs, signal);
+      const backoffMs = reconnectBackoffMs(this.#failures++, this.#listener.shortestTtlMs(), this.#core.clock.random());
+      await sleep(this.#core.clock, backoffMs, signal);
     }
   }
 
@@ -216,7 +214,7 @@ export class RenewalStream {
       });
       if (this.#failures > 0 && this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
-      this.#waitingSinceMs = this.#clock.monotonicMs();
+      this.#waitingSinceMs = this.#core.clock.monotonicMs();
       if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();
     } catch (error) {
       end(toLeaseError(error as CallFailure, 'write'));

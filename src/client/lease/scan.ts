@@ -60,7 +60,7 @@ export async function* scanLeases(
   const request = { ...range, leftBelowMs, withoutKeys, keysMax: BigInt(keysMax), limit: pageSize };
   let after = 0n;
   do {
-    let page: Pick<ListResponse, 'leases' | 'next'>;
+    let page: ListResponse;
     try {
       page = await core.calls.call('leaseList', { ...request, after }, { kind: 'read' }, settings);
     } catch (error) {

@@ -105,12 +105,11 @@ class Candidates {
     for (const kv of this.#kvs.values())
       if (first === undefined || kv.createRevision < first.createRevision) first = kv;
     const lastReported = this.#lastReported;
-    if (
+    const isUnchanged =
       lastReported !== 'nothing' &&
       lastReported?.createRevision === first?.createRevision &&
-      lastReported?.modRevision === first?.modRevision
-    )
-      return;
+      lastReported?.modRevision === first?.modRevision;
+    if (isUnchanged) return;
     this.#lastReported = first;
     this.#unread.push(first === undefined ? undefined : toLeader(first));
   }

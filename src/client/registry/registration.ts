@@ -67,11 +67,8 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   ): Promise<Registration<T>> {
     if (session !== undefined && ttl !== undefined)
       throw invalidArgument('session and ttl cannot be combined; a session has its own ttl');
-    const registration = new Registration(
-      context,
-      spec,
-      createLeaseSource(context, session ?? ttl ?? defaultSessionTtl),
-    );
+    const leaseSource = createLeaseSource(context, session ?? ttl ?? defaultSessionTtl);
+    const registration = new Registration(context, spec, leaseSource);
     await registration.#registrar.start(settings);
     return registration;
   }

@@ -79,10 +79,8 @@ class EndpointResolver implements experimental.Resolver {
     this.#lastLookupMs = performance.now();
     try {
       const found = await lookup(this.#host, { all: true });
-      this.#publish(
-        pending,
-        found.map(({ address }) => address),
-      );
+      const hosts = found.map(({ address }) => address);
+      this.#publish(pending, hosts);
     } catch (error) {
       if (pending.signal.aborted) return;
       this.#pending = undefined;

@@ -104,9 +104,9 @@ export function toWatchEvent<T>(
 export function estimateBytes(event: WatchEvent<unknown>): number {
   switch (event.type) {
     case 'put':
-      return kvBytes(event.kv) + (event.prev === undefined ? 0 : kvBytes(event.prev));
+      return kvBytes(event.kv) + kvBytes(event.prev);
     case 'delete':
-      return overheadBytes + event.key.length + (event.prev === undefined ? 0 : kvBytes(event.prev));
+      return overheadBytes + event.key.length + kvBytes(event.prev);
     case 'resync':
       return event.items.reduce((sum, kv) => sum + kvBytes(kv), overheadBytes);
     case 'progress':
@@ -116,6 +116,6 @@ export function estimateBytes(event: WatchEvent<unknown>): number {
 
 const overheadBytes = 200;
 
-function kvBytes({ key, bytes }: KeyValue<unknown>): number {
-  return overheadBytes + key.length + bytes.length;
+function kvBytes(kv: KeyValue<unknown> | undefined): number {
+  return kv === undefined ? 0 : overheadBytes + kv.key.length + kv.bytes.length;
 }
