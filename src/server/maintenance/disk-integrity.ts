@@ -5,6 +5,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fetchPeerReport } from '../../api/cluster/look.ts';
+import type { Member } from '../../api/member.ts';
 import { toNumber } from '../../api/wire/int64.ts';
 import type { Node } from '../../node/node.ts';
 import type { Logger } from '../../ops/log/logger.ts';
@@ -12,7 +13,6 @@ import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
 import type { BootResources } from '../../storage/boot.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
-import type { LocalMember } from '../local-member.ts';
 import { Scrubber } from './scrubber.ts';
 import { SelfRepair } from './self-repair.ts';
 
@@ -78,7 +78,7 @@ export class DiskIntegrity {
   }
 
   /** Resolves when the member may exit without losing the only intact copy of its data. */
-  async waitUntilSafeToStop(member: LocalMember): Promise<void> {
+  async waitUntilSafeToStop(member: Member): Promise<void> {
     if (this.scrubber.hasPendingRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
     while (this.scrubber.hasPendingRequest) await sleep(pollMs);
     let reported: Promise<void> | undefined;
@@ -102,7 +102,7 @@ export class DiskIntegrity {
   }
 
   /** Whether another voter has all committed entries and reports no error. */
-  async #hasHealthyPeer(member: LocalMember): Promise<boolean> {
+  async #hasHealthyPeer(member: Member): Promise<boolean> {
     const { id: self, commit, configuration } = this.#options.node.raft;
     const reports = await Promise.all(
       configuration.voters.filter((id) => id !== self).map((id) => fetchPeerReport(member, id)),
