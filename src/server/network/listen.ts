@@ -2,8 +2,6 @@
  * Binds listeners to configured URLs, and checks that ports are available. `localhost` means both 127.0.0.1 and, if the host has it, ::1,
  * because clients may try either. `0.0.0.0` includes IPv6, as in etcd.
  */
-
-import { once } from 'node:events';
 import { lstatSync, rmSync } from 'node:fs';
 import { connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import type { Addresses } from '../../ops/config/addresses.ts';
@@ -119,7 +117,7 @@ async function withTemporaryListener<T>(action: (listener: Listener) => Promise<
   const servers: Server[] = [];
   const open = async (options: ListenOptions): Promise<Server> => {
     const server = createServer();
-    await once(server.listen(options), 'listening');
+    await new Promise<void>((resolve, reject) => server.once('error', reject).listen(options, resolve));
     servers.push(server);
     return server;
   };
