@@ -2,6 +2,7 @@
 import { closeSync, constants, fsyncSync, openSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { errorCode } from './error-code.ts';
 
 const isWindows = process.platform === 'win32';
 
@@ -101,5 +102,5 @@ export function isEnvironmentError(message: string): boolean {
 }
 
 function isWindowsError(error: unknown, codes: readonly string[]): boolean {
-  return isWindows && error instanceof Error && 'code' in error && codes.includes(String(error.code));
+  return isWindows && codes.includes(errorCode(error));
 }

@@ -34,7 +34,7 @@ import {
 } from './bootstrap/membership.ts';
 import { checkFitsInMemory, loaderThreadCount } from './bootstrap/memory-estimate.ts';
 import { loadCredentials } from './network/credentials.ts';
-import { checkClientPorts, checkPeerPorts } from './network/listen.ts';
+import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
 import { StartupError } from './startup-error.ts';
@@ -158,10 +158,7 @@ async function loadMember(
 /** Determines a new member's identity. Discovery registers it permanently, so a port conflict must be found before that. */
 async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
   checkBootstrapFlags(config);
-  if (config.discovery !== undefined) {
-    await checkPeerPorts(config);
-    await checkClientPorts(config);
-  }
+  if (config.discovery !== undefined) await checkAllPorts(config);
   if (config.initialClusterState === 'existing') return joinCluster(config, credentials.peerAcceptor, log, stop);
   return foundingMember(await resolveInitialCluster(config, log, stop));
 }

@@ -84,7 +84,7 @@ export class RunningMember {
   readonly #listeners: ConfiguredListener[] = [];
   readonly #timers: NodeJS.Timeout[] = [];
   #resolveExitCode: (code: number) => void = () => undefined;
-  readonly #exitCode: Promise<number>;
+  readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
   #stopping = false;
 
   constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
@@ -94,7 +94,6 @@ export class RunningMember {
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     const fatal = (error: Error): void => this.#fatal(error);
-    this.#exitCode = new Promise((resolve) => (this.#resolveExitCode = resolve));
     const options = buildNodeOptions(config, booted, metrics);
     const catchUp = new CatchUpThrottle();
     const turnMonitor = new TurnMonitor(config, log.child('pace'));

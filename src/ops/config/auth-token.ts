@@ -40,18 +40,15 @@ export function parseAuthToken(text: string, warnings: string[]): JwtSettings | 
     options.delete(name);
     return value === '' ? undefined : value;
   };
-  const settings = {
-    signMethod: parseSignMethod(take('sign-method')),
-    publicKeyFile: take('pub-key'),
-    privateKeyFile: take('priv-key'),
-    ttlMs: parseTtl(take('ttl')),
-  };
-  const { signMethod, publicKeyFile, privateKeyFile } = settings;
+  const signMethod = parseSignMethod(take('sign-method'));
+  const publicKeyFile = take('pub-key');
+  const privateKeyFile = take('priv-key');
+  const ttlMs = parseTtl(take('ttl'));
   if (privateKeyFile === undefined && (publicKeyFile === undefined || signMethod.startsWith('HS')))
     throw new ConfigError(flag, `sign-method=${signMethod} needs a key; add priv-key=FILE`);
   if (options.size > 0)
     warnings.push(`--${flag}: ${[...options.keys()].join(', ')} has no effect: there is no such option`);
-  return settings;
+  return { signMethod, publicKeyFile, privateKeyFile, ttlMs };
 }
 
 function parseSignMethod(text: string | undefined): SignMethod {

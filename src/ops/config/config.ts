@@ -138,7 +138,7 @@ export function isOn({ flags }: ParsedArgv, name: string): boolean {
   return parseBool(flags.get(name) ?? '') === true;
 }
 
-function errorResult(exitCode: number, message: string): ConfigResult {
+function errorResult(exitCode: number, message: string): EarlyExit {
   return { type: 'error', exitCode, line: `leasehold: ${message}` };
 }
 
@@ -157,7 +157,7 @@ function buildConfig(values: FlagValues): MemberConfig {
   const warnings = [...values.ignoredInputWarnings(), ...memberFlags.flatMap((flag) => checkUnusedFlag(values, flag))];
   warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
   const name = readName(values);
-  const dataDir = values.text('data-dir') === '' ? `${name}.leasehold` : values.text('data-dir');
+  const dataDir = values.text('data-dir') || `${name}.leasehold`;
   const addresses = readAddresses(values, dataDir, warnings);
   const { heartbeatMs, electionMs } = readRaftTimings(values, warnings);
   const peerDial = parsePeerDial(values.text('peer-dial'));
@@ -220,8 +220,7 @@ function checkUnusedFlag(values: FlagValues, flag: MemberFlag): readonly string[
 }
 
 function readLogLevel(values: FlagValues): LogLevel {
-  const debug = values.boolean('debug') && values.explicit('log-level') === undefined;
-  if (debug) return 'debug';
+  if (values.boolean('debug') && values.explicit('log-level') === undefined) return 'debug';
   const text = values.text('log-level').toLowerCase();
   // Synonyms from Go's loggers.
   const level = text === 'warning' ? 'warn' : text === 'dpanic' ? 'panic' : text;

@@ -11,36 +11,27 @@ const versions: ReadonlyMap<string, TlsVersion> = new Map([
   ['TLS1.3', 'TLSv1.3'],
 ]);
 
-/** Flag names for either client or peer TLS. */
-interface Side {
-  readonly prefix: TlsSettings['prefix'];
-  readonly crlFile: string;
-  readonly auth: string;
-  readonly hosts: string;
-  readonly names: string;
-  readonly auto: string;
-  /** Folder of the self-signed certificate, below the data directory. */
-  readonly folder: string;
-}
+/** Flag names for either client or peer TLS, and the folder of its self-signed certificate. */
+type Side = typeof clientSide | typeof peerSide;
 
-export const clientSide: Side = {
+export const clientSide = {
   prefix: '',
-  crlFile: 'client-crl-file',
-  auth: 'client-cert-auth',
-  hosts: 'client-cert-allowed-hostname',
-  names: 'client-cert-allowed-cn',
-  auto: 'auto-tls',
+  crlFlag: 'client-crl-file',
+  authFlag: 'client-cert-auth',
+  hostsFlag: 'client-cert-allowed-hostname',
+  namesFlag: 'client-cert-allowed-cn',
+  autoFlag: 'auto-tls',
   folder: 'client',
-};
-export const peerSide: Side = {
+} as const;
+export const peerSide = {
   prefix: 'peer-',
-  crlFile: 'peer-crl-file',
-  auth: 'peer-client-cert-auth',
-  hosts: 'peer-cert-allowed-hostname',
-  names: 'peer-cert-allowed-cn',
-  auto: 'peer-auto-tls',
+  crlFlag: 'peer-crl-file',
+  authFlag: 'peer-client-cert-auth',
+  hostsFlag: 'peer-cert-allowed-hostname',
+  namesFlag: 'peer-cert-allowed-cn',
+  autoFlag: 'peer-auto-tls',
   folder: 'peer',
-};
+} as const;
 
 /** Warnings about TLS flags that protect less than they appear to. etcd starts in these cases too. */
 export function tlsWarnings(tls: TlsSettings | undefined, listenUrls: readonly ListenUrl[]): readonly string[] {
@@ -67,7 +58,7 @@ export function readTls(
   dataDir: string,
 ): TlsSettings | undefined {
   const { prefix } = side;
-  const isAuto = isOn(values, side.auto);
+  const isAuto = isOn(values, side.autoFlag);
   const files = keyPairFiles(values, prefix);
   if (files === undefined) {
     checkWithoutCertificate(values, side, listenUrls);
@@ -102,37 +93,38 @@ type Access = Pick<TlsSettings, 'caFile' | 'crlFile' | 'requiresClientCert' | 'h
 function readAccess(values: FlagValues, side: Side): Access {
   const caFlag = `${side.prefix}trusted-ca-file`;
   const caFile = values.text(caFlag) || undefined;
-  const [hostsAllowed, namesAllowed] = [allowList(values, side.hosts), allowList(values, side.names)];
+  const [hostsAllowed, namesAllowed] = [allowList(values, side.hostsFlag), allowList(values, side.namesFlag)];
   if (hostsAllowed.length > 0 && namesAllowed.length > 0)
-    throw new ConfigError(side.names, `cannot be combined with --${side.hosts}; set only one`);
+    throw new ConfigError(side.namesFlag, `cannot be combined with --${side.hostsFlag}; set only one`);
   // As in etcd, a CA file alone also requires certificates.
-  const requiresClientCert = isOn(values, side.auth) || caFile !== undefined;
+  const requiresClientCert = isOn(values, side.authFlag) || caFile !== undefined;
   const restriction = firstRestriction(values, side);
   if (!requiresClientCert && restriction !== undefined)
     throw new ConfigError(restriction, `cannot be enforced, because no certificates are required; set --${caFlag}`);
-  const crlFile = values.text(side.crlFile) || undefined;
+  const crlFile = values.text(side.crlFlag) || undefined;
   return { caFile, crlFile, requiresClientCert, hostsAllowed, namesAllowed };
 }
 
 /** Throws if a flag or URL needs a certificate file. */
 function checkWithoutCertificate(values: FlagValues, side: Side, listenUrls: readonly ListenUrl[]): void {
   const remedy = `give --${side.prefix}cert-file and --${side.prefix}key-file`;
-  const isAuto = isOn(values, side.auto);
+  const isAuto = isOn(values, side.autoFlag);
   const secure = listenUrls.find((url) => url.secure);
   if (secure !== undefined && !isAuto)
     throw new ConfigError(`${side.prefix}cert-file`, `is needed for ${secure.text}; ${remedy}`);
   const restriction = firstRestriction(values, side);
   if (restriction === undefined) return;
   const cause = isAuto
-    ? `cannot be enforced with --${side.auto}, which admits everyone`
+    ? `cannot be enforced with --${side.autoFlag}, which admits everyone`
     : 'has no effect without a certificate';
   throw new ConfigError(restriction, `${cause}; ${remedy}`);
 }
 
 /** The first flag that is set and restricts who may connect. */
-function firstRestriction(values: FlagValues, { prefix, crlFile, hosts, names, auth }: Side): string | undefined {
+function firstRestriction(values: FlagValues, side: Side): string | undefined {
   const isSet = (flag: string): boolean => values.text(flag) !== '' || values.list(flag).length > 0;
-  return [`${prefix}trusted-ca-file`, crlFile, hosts, names].find(isSet) ?? (isOn(values, auth) ? auth : undefined);
+  const flags = [`${side.prefix}trusted-ca-file`, side.crlFlag, side.hostsFlag, side.namesFlag];
+  return flags.find(isSet) ?? (isOn(values, side.authFlag) ? side.authFlag : undefined);
 }
 
 function allowList(values: FlagValues, flag: string): readonly string[] {

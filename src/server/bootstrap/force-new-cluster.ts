@@ -9,7 +9,7 @@ import { type ExistingMember, inspectDataDir } from '../../storage/datadir/inspe
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { convertToNewCluster, wasForced } from '../../storage/force-new-cluster.ts';
-import { checkClientPorts, checkPeerPorts } from '../network/listen.ts';
+import { checkAllPorts } from '../network/listen.ts';
 import { checkFitsInMemory } from './memory-estimate.ts';
 
 /** Takes the member stored in the data directory, and returns the member to start. */
@@ -25,8 +25,7 @@ export async function handleForceNewCluster(
     log.warn(`--force-new-cluster: ignored, because the previous start had it too; remove it (${hint})`);
     return stored;
   }
-  await checkPeerPorts(config);
-  await checkClientPorts(config);
+  await checkAllPorts(config);
   const lock = await lockDataDir(paths);
   try {
     const notice = (line: string): void => log.warn(line);

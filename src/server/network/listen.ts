@@ -48,9 +48,10 @@ export async function tryToListen(flag: string, url: ListenUrl, all?: Addresses)
   await withTemporaryListener((listener) => listenAt(flag, url, listener, all));
 }
 
-/** Checks the peer port, before discovery announces this member. */
-export async function checkPeerPorts(config: MemberConfig): Promise<void> {
+/** Checks the peer ports and the client ports. Call it before a startup step that cannot be undone. */
+export async function checkAllPorts(config: MemberConfig): Promise<void> {
   for (const url of config.listenPeerUrls) await tryToListen('listen-peer-urls', url, config);
+  await checkClientPorts(config);
 }
 
 /**

@@ -66,7 +66,7 @@ async function openByKind(path: string, options: SourceOptions): Promise<Source>
   const root = basename(path) === 'member' ? dirname(path) : path;
   const { member } = dataPaths(root);
   const database = etcdDatabasePath(member);
-  if (await pathExists(database)) return openDatabase(root, database, options);
+  if (await pathExists(database)) return openDatabase(root, database, options.progress);
   if (await pathExists(memberPaths(member).identity)) {
     options.progress.show('reading the member');
     return memberSource(await readMember(dataPaths(root), options.scratch), 'a stopped member');
@@ -75,8 +75,7 @@ async function openByKind(path: string, options: SourceOptions): Promise<Source>
   throw new RestoreError(`${path} holds no member of leasehold or etcd; ${remedy}`);
 }
 
-function openSnapshot(path: string, options: SourceOptions): Source {
-  const { progress, skipHashCheck } = options;
+function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions): Source {
   const file = openFile(path);
   if (file.read(0, Math.min(9, file.length)).toString('latin1') === 'leasehold')
     return memberSource(
@@ -95,17 +94,17 @@ function openSnapshot(path: string, options: SourceOptions): Source {
     if (!verifyHash(file, progress.track('checking', file.length)))
       throw new RestoreError(`${path}: its SHA-256 does not match, so it is damaged; use another snapshot`);
   }
-  return etcdSource(file, 'a snapshot', options);
+  return etcdSource(file, 'a snapshot', progress);
 }
 
-async function openDatabase(root: string, database: string, options: SourceOptions): Promise<Source> {
+async function openDatabase(root: string, database: string, progress: Progress): Promise<Source> {
   const holder = await lockingProcess(database, 'FLOCK');
   if (holder !== undefined)
     throw new RestoreError(`${root} is in use by process ${holder}; stop that etcd first, or save a snapshot of it`);
-  return etcdSource(openFile(database), 'the data directory of etcd', options);
+  return etcdSource(openFile(database), 'the data directory of etcd', progress);
 }
 
-function etcdSource(file: OpenFile, description: string, { progress }: SourceOptions): Source {
+function etcdSource(file: OpenFile, description: string, progress: Progress): Source {
   progress.show('reading');
   try {
     const contents = new EtcdState(new EtcdFile(file), randomInt(2 ** 32));
