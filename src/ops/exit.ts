@@ -28,7 +28,7 @@ export function exitImmediately(code: number, log: Pick<Logger, 'flush'>, line?:
   process.exit(code);
 }
 
-/** Has no effect on process 1 of a container, which only its runtime can kill. */
+/** Starts the child that kills this process. Has no effect on process 1 of a container, which only its runtime can kill. */
 function killIfStuck(): void {
   // The child's standard input closes when this process exits, so it never kills a later process with the same id.
   const kill = `process.stdin.resume(); setTimeout(() => process.kill(${process.pid}, 'SIGKILL'), ${graceMs}).unref()`;
@@ -41,6 +41,6 @@ function killIfStuck(): void {
     });
     watchdog.on('error', () => {});
   } catch {
-    // Without descriptors or memory for a child, this process exits without the guard.
+    // Without descriptors or memory for a child, this process exits without the watchdog.
   }
 }

@@ -8,7 +8,7 @@ import { availableMemory, memoryLimit } from '../platform/memory.ts';
 const mebibyte = 1024 * 1024;
 /** Fraction of memory for the state. The rest covers compacted key versions not yet freed, incoming snapshots and pending responses. */
 const quotaRatio = 0.6;
-/** Fraction of memory to keep free, within the bounds below. */
+/** Fraction of memory to keep free (the reserve), within the bounds below. */
 const reserveRatio = 0.05;
 const reserveBytesMin = 64 * mebibyte;
 const reserveBytesMax = 512 * mebibyte;

@@ -20,7 +20,7 @@ interface Cgroup {
   readonly limitBytes: number;
 }
 
-/** The machine's memory, or the lowest cgroup limit. `root` contains `proc` and `sys`. */
+/** The machine's memory, or the lowest cgroup limit. `root` is the directory that contains `proc` and `sys`. */
 export function memoryLimit(root = '/'): number {
   return Math.min(totalmem(), ...limitedCgroups(root).map(({ limitBytes }) => limitBytes));
 }

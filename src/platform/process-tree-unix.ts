@@ -62,7 +62,7 @@ export class UnixProcessTree implements ProcessTree {
 
   #update(table: readonly ProcessInfo[]): void {
     this.#owner ??= table.find(({ pid }) => pid === this.#id.owner);
-    const previous = [...this.#sessions];
+    const previousSessions = [...this.#sessions];
     for (const session of this.#droppedSessions)
       if (!table.some(({ pid }) => pid === session)) this.#sessions.add(session);
     const candidates = table.toSorted((a, b) => a.started - b.started);
@@ -77,7 +77,7 @@ export class UnixProcessTree implements ProcessTree {
     // The command may create a session and exit before the next scan.
     const { root } = this.#id;
     if (root !== undefined && this.#members.has(root)) this.#sessions.add(root);
-    this.#droppedSessions = previous.filter((session) => !this.#sessions.has(session));
+    this.#droppedSessions = previousSessions.filter((session) => !this.#sessions.has(session));
   }
 
   #isMember({ pid, session, started, environment }: ProcessInfo): boolean {

@@ -13,7 +13,7 @@ export const stopSignals: readonly NodeJS.Signals[] = [
   isWindows ? 'SIGBREAK' : 'SIGQUIT',
 ];
 
-/** Lists the names of the trees that a process belongs to. Trees can be nested. */
+/** A tree is a command and its descendants. This variable lists the names of all trees that a process is in, as trees can be nested. */
 const treeVariable = 'LEASEHOLD_PROCESS_TREE';
 
 /** The environment with which to spawn the command. */

@@ -13,7 +13,7 @@ const pauseMsMax = 5_000;
 const pauseMsMin = 4;
 
 export class CatchUpThrottle {
-  /** Highest index known as committed by others. Applying it ends the catch-up. */
+  /** The highest index that the leader had committed before this member received it. Applying it ends the catch-up. */
   #targetIndex: Index = 0;
   #pausedMs = 0;
   /** Time spent in turns since the last pause. */

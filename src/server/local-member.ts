@@ -136,7 +136,7 @@ export class LocalMember implements Member {
     while (!this.#node.machine.isBetweenEntries) await new Promise<void>((resolve) => this.clock.after(1, resolve));
   }
 
-  /** The configuration lists the members; their `publish` commands add names and client URLs. */
+  /** The Raft configuration lists the members; their `publish` commands add names and client URLs. */
   members(): readonly MemberEntry[] {
     const { machine } = this.#node;
     const published = new Map(machine.memberAttributes.list().map((record) => [record.id, record]));
@@ -154,6 +154,7 @@ export class LocalMember implements Member {
     return toPromise((waiter) => this.proposeFor(waiter, command, context));
   }
 
+  /** Each `…For` method reports to callbacks (`waiter`) instead of allocating a promise. */
   proposeFor(waiter: Waiter<Outcome>, command: Command, context: RequestContext): void {
     const waiting = this.#largeWrites.wait(command, this.#timeoutMs(context), context);
     if (waiting === undefined) this.#propose(waiter, command, context, 0);
@@ -182,6 +183,7 @@ export class LocalMember implements Member {
     return new UnavailableError(reason);
   }
 
+  /** Waits until this member has applied everything that was committed before the call, as a linearizable read requires. */
   barrier(context: RequestContext): Promise<void> {
     return toPromise((waiter) => this.barrierFor(waiter, context));
   }

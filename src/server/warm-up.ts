@@ -9,6 +9,7 @@ const initialDelayMs = 1_000;
 const stepIntervalMs = 10;
 /** A step is postponed at most this many times while the event loop is busy. */
 export const postponementsMax = 20;
+/** The event loop utilization from which the loop counts as busy. */
 const busyUtilization = 1 / 2;
 /** A startup that takes this long is waiting for the threads that load the backend, so the main thread has time to spare. */
 const longStartMs = 500;

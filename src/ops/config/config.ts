@@ -70,7 +70,7 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly hostsAllowed: ReadonlySet<string> | undefined;
   /** Allowed CORS origins. Undefined allows all. */
   readonly originsAllowed: ReadonlySet<string> | undefined;
-  /** Undefined for simple tokens. */
+  /** Undefined with --auth-token=simple. */
   readonly jwt: JwtSettings | undefined;
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
@@ -93,7 +93,7 @@ export type EarlyExit =
 
 const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'panic', 'fatal'];
 
-/** Scripts search for both of these names. */
+/** Scripts search the output of --version for either label. */
 const versionText = `leasehold Version: ${leaseholdVersion}\netcd Version: ${etcdVersion}\n`;
 
 /** All flags that the command line accepts. */

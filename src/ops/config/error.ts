@@ -1,3 +1,5 @@
+/** The error for invalid configuration, and a helper for its messages. */
+
 /** Quotes a URL for an error message, and masks any credentials in it. */
 export function redactUrl(url: string): string {
   return JSON.stringify(url.replace(/[^/]*@/, '***@'));

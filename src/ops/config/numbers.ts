@@ -9,7 +9,7 @@ const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
 const heartbeatMsMin = 10;
 const txnOpsLargest = 100_000;
-/** Larger limits cause the same warning as in etcd. */
+/** A larger --max-request-bytes causes the same warning as in etcd. */
 const recommendedRequestBytes = 10 * 1024 * 1024;
 /** Shorter periods are raised to this, because the auto-compactor polls the current revision ten times per period. */
 const compactionPeriodMsMin = 1_000;

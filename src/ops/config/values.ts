@@ -65,7 +65,7 @@ export class FlagValues {
     return this.#find(name)?.source ?? `--${name}`;
   }
 
-  /** The raw value of the variable that the text came from, if quotes or white space were stripped from it; else undefined. */
+  /** If the value came from an environment variable and had quotes or whitespace stripped, its original text; else undefined. */
   rawValue(name: string): string | undefined {
     const found = this.#find(name);
     const variable = found === undefined ? undefined : / \(from (\w+)\)$/.exec(found.source)?.[1];

@@ -4,7 +4,7 @@ import type { CounterSeries, CounterVec, MetricRegistry } from './collectors.ts'
 const rejectionReasons = ['no_user', 'bad_token', 'wrong_password', 'not_permitted'] as const;
 export type AuthRejectionReason = (typeof rejectionReasons)[number];
 
-/** Maximum number of addresses with their own series. All further addresses share one. */
+/** Maximum number of client addresses with their own series of anonymous requests. All further addresses share one. */
 const addressesMax = 100;
 
 export class AccessMetrics {

@@ -1,6 +1,6 @@
 /**
- * The metric types and their registry. Counters and histograms are our own, for events that occur 100,000 times per second: recording one
- * is a plain addition, whereas prom-client's types hash labels and allocate. Their values are converted to its format at each scrape.
+ * The metric types and their registry. Some events occur 100,000 times per second, and prom-client hashes labels and allocates for each.
+ * We therefore have our own counters and histograms, which only add numbers, and convert them to prom-client's format at each scrape.
  */
 import { Counter, Gauge, type Metric, Registry } from 'prom-client';
 

@@ -73,7 +73,7 @@ export class EtcdCounters {
     if (count.put + count.delete + count.range > 1) this.#add('txn', 1);
   }
 
-  /** Counts a range served without the log. */
+  /** Counts a Range request. It does not go through the Raft log, so `applied` never sees it. */
   countRange(): void {
     this.#add('range', 1);
   }

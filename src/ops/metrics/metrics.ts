@@ -1,6 +1,6 @@
 /**
- * The member's metrics registry. It uses etcd's names where they exist, so that etcd's dashboards and alerts work. Components report events
- * to counters and histograms; gauges read the member's state at each scrape.
+ * The member's metrics registry, and its counters and histograms for leases. It uses etcd's names where they exist, so that etcd's
+ * dashboards and alerts work. `src/server/monitoring/node-metrics.ts` adds the gauges that read the member's state at each scrape.
  */
 import type { SlowRequestLog } from '../log/slow-requests.ts';
 import { etcdClusterVersion, etcdVersion } from '../version.ts';
@@ -16,6 +16,7 @@ import { type RpcMeter, RpcMetrics } from './rpc.ts';
 
 /** Totals since the process started. */
 export interface LeaseTotals {
+  /** The uptime at which the totals were read. */
   readonly upMs: number;
   readonly renewals: number;
   readonly expiries: number;

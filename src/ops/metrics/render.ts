@@ -6,7 +6,7 @@ import type { Registry } from 'prom-client';
 import { stepsMsMax } from '../../base/steps.ts';
 import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 
-/** Rendering yields after a metric of this many characters. The node's gauges are shorter, so they are all read at the same instant. */
+/** Rendering yields after a metric of this many characters. Raft's and the store's gauges are shorter, so they are read together. */
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;
@@ -23,8 +23,8 @@ export async function renderMetrics(registry: Registry): Promise<string> {
   let startMs = performance.now();
   for (const { name } of registry.getMetricsAsArray()) {
     let text = '';
-    for (const part of await splitMetric(registry, name)) {
-      const chunk = await part.getSingleMetricAsString(name);
+    for (const stepRegistry of await splitMetric(registry, name)) {
+      const chunk = await stepRegistry.getSingleMetricAsString(name);
       text += text === '' ? chunk : chunk.replace(headerLines, '');
       const isLate = slowNames.test(name) && performance.now() - startMs > stepsMsMax;
       if (chunk.length < longTextMin && !isLate) continue;
@@ -42,9 +42,9 @@ async function splitMetric(registry: Registry, name: string): Promise<readonly R
   if (!(metric instanceof CounterVec || metric instanceof HistogramVec)) return [registry];
   const collected = await metric.get();
   return Array.from({ length: Math.max(1, Math.ceil(collected.values.length / seriesPerStepMax)) }, (_, n) => {
-    const part = new MetricRegistry();
+    const stepRegistry = new MetricRegistry();
     const values = collected.values.slice(n * seriesPerStepMax, (n + 1) * seriesPerStepMax);
-    part.add({ name, get: () => Promise.resolve({ ...collected, values }) });
-    return part;
+    stepRegistry.add({ name, get: () => Promise.resolve({ ...collected, values }) });
+    return stepRegistry;
   });
 }

@@ -53,7 +53,7 @@ export class RpcMetrics {
   readonly #clientReceived: CounterSeries;
   readonly #clientSent: CounterSeries;
   readonly #slowRequestLog: SlowRequestLog | undefined;
-  /** Filled gradually at startup (`prepareListeners`), because creating all meters at once would block the event loop. */
+  /** A cache. The server requests the meters gradually at startup, because creating all at once would block the event loop. */
   readonly #meters = new Map<string, RpcMeter>();
 
   constructor(registry: MetricRegistry, etcd: EtcdCounters, slowRequestLog?: SlowRequestLog) {

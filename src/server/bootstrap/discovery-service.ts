@@ -1,5 +1,5 @@
 /**
- * Discovery through a running etcd or leasehold. It uses etcd's keys, so members of either kind can use either service:
+ * Discovery through a running etcd or leasehold. It uses etcd's keys, so etcd and leasehold members can use either as the service:
  * `/_etcd/registry/TOKEN/_config/size` holds the cluster's size, and each member adds `name=peerURL` below `…/TOKEN/members/`. The first
  * ones to register form the cluster.
  */

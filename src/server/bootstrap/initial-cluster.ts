@@ -10,7 +10,7 @@ import { type InitialCluster, initialClusterFromFlags } from './membership.ts';
 import { type HostResolver, resolveUrls, systemResolver } from './resolve-urls.ts';
 
 const retryMs = 1_000;
-/** As long as etcd waits: in Kubernetes a container may start before its DNS name exists. */
+/** How long failed lookups are retried, as in etcd. In Kubernetes a container may start before its DNS name exists. */
 const dnsTimeoutMs = 30_000;
 
 /** Throws a `StartupError` if there is no valid list, or the abort reason of `stop`. */

@@ -19,7 +19,7 @@ import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import { StartupError } from '../startup-error.ts';
 import type { NewMember } from './membership.ts';
 
-/** How long an unlisted member retries, because its addition may still be in flight. */
+/** How long this member retries while the cluster does not list it, because its addition may still be in flight. */
 const unlistedMsMax = 10_000;
 const retryMs = 500;
 /** How long a learner waits for automatic promotion before it opens its client ports anyway. */

@@ -19,8 +19,8 @@ import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Upper bound on memory per byte on disk. A backend with only short, new keys reaches it. */
-const perDiskByteMax = 2;
-/** A thread costs startup time and memory, so each needs this much data to be worthwhile. */
+const memoryPerDiskByteMax = 2;
+/** A loader thread costs startup time and memory, so each needs this much data to be worthwhile. */
 const backendBytesPerThread = 64 * 1024 * 1024;
 /** The memory that a thread needs. */
 const threadBytes = 64 * 1024 * 1024;
@@ -52,7 +52,7 @@ export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'
 export async function checkFitsInMemory(backend: ScannableBackend, availableBytes = availableMemory()): Promise<void> {
   const bytesOnDisk = await totalFileBytes(backend.directory, await readdir(backend.directory));
   // This is almost always true, and avoids reading all records twice.
-  if (fitsInMemory(bytesOnDisk * perDiskByteMax, availableBytes)) return;
+  if (fitsInMemory(bytesOnDisk * memoryPerDiskByteMax, availableBytes)) return;
   const bytes = await estimateMemory(backend);
   // Unlike `fitsInMemory`, require no spare memory: a member that rejects writes for lack of memory must still be able to restart.
   if (bytes <= availableBytes) return;

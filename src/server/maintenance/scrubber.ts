@@ -8,7 +8,7 @@ const mebibyte = 1024 * 1024;
 /** The rates of scheduled and of urgent passes. Both are raised if a pass would otherwise take more than half of the interval. */
 const slowBytesPerMs = mebibyte / 2 / 1_000;
 const fastBytesPerMs = (64 * mebibyte) / 1_000;
-/** Shorter delays are accumulated. */
+/** Shorter pauses between reads are postponed until they add up to this. */
 const delayMsMin = 5;
 const retryMs = 60_000;
 

@@ -7,7 +7,7 @@ import type { Logger } from '../../ops/log/logger.ts';
 import type { DiskRepair } from '../../storage/repair.ts';
 
 const retryMsMin = 1_000;
-/** Also the interval at which a lasting failure is logged. */
+/** The longest delay between attempts, and the interval at which a lasting failure is logged. */
 const retryMsMax = 60_000;
 const progressIntervalMs = 5_000;
 const remedy =

@@ -12,6 +12,7 @@ const kinds: readonly ProblemKind[] = ['slow_disk', 'hung_disk', 'slow_link', 'o
 const alarmTypes = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
 export class NodeMetrics {
+  /** The member increments this for each proposal that ends without an outcome. */
   proposalsFailed = 0;
   #leader: MemberId = NO_MEMBER;
   #leaderChanges = 0;

@@ -28,8 +28,8 @@ export interface SpaceLine {
 /** `limit`: see `SpaceSample.isAtLimit`. `alarm`: there is space, but this member's NOSPACE alarm is still raised. */
 type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 
-/** A request that would exceed the quota raises NOSPACE before it is full, so an alarm within either margin is blamed on the quota. */
-const nearlyFull = 0.9;
+/** A request that would exceed the quota raises NOSPACE early. Above this ratio, or within these bytes, the quota is the cause. */
+const nearlyFullRatio = 0.9;
 const largeRequestBytes = 4 * 1024 * 1024;
 const disarm = 'leasectl alarm disarm';
 const alarmText = `puts and grants are rejected until the NOSPACE alarm is disarmed: ${disarm}`;
@@ -69,7 +69,7 @@ function findCause(sample: SpaceSample): Cause | undefined {
   if (sizeBytes >= quotaBytes) return 'quota';
   if (alarms.length === 0) return undefined;
   if (!alarms.includes(self)) return 'other member';
-  return sizeBytes >= Math.min(quotaBytes * nearlyFull, quotaBytes - largeRequestBytes) ? 'quota' : 'alarm';
+  return sizeBytes >= Math.min(quotaBytes * nearlyFullRatio, quotaBytes - largeRequestBytes) ? 'quota' : 'alarm';
 }
 
 function describeCause(cause: Cause, sample: SpaceSample, wasLogged: boolean): Omit<SpaceLine, 'level'> {

@@ -19,7 +19,7 @@ export interface ConfiguredListener {
   readonly listener: ClientListener;
 }
 
-/** Creates the metric series for `createListeners` in advance, without blocking the event loop for long. */
+/** Creates the metric series of all RPC methods before `createListeners` needs them, without blocking the event loop for long. */
 export async function prepareListeners({ metrics }: ClientPortOptions): Promise<void> {
   const slice = new TimeSlice();
   await slice.next();

@@ -7,11 +7,11 @@ import { TlsAcceptor } from '../../transport/tls/acceptor.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import { loadTokenKeys } from './token-keys.ts';
 
-/** An acceptor is undefined if no certificate is configured for it. */
+/** An acceptor holds a certificate and performs TLS handshakes. It is undefined if no certificate is configured. */
 export interface ServerCredentials {
   readonly clientAcceptor: TlsAcceptor | undefined;
   readonly peerAcceptor: TlsAcceptor | undefined;
-  /** Undefined for simple tokens. */
+  /** Undefined with --auth-token=simple. */
   readonly tokenKeys: JwtKeys | undefined;
   /** Expiry times of the certificates in use, keyed by the flag that names the file. */
   expiryTimesMs(): Iterable<readonly [string, number]>;

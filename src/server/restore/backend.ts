@@ -60,8 +60,8 @@ export async function buildRestoredBackend(
     quotaBytes += quotaSize(version);
   };
   for (const { id, grantedMs, remainingMs, withKeys } of contents.leases()) {
-    const slot = lessor.grant(id, grantedMs, withKeys);
-    if (remainingMs > 0) lessor.checkpoint(slot, remainingMs);
+    const leaseSlot = lessor.grant(id, grantedMs, withKeys);
+    if (remainingMs > 0) lessor.checkpoint(leaseSlot, remainingMs);
     if (lessor.pendingBackendBytes >= batchBytes) await write(lessor.drainBackendOps());
   }
   for (const version of contents.versions()) {

@@ -44,6 +44,7 @@ export class MachineContents implements Contents {
   *leases(): Generator<RestoredLease> {
     const { lessor } = this.#machine;
     for (const id of allLeases(lessor)) {
+      // A slot is the index of a lease in the lessor's table.
       const slot = lessor.slotOf(id);
       const [grantedMs, remainingMs] = [lessor.grantedMsAt(slot), lessor.remainingMsAt(slot)];
       yield { id, grantedMs, remainingMs, withKeys: lessor.isKeyBoundAt(slot) };

@@ -21,7 +21,7 @@ export interface MemberFlag {
   readonly support: FlagSupport;
   /** Default as text; '' if it is derived from other flags. */
   readonly defaultValue: string;
-  /** Help text; for an unused flag, the reason. */
+  /** Help text; for an ignored or rejected flag, the reason for that. */
   readonly text: string;
   /** Values that match leasehold's behavior, and so cause no warning or error. */
   readonly harmless: readonly string[];
