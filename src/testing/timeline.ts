@@ -3,6 +3,7 @@
  * have run, so that tests can check that two runs were identical.
  */
 import { hashBytes } from '../base/binary/hash.ts';
+import { heapPop, heapPush } from '../client/heap.ts';
 
 export interface Step {
   readonly atMs: number;
@@ -16,7 +17,6 @@ export class Timeline {
   #nowMs = 0;
   #seq = 0;
   #quiet = false;
-  /** A binary heap: each step is due before the two at 2i + 1 and 2i + 2. */
   #heap: Step[] = [];
   readonly #hashInput = new Float64Array(4);
   readonly #hashInputBytes = new Uint8Array(this.#hashInput.buffer);
@@ -28,7 +28,7 @@ export class Timeline {
 
   at(atMs: number, run: () => void): Step {
     const step: Step = { atMs: Math.max(atMs, this.#nowMs), seq: this.#seq++, run };
-    this.#push(step);
+    heapPush(this.#heap, step, isBefore);
     return step;
   }
 
@@ -42,7 +42,7 @@ export class Timeline {
 
   /** When the next step is due; undefined if there is none. */
   get nextMs(): number | undefined {
-    while (this.#heap[0] !== undefined && this.#heap[0].run === undefined) this.#pop();
+    while (this.#heap[0] !== undefined && this.#heap[0].run === undefined) heapPop(this.#heap, isBefore);
     return this.#heap[0]?.atMs;
   }
 
@@ -57,7 +57,7 @@ export class Timeline {
   /** Moves time to the next step and runs it. Returns true if the step was quiet. */
   runNext(): boolean {
     if (this.nextMs === undefined) return false;
-    const step = this.#pop() as Step;
+    const step = heapPop(this.#heap, isBefore) as Step;
     this.#quiet = false;
     this.#nowMs = step.atMs;
     this.#record(step.seq);
@@ -86,37 +86,6 @@ export class Timeline {
 
   clear(): void {
     this.#heap = [];
-  }
-
-  #push(step: Step): void {
-    const heap = this.#heap;
-    let index = heap.length;
-    heap.push(step);
-    while (index > 0) {
-      const parent = (index - 1) >> 1;
-      if (!isBefore(step, heap[parent] as Step)) break;
-      heap[index] = heap[parent] as Step;
-      index = parent;
-    }
-    heap[index] = step;
-  }
-
-  #pop(): Step | undefined {
-    const heap = this.#heap;
-    const first = heap[0];
-    const last = heap.pop();
-    if (last === undefined || last === first) return first;
-    let index = 0;
-    for (;;) {
-      let child = 2 * index + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && isBefore(heap[child + 1] as Step, heap[child] as Step)) child++;
-      if (!isBefore(heap[child] as Step, last)) break;
-      heap[index] = heap[child] as Step;
-      index = child;
-    }
-    heap[index] = last;
-    return first;
   }
 }
 

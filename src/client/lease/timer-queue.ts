@@ -2,6 +2,7 @@
  * A timer queue for many items. Due times are rounded down to a resolution, items with the same rounded time share a slot, and slots are
  * kept in a heap. Adding, removing and taking are cheap, and removed items are not retained.
  */
+import { heapPop, heapPush } from '../heap.ts';
 
 export class TimerQueue<T> {
   /** Time in ms → items due then. No slot is empty. */
@@ -23,7 +24,7 @@ export class TimerQueue<T> {
     if (slot !== undefined) slot.add(item);
     else {
       this.#slots.set(slotMs, new Set([item]));
-      this.#push(slotMs);
+      heapPush(this.#heap, slotMs, isBefore);
     }
     return slotMs;
   }
@@ -41,7 +42,7 @@ export class TimerQueue<T> {
     for (;;) {
       const first = this.#heap[0];
       if (first === undefined || this.#slots.has(first)) return first;
-      this.#pop();
+      heapPop(this.#heap, isBefore);
     }
   }
 
@@ -50,7 +51,7 @@ export class TimerQueue<T> {
     for (let slotMs = this.nextMs(); slotMs !== undefined && slotMs <= nowMs; slotMs = this.nextMs()) {
       const slot = this.#slots.get(slotMs) as Set<T>;
       this.#slots.delete(slotMs);
-      this.#pop();
+      heapPop(this.#heap, isBefore);
       for (const item of slot) onDue(item);
     }
   }
@@ -66,36 +67,9 @@ export class TimerQueue<T> {
     this.remove(first, slotMs);
     return first;
   }
-
-  #push(time: number): void {
-    const heap = this.#heap;
-    let index = heap.push(time) - 1;
-    while (index > 0) {
-      const parent = (index - 1) >> 1;
-      if ((heap[parent] as number) <= time) break;
-      heap[index] = heap[parent] as number;
-      index = parent;
-    }
-    heap[index] = time;
-  }
-
-  #pop(): void {
-    const heap = this.#heap;
-    const last = heap.pop() as number;
-    if (heap.length === 0) return;
-    let index = 0;
-    for (;;) {
-      let child = 2 * index + 1;
-      if (child >= heap.length) break;
-      if (child + 1 < heap.length && (heap[child + 1] as number) < (heap[child] as number)) child++;
-      if ((heap[child] as number) >= last) break;
-      heap[index] = heap[child] as number;
-      index = child;
-    }
-    heap[index] = last;
-  }
 }
 
 /** The heap is rebuilt once its stale entries, whose slots were removed, outnumber the live ones by more than this. */
 const staleMax = 64;
 const ascending = (a: number, b: number): number => a - b;
+const isBefore = (a: number, b: number): boolean => a < b;
