@@ -1,7 +1,7 @@
 /** Long-lived buffers must not keep larger buffers alive. */
 import { expect, test } from 'vitest';
+import { toWatchSpec } from '../../src/api/wire/convert.ts';
 import { wire } from '../../src/api/wire/messages.ts';
-import { toWatchSpec } from '../../src/api/wire/watch-convert.ts';
 import { allocLongLived } from '../../src/base/bytes.ts';
 import { packCommands } from '../../src/state/commands/codec.ts';
 

@@ -9,10 +9,17 @@ import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
-import { rejectWatchers } from '../watch/unauthenticated-stream.ts';
-import { type RpcError, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
+import { goErrorText, type RpcError, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
 import { deliver } from '../wire/framed-messages.ts';
-import { type BidiStream, type CallContext, callUnary, type Incoming, type Unary } from '../wire/transport.ts';
+import { wire } from '../wire/messages.ts';
+import {
+  type BidiStream,
+  type CallContext,
+  callUnary,
+  type Incoming,
+  type Outgoing,
+  type Unary,
+} from '../wire/transport.ts';
 import { ChainedWaiter } from '../wire/waiter.ts';
 import { withGuard } from './guards.ts';
 
@@ -77,6 +84,25 @@ function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
       rejectWatchers(guard, error, incoming, outgoing);
     } else outgoing.fail(rpcError(error));
   };
+}
+
+/**
+ * Serves a watch stream without valid credentials. As in etcd, the stream stays open and each watcher is rejected in a response: jetcd logs
+ * in again after such a response, but closes its watcher permanently after an error status. The stream has no access to keys or events.
+ */
+function rejectWatchers(api: Api, error: AuthError, incoming: Incoming, outgoing: Outgoing): void {
+  const rejection = { watchId: -1, created: true, canceled: true, cancelReason: goErrorText(error) };
+  const message = (bytes: Uint8Array): void => {
+    if (wire.WatchRequest.decode(bytes).requestUnion === 'createRequest') {
+      if (api.member.state.authorizer.enabled)
+        outgoing.write(wire.WatchResponse.encode({ header: api.headers.now(), ...rejection }));
+      else outgoing.fail(rpcError('usersChanged'));
+    }
+    // An unauthenticated client gets one request per event loop iteration, and only while it reads its responses.
+    incoming.pause();
+    void outgoing.whenWritable().then(() => setImmediate(() => incoming.resume()));
+  };
+  incoming.listen({ message, end: () => {} });
 }
 
 function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {

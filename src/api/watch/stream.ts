@@ -19,6 +19,7 @@ import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
+import { toWatchSpec } from '../wire/convert.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { buildLargeWatchResponses, sendLargeResponses } from '../wire/encode/large-watch-responses.ts';
 import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '../wire/encode/watch-responses.ts';
@@ -26,7 +27,6 @@ import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { type CallContext, type Incoming, type Outgoing, onCallEnd } from '../wire/transport.ts';
-import { toWatchSpec } from '../wire/watch-convert.ts';
 import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
 
 /** Shared by all watch streams of a member. */

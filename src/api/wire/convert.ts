@@ -1,9 +1,10 @@
-/** Converts between protobuf messages and the state machine's commands and results. Requests must have been validated first. */
+/** Converts between protobuf messages and the state machine's commands, watches and results. Requests must have been validated first. */
 import { unreachable } from '../../base/assert.ts';
-import { emptyBytes } from '../../base/bytes.ts';
+import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../state/commands/command.ts';
 import type { KeyValue } from '../../state/commands/outcome.ts';
+import type { WatchSpec } from '../../state/watch/watcher.ts';
 import type { Sparse } from './codec.ts';
 import { rpcError } from './errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from './int64.ts';
@@ -15,6 +16,7 @@ import type {
   RangeRequest,
   RequestOp,
   TxnRequest,
+  WatchCreateRequest,
 } from './messages.ts';
 import { txnOpsPerStep } from './txn-decode.ts';
 
@@ -138,6 +140,25 @@ function toOperand(message: CompareMessage, target: CompareTarget): Compare['ope
 function revisionOperand(message: CompareMessage, field: 'version' | 'createRevision' | 'modRevision'): number {
   const sent: Int | null = message.targetUnion === field ? message[field] : null;
   return sent === null ? 0 : toNumber(sent);
+}
+
+const firstKey = toBytes('\0');
+const filterNoPut = 0;
+const filterNoDelete = 1;
+
+/**
+ * As in etcd, an empty key means the smallest key, so that ("", "\0") covers everything. The keys are copied, so the request buffer is not
+ * retained.
+ */
+export function toWatchSpec(message: WatchCreateRequest): WatchSpec {
+  return {
+    key: message.key.length === 0 ? firstKey : longLivedCopy(message.key),
+    rangeEnd: longLivedCopy(message.rangeEnd),
+    startRevision: toNumber(message.startRevision),
+    noPut: message.filters.includes(filterNoPut),
+    noDelete: message.filters.includes(filterNoDelete),
+    prevKv: message.prevKv,
+  };
 }
 
 /** Replaces an empty field, sent or unset, by the shared `emptyBytes`. */
