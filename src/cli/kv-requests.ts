@@ -1,4 +1,5 @@
 /** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
+import type { WireRange } from '../client/values.ts';
 import type { RequestOf } from '../client/wire/codec.ts';
 import { parseLeaseId } from './context.ts';
 import { badArgs, badFeature } from './exit.ts';
@@ -119,12 +120,7 @@ export function deleteRequest(args: readonly string[], values: FlagValues): Requ
   return { ...parseRange(key, rangeEnd, values), prevKv: values.isOn('prev-kv') };
 }
 
-interface KeyRange {
-  readonly key: Uint8Array;
-  readonly rangeEnd: Uint8Array;
-}
-
-function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): KeyRange {
+function parseRange(key: string, rangeEnd: string | undefined, values: FlagValues): WireRange {
   const [prefix, fromKey] = [values.isOn('prefix'), values.isOn('from-key')];
   if (prefix && fromKey) throw badArgs('`--prefix` and `--from-key` cannot be set at the same time, choose one');
   if (rangeEnd !== undefined && (prefix || fromKey))
@@ -133,7 +129,7 @@ function parseRange(key: string, rangeEnd: string | undefined, values: FlagValue
 }
 
 /** Returns the range of all keys with the prefix `key`, or of all keys from `key` onwards. */
-export function openRange(key: string, prefix: boolean): KeyRange {
+export function openRange(key: string, prefix: boolean): WireRange {
   const bytes = Buffer.from(key);
   const zero = Buffer.of(0);
   if (bytes.length === 0) return { key: zero, rangeEnd: zero };

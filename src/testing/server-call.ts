@@ -12,6 +12,7 @@ import {
   type Method,
   type Outgoing,
   type ServiceTable,
+  type Sink,
   splitMethodName,
   type UnaryResponse,
 } from '../api/wire/transport.ts';
@@ -47,8 +48,6 @@ export interface CallHeader {
 
 /** Unread bytes of a client's stream before the client must wait: the size of HTTP/2's first window. */
 export const requestBytesWaitingMax = 64 * 1024;
-
-type Sink = Parameters<Incoming['listen']>[0];
 
 export class ServerCall implements CallContext, Outgoing, Incoming {
   readonly peer: string;

@@ -163,11 +163,6 @@ export function httpPaths(fullName: string): readonly string[] {
   return lookupMethod(fullName).paths;
 }
 
-/** Field names of a message type, for the test that checks the shapes of messages against the proto files. */
-export function fieldNames(typeName: string): readonly string[] {
-  return Object.keys(lookupType(typeName).fields);
-}
-
 export function methodTypes(fullName: string): { readonly request: string; readonly response: string } {
   const { request, response } = lookupMethod(fullName);
   return { request, response };

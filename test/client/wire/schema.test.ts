@@ -1,7 +1,7 @@
 /** Checks the client's message schema against `proto/`. */
 import protobuf from 'protobufjs';
 import { describe, expect, test } from 'vitest';
-import { fieldNames, lookupType, methodTypes } from '../../../src/api/wire/codec.ts';
+import { lookupType, methodTypes } from '../../../src/api/wire/codec.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
 import { calls, type MessageName, schema } from '../../../src/client/wire/schema.ts';
 
@@ -39,7 +39,7 @@ describe.each(Object.entries(schema))('%s', (name, fields) => {
       return `${field.name}=${field.id}:${rule}${kind.replace(/^(mvccpb|etcdserverpb|authpb)\./, '')}`;
     });
     expect(fields.split(/\s+/).filter(Boolean).sort()).toEqual(described.sort());
-    expect(fieldNames(fullName(name))).toHaveLength(described.length);
+    expect(Object.keys(declared.fields)).toHaveLength(described.length);
   });
 });
 
