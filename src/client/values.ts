@@ -158,7 +158,8 @@ function prefixRange(prefix: Uint8Array): WireRange {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
   if (length === 0) return { key: prefix, rangeEnd: zero };
-  const rangeEnd = prefix.slice(0, length);
+  // `slice` would not copy a Buffer.
+  const rangeEnd = Uint8Array.from(prefix.subarray(0, length));
   rangeEnd[length - 1] = (rangeEnd[length - 1] as number) + 1;
   return { key: prefix, rangeEnd };
 }

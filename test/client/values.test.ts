@@ -54,6 +54,14 @@ test('converts keys, prefixes and intervals, with or without a namespace', () =>
   expect(() => wireRange('', none)).toThrow(/empty key/);
 });
 
+test('an open-ended range does not modify a namespace that is a Buffer', () => {
+  const namespace = Buffer.from('n/');
+  for (const range of [{ all: true }, { from: 'a' }] as const) {
+    expect(wireRange(range, namespace).rangeEnd).toEqual(bytes('n0'));
+    expect(namespace.toString()).toBe('n/');
+  }
+});
+
 test('rejects ranges that would mean something else on the wire', () => {
   // On the wire, an empty end means one key and a zero byte means no upper bound, even for a delete.
   for (const to of ['', '\0', new Uint8Array(1)]) expect(() => wireRange({ from: 'a', to }, none)).toThrow(/no key is/);
