@@ -5,7 +5,6 @@
 import { isIP, type Socket } from 'node:net';
 import { connect, createServer, type Server, type TLSSocket } from 'node:tls';
 import { diagnosisProtocol, rejectionPrefix } from '../../client/transport/tls-diagnosis.ts';
-import { remoteHost } from '../socket/remote-host.ts';
 import { CertificatePolicy } from './certificate-policy.ts';
 import { setServerContext } from './context.ts';
 import { HandshakeScheduler } from './handshake-scheduler.ts';
@@ -183,7 +182,7 @@ export class TlsAcceptor {
 
   /** Closes the connection, after sending `response` if there is one. Clients retry, so the log is rate-limited. */
   #reject(secure: TLSSocket, why: string, response?: string): void {
-    const address = remoteHost(secure);
+    const address = secure.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '');
     secure.on('error', () => secure.destroy());
     if (response === undefined) secure.destroy();
     else secure.end(response, () => secure.destroy());
