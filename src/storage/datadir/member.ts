@@ -108,8 +108,7 @@ export function disownMember(
   const found = parseIdentity(files.identity, readFileSync(files.identity));
   if (found.boot !== bootId.boot || found.bootToken !== bootId.bootToken) return false;
   const text = wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`;
-  // The Buffer is needed because Node's `writeFileSync` ignores `flush` for strings.
-  writeFileSync(files.disowned, Buffer.from(text), { mode: 0o600, flush: true });
+  writeFileSync(files.disowned, text, { mode: 0o600, flush: true });
   syncDirectoryBlocking(paths.member);
   return true;
 }
