@@ -1,6 +1,7 @@
 /** The inputs and outputs of `Raft` (`raft.ts`): its settings, the state recovered from disk, and the `Ready` that it returns. */
-import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../storage/format/entry.ts';
+import type { Entry, Index, MemberId, Term, WriteGroup } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';
+import type { LoadedLog } from '../storage/format/wal.ts';
 import type { Message, SnapshotHeader } from './message.ts';
 
 /** The last entry that a snapshot includes, and the configuration at that entry. */
@@ -23,13 +24,9 @@ export interface RaftOptions {
   random(): number;
 }
 
-export interface RaftInitialState {
-  readonly hardState: HardState;
-  /** The last compacted entry. */
-  readonly base: LogBase;
+export interface RaftInitialState extends LoadedLog {
   /** The configuration at `base`, or a later one from the backend. The log's configuration entries apply on top of it. */
   readonly configuration: Configuration;
-  readonly entries: readonly Entry[];
   /** The backend's applied index. Invariant: applied >= base.index, unless `needsSnapshot`. */
   readonly applied: Index;
   /**

@@ -201,9 +201,6 @@ export class StateMachine {
   /** All live leases, ascending. */
   readonly leases = () => allLeases(this.lessor);
 
-  /** Keys attached to a lease, in byte order. */
-  readonly leaseKeys = (id: LeaseId): Uint8Array[] => this.lessor.keysOf(id);
-
   /** Lease queries that run in steps. Entries may be applied between steps. */
   readonly listLeasesInSteps = () => listLeases(this.lessor);
   readonly listLeaseKeysInSteps = (id: LeaseId) => listLeaseKeys(this.lessor, id);

@@ -19,7 +19,7 @@ import { defaultPrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
 import type { Raft } from '../../raft/raft.ts';
-import type { Command, LeaseId } from '../../state/commands/command.ts';
+import type { Command, LeaseId, Origin } from '../../state/commands/command.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
 import type { Entry, Index, MemberId, Term } from '../../storage/format/entry.ts';
 import { decodeMembership } from '../../storage/format/membership.ts';
@@ -31,11 +31,7 @@ import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
 /** Identifies a query by the member that sent it (possibly this one), how often that member has started, and a sequence number. */
-export interface QueryKey {
-  readonly member: MemberId;
-  readonly boot: number;
-  readonly seq: number;
-}
+export type QueryKey = Origin;
 
 /** A received query; it is its own key, so that a renewal costs only one object. */
 class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {

@@ -6,18 +6,9 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import { allLeases } from '../../lessor/list.ts';
 import type { AuthRecord, Role, User } from '../../state/auth/codec.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
 import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-
-export interface RestoredLease {
-  readonly id: LeaseId;
-  readonly grantedMs: number;
-  /** The remaining TTL at the last checkpoint, or 0 for the full TTL. */
-  readonly remainingMs: number;
-  /** Whether the lease is revoked with its last key. */
-  readonly withKeys: boolean;
-}
+import type { RestoredLease } from '../../storage/bbolt/state.ts';
 
 export interface Contents {
   readonly revision: number;

@@ -3,6 +3,7 @@
  * input, and skip unknown fields.
  */
 import { emptyBytes } from '../../base/bytes.ts';
+import type { KeyValue } from '../../state/commands/outcome.ts';
 import { writeUint64 } from '../../state/schema/fields.ts';
 
 /** A key of the bucket `key`: revision u64 · `_` · sub u64, big-endian, and a `t` if it is a deletion. */
@@ -10,16 +11,6 @@ export interface RevisionKey {
   readonly revision: number;
   readonly sub: number;
   readonly isDeletion: boolean;
-}
-
-/** A value in the `key` bucket. A tombstone has only `key` set. */
-export interface StoredKeyValue {
-  readonly key: Uint8Array;
-  readonly createRevision: number;
-  readonly modRevision: number;
-  readonly version: number;
-  readonly value: Uint8Array;
-  readonly lease: bigint;
 }
 
 /** The message in the bucket `lease`, under the id (u64, big-endian). */
@@ -52,7 +43,8 @@ export function readRevisionKey(key: Buffer): RevisionKey | undefined {
   return Number.isSafeInteger(revision) && sub < 2 ** 32 ? { revision, sub, isDeletion } : undefined;
 }
 
-export function encodeKeyValue(kv: StoredKeyValue): Buffer {
+/** Encodes a value of the `key` bucket. A tombstone has only `key` set. */
+export function encodeKeyValue(kv: KeyValue): Buffer {
   const { key, createRevision, modRevision, version, value, lease } = kv;
   return encodeMessage([key, createRevision, modRevision, version, value, lease]);
 }
@@ -65,7 +57,7 @@ export function messageLength(byteLengths: readonly number[], integers: readonly
   return length;
 }
 
-export function readKeyValue(bytes: Buffer): StoredKeyValue | undefined {
+export function readKeyValue(bytes: Buffer): KeyValue | undefined {
   const fields = decodeFields(bytes, 6);
   if (fields === undefined) return undefined;
   const [key, createRevision, modRevision, version, value, lease] = fields;

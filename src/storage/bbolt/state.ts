@@ -12,14 +12,12 @@ import { NewestChanges } from './newest-changes.ts';
 import { type EtcdFile, EtcdFileError } from './reader.ts';
 import { readKeyValue, readLease, readRevisionKey } from './records.ts';
 
-/**
- * `grantedMs` is the lease's TTL. `remainingMs` is the time that it had left at its last checkpoint, or 0 if it has none. `withKeys` means
- * that it is revoked with its last key.
- */
-export interface EtcdLease {
+export interface RestoredLease {
   readonly id: LeaseId;
   readonly grantedMs: number;
+  /** The remaining TTL at the last checkpoint, or 0 for the full TTL. */
   readonly remainingMs: number;
+  /** Whether the lease is revoked with its last key. */
   readonly withKeys: boolean;
 }
 
@@ -28,7 +26,7 @@ export class EtcdState {
   readonly #file: EtcdFile;
   /** For each item of the `key` bucket, 1 if it is the newest version of a live key. */
   readonly #isNewest: Uint8Array;
-  readonly #leases = new Map<LeaseId, EtcdLease>();
+  readonly #leases = new Map<LeaseId, RestoredLease>();
 
   /** `seed` is a uint32 for hashing keys. It does not affect the result. */
   constructor(file: EtcdFile, seed = 0) {
@@ -59,7 +57,7 @@ export class EtcdState {
   }
 
   /** Ascending by id. */
-  leases(): Iterable<EtcdLease> {
+  leases(): Iterable<RestoredLease> {
     return [...this.#leases.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 

@@ -58,7 +58,7 @@ function summarize(machine: StateMachine | string): unknown {
     [...machine.liveVersions()]
       .map(({ key, valueBytes }) => `${key.slice(0, 9)} ${valueBytes.length} ${valueBytes.at(-1)}`)
       .join();
-  const before = [machine.digest(), machine.sizeBytes, machine.leaseKeys(5n).length, values()];
+  const before = [machine.digest(), machine.sizeBytes, machine.lessor.keysOf(5n).length, values()];
   const driver = new MachineDriver(machine);
   driver.do({ type: 'compact', revision: machine.revision });
   const next = () => machine.compaction.next(500, 2 ** 20);
