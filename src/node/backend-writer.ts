@@ -13,7 +13,7 @@ import {
   logWaitingEntriesMax,
 } from '../base/limits.ts';
 import type { Raft } from '../raft/raft.ts';
-import { invalidationBatch } from '../state/schema/invalidation.ts';
+import { invalidationBatch } from '../state/schema/meta-record.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { Index, MemberId } from '../storage/format/entry.ts';
 import type { Ports } from './ports.ts';

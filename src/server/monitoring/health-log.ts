@@ -40,7 +40,7 @@ export class HealthLog {
 
   /** Call several times a second. */
   update(nowMs: number): void {
-    // While the cluster starts, `NoLeaderWarning` (`no-leader-warning.ts`) names the missing members.
+    // While the cluster starts, `NoLeaderWarning` (`leader-log.ts`) names the missing members.
     if (!this.#member.isPublished) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
     for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {

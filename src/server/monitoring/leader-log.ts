@@ -4,8 +4,6 @@ import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
 import type { MembershipTracker } from '../membership-tracker.ts';
-import { NoLeaderWarning, type UnreachableMember } from './no-leader-warning.ts';
-import { SnapshotWaitWarning } from './snapshot-wait-warning.ts';
 
 export interface LeaderLogDeps {
   readonly raft: Raft;
@@ -55,5 +53,65 @@ export class LeaderLog {
     return membership.members
       .filter(({ id }) => down.has(id))
       .map(({ id, name, peerUrls }) => ({ name: name || id.toString(16), url: peerUrls[0] ?? '' }));
+  }
+}
+
+/** The time without a leader before the first warning. It is longer than elections and restarts take. */
+const noLeaderWarnAfterMs = 20_000;
+const noLeaderRepeatMs = 600_000;
+
+interface UnreachableMember {
+  readonly name: string;
+  readonly url: string;
+}
+
+/** Warns periodically while there is no leader, and names the unreachable members. */
+export class NoLeaderWarning {
+  #sinceMs: number | undefined;
+  #warnedAtMs = Number.NEGATIVE_INFINITY;
+
+  /** Call periodically. Returns a log message if one is due. */
+  check(nowMs: number, hasLeader: boolean, unreachableMembers: () => readonly UnreachableMember[]): string | undefined {
+    if (hasLeader) {
+      this.#sinceMs = undefined;
+      this.#warnedAtMs = Number.NEGATIVE_INFINITY;
+      return undefined;
+    }
+    this.#sinceMs ??= nowMs;
+    if (nowMs - this.#sinceMs < noLeaderWarnAfterMs || nowMs - this.#warnedAtMs < noLeaderRepeatMs) return undefined;
+    this.#warnedAtMs = nowMs;
+    const problem = `no leader for ${Math.round((nowMs - this.#sinceMs) / 1_000)} s`;
+    const absent = unreachableMembers().map(({ name, url }) => `${name} at ${url}`);
+    if (absent.length === 0) return `${problem}, though all members are reachable; check their logs`;
+    const recovery = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
+    const remedy = `start them; if they have moved, set --peer-dial; ${recovery}`;
+    return `${problem}, and these members are unreachable: ${absent.join(', ')}; ${remedy}`;
+  }
+}
+
+/** The time spent waiting for a snapshot before the warning. A snapshot of a million leases takes only seconds to send. */
+const snapshotWarnAfterMs = 60_000;
+
+/**
+ * Warns once when this member has waited long for a snapshot to replace its lost backend. If no member has a backend, none can lead, and
+ * the missing leader is the only symptom. Invariants (docs/internals/invariants.md): V4 (lagging members catch up from snapshots).
+ */
+export class SnapshotWaitWarning {
+  #sinceMs: number | undefined;
+  #hasWarned = false;
+
+  /** Call periodically. Returns a log message if one is due. */
+  check(nowMs: number, needsSnapshot: boolean, hasLeader: boolean): string | undefined {
+    if (!needsSnapshot) {
+      this.#sinceMs = undefined;
+      this.#hasWarned = false;
+      return undefined;
+    }
+    this.#sinceMs ??= nowMs;
+    if (this.#hasWarned || nowMs - this.#sinceMs < snapshotWarnAfterMs) return undefined;
+    this.#hasWarned = true;
+    if (hasLeader) return 'this member has lost its backend, and the leader has not sent a snapshot yet: see its log';
+    const remedy = 'start the members that are down; if all members log this, no intact backend is left in the cluster';
+    return `this member has lost its backend, and there is no leader to send a snapshot: ${remedy} (docs/OPERATING.md#no-image-left)`;
   }
 }

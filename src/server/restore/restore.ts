@@ -19,18 +19,23 @@ import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
-import { encodeMembership } from '../../storage/format/membership.ts';
+import { encodeMembership, type MemberDescriptor, type Membership } from '../../storage/format/membership.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
 import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
 import { StartupError } from '../startup-error.ts';
-import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
+import {
+  type BatchWriter,
+  buildRestoredBackend,
+  type RestoredRevision,
+  type RestoredState,
+  restoredAt,
+} from './backend.ts';
 import { RestoreError } from './error.ts';
 import { parseRestoreArgs, type RestoreOptions } from './options.ts';
 import { Progress } from './progress.ts';
-import { holdsMember, openSource, resolveSource } from './source.ts';
-import { formatSummary } from './summary.ts';
+import { holdsMember, openSource, resolveSource, type Source } from './source.ts';
 
 /**
  * A restored cluster moves its revision to the Unix time in microseconds when it starts, so that fencing tokens keep rising. A revision
@@ -179,4 +184,52 @@ function createWriter(backend: DiskBackend): BatchWriter {
     new Promise((done, reject) => {
       backend.write({ ops, appliedIndex: restoredAt.index }, (error) => (error === undefined ? done() : reject(error)));
     });
+}
+
+interface RestoreResult extends RestoredRevision {
+  readonly options: RestoreOptions;
+  readonly source: Source;
+  readonly sourcePath: string;
+  readonly paths: DataPaths;
+  readonly state: RestoredState;
+  readonly clusterId: bigint;
+  readonly self: MemberDescriptor;
+  readonly membership: Membership;
+}
+
+/** The part of the quota that a restored state may take before a larger one is advised. */
+const quotaShareMax = 0.8;
+const gibibyte = 2 ** 30;
+const bumpNote = 'the revision moves to the Unix time in microseconds when the cluster starts; check the clocks first';
+
+/** Formats the output of a successful `leasehold restore`: what was restored, the new IDs and revision, and the next steps. */
+function formatSummary(restored: RestoreResult): string {
+  const { options, source, sourcePath, paths, revision, state, clusterId, self, membership } = restored;
+  const others = membership.members
+    .filter(({ id }) => id !== self.id)
+    .map(({ name }) => name)
+    .sort();
+  const lines = [
+    `${pluralize(state.keys, 'key')} and ${pluralize(state.leases, 'lease')} restored from ${sourcePath}`,
+    `  source      ${source.description}`,
+    `  data        ${paths.root}`,
+    `  member      ${self.name}, id ${self.id.toString(16)}`,
+    `  cluster     id ${clusterId.toString(16)}, the same for all members that are restored from this source`,
+    `  revision    ${revision}, where the source had ${source.contents.revision}`,
+    ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
+    ...source.notes.map((note) => `  note        ${note}`),
+    ...options.config.initialWarnings.map((note) => `  note        ${note}`),
+  ];
+  if (state.quotaBytes > options.config.quotaBytes * quotaShareMax) {
+    const quota = Math.ceil((state.quotaBytes * 1.5) / gibibyte) * gibibyte;
+    lines.push(`  space       start it with --quota-backend-bytes=${quota}`);
+  }
+  const nextStep =
+    others.length === 0 ? 'Start it' : `Restore ${others.join(' and ')} from the same source, then start all`;
+  lines.push(`${nextStep}. Never start a member of the old cluster again: clients that reach it would find old data.`);
+  return `${lines.join('\n')}\n`;
+}
+
+function pluralize(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -6,9 +6,10 @@
  * A list holds the addresses of versions in `Blocks`, the in-memory version storage. The caller merges in short steps between other work,
  * so no call may take long.
  */
-import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
+
+import { commonPrefixLength } from '../../base/binary/key-order.ts';
+import { type Block, compareKeysAt, keyLengthAt, keyStartAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
-import { KeyRanks } from './key-rank.ts';
 
 export interface SortedAddresses {
   readonly sorted: Uint32Array;
@@ -24,6 +25,40 @@ const searchedKeyBytesMax = 4_096;
 const rankedListsMax = 1_024;
 /** The lists are re-ranked only after this many ties per list, because some keys tie for every pivot. */
 const tiesPerList = 4;
+
+/** The longest prefix considered. Its length and the five following bytes fit in a safe integer. */
+export const rankedBytesMax = 1_024;
+const NEXT_BYTES = 5;
+
+/**
+ * Offset-value coding: maps each key at or above a pivot to a numeric rank. A longer common prefix with the pivot gives a lower rank, and
+ * the following bytes break ties. A lower rank implies a lower key. Keys with equal ranks must be compared in full.
+ * A key is given as the buffer (`Block`) and word offset of one of its versions.
+ */
+export class KeyRanks {
+  #view: DataView = new DataView(new ArrayBuffer(0));
+  #start = 0;
+  #length = 0;
+
+  /** Makes this version's key the pivot, which invalidates earlier ranks. The initial pivot is the empty key. */
+  setPivot(block: Block, at: number): void {
+    this.#view = block.view;
+    this.#start = keyStartAt(block, at);
+    this.#length = keyLengthAt(block.words, at);
+  }
+
+  /** Returns the rank of the key of the version at word `at`. */
+  rank(block: Block, at: number): number {
+    const start = keyStartAt(block, at);
+    const length = keyLengthAt(block.words, at);
+    const comparedBytes = Math.min(length, this.#length, rankedBytesMax);
+    const shared = commonPrefixLength(block.view, start, this.#view, this.#start, comparedBytes);
+    let rank = rankedBytesMax - shared;
+    for (let i = shared; i < shared + NEXT_BYTES; i++)
+      rank = rank * 256 + (i < length ? (block.bytes[start + i] as number) : 0);
+    return rank;
+  }
+}
 
 class ListCursor implements SortedAddresses {
   readonly list: SortedAddresses;

@@ -12,6 +12,8 @@
  * The message for an unknown format calls the backend an "image".
  */
 import { unknownFormatMessage } from '../../base/data-format.ts';
+import type { BackendBatch } from '../../storage/format/backend.ts';
+import type { Index } from '../../storage/format/entry.ts';
 import type { Position } from '../mvcc/revision.ts';
 import { CRC_BYTES, type RawRecord, readUint64, writeUint64 } from './fields.ts';
 
@@ -98,4 +100,16 @@ export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownReco
     swept: isLegacy ? emptySum : bytes.toString('hex', 71, HEADER_BYTES),
   };
   return { type: 'meta', format, meta };
+}
+
+/** The meta record's key is just the byte that identifies its record type. */
+const META_KEY = Uint8Array.of(0);
+
+/**
+ * Invalidates a backend by deleting its meta record. It then fails verification at startup, and the member requests a snapshot. This is
+ * used when the state has diverged although its records are intact. `appliedIndex` is the backend's current index.
+ * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ */
+export function invalidationBatch(appliedIndex: Index): BackendBatch {
+  return { ops: [{ key: META_KEY, value: undefined }], appliedIndex };
 }

@@ -9,9 +9,9 @@ import type { BackendRecord, RecordOrPack } from '../../storage/format/backend.t
 import { RecordPack, SIZE_BYTES } from '../../storage/format/record-pack.ts';
 import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { CRC_BYTES } from './fields.ts';
+import { UnsealedRecord } from './record-checker.ts';
 import type { RecordSum } from './record-sum.ts';
 import { versionRecordBytes, writeVersionRecord } from './records.ts';
-import { UnsealedRecord } from './unsealed-record.ts';
 import { isVersionAt, VERSION_KEY_BYTES } from './version-record.ts';
 
 /** These limits let a pack be processed without yielding to the event loop. A single record may be larger. */

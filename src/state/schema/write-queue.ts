@@ -14,9 +14,9 @@ import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { newVersionList } from '../mvcc/memory/version-list.ts';
 import { CRC_BYTES, type RawRecord } from './fields.ts';
 import { type OpsPart, PackedOps } from './packed-ops.ts';
+import { UnsealedRecord } from './record-checker.ts';
 import { RecordSum } from './record-sum.ts';
 import { hashedLength, versionRecordBytes, writeVersionRecord } from './records.ts';
-import { UnsealedRecord } from './unsealed-record.ts';
 import { packVersions } from './version-pack.ts';
 import { VERSION_KEY_BYTES } from './version-record.ts';
 

@@ -10,7 +10,9 @@
  * Running out of file descriptors does not count as low space: allocation is retried, and a rollover waits for a limited time.
  */
 
+import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert } from '../../base/assert.ts';
 import { walSegmentBytes } from '../../base/limits.ts';
@@ -19,10 +21,10 @@ import type { LoadedLog, Wal, WriteCallback } from '../format/wal.ts';
 import { type CreateStep, PAGE_BYTES, SECTOR_BYTES, type WalIdentity, type WalStep } from '../format/wal-segment.ts';
 import { freshTail, WalTail } from '../format/wal-tail.ts';
 import { isOutOfDescriptors } from '../fs/descriptors.ts';
+import { makeDirectory } from '../fs/durable.ts';
 import { describeReadError, isNoSpace } from '../fs/errors.ts';
 import type { ScrubReader } from '../scrub/reader.ts';
 import { type ExpectedSegment, findSegmentDamage } from '../scrub/segment.ts';
-import { makeLogDirectory } from './directory.ts';
 import { recoverSegments } from './open.ts';
 import { SegmentFiles, type WalSyscalls } from './segment-files.ts';
 
@@ -316,4 +318,18 @@ export function fsWalProvider(shared: FsWalOptions): WalProvider {
     create: (directory, options) => FsWal.create(directory, { ...shared, ...options }),
     open: (directory, options) => FsWal.open(directory, { ...shared, ...options }),
   };
+}
+
+/** The type that `statfs` reports for btrfs. */
+const btrfs = 0x9123683e;
+const chattrTimeoutMs = 5_000;
+
+/**
+ * Creates the WAL's directory. On btrfs it also tries to disable copy-on-write, because otherwise every write allocates new blocks and a
+ * preallocated segment reserves no space. `chattr +C` affects only the files that are created afterwards.
+ */
+export async function makeLogDirectory(directory: string): Promise<void> {
+  await makeDirectory(directory);
+  if ((await statfs(directory)).type !== btrfs) return;
+  await new Promise((resolve) => execFile('chattr', ['+C', directory], { timeout: chattrTimeoutMs }, resolve));
 }

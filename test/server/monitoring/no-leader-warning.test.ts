@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { NoLeaderWarning } from '../../../src/server/monitoring/no-leader-warning.ts';
+import { NoLeaderWarning } from '../../../src/server/monitoring/leader-log.ts';
 
 const absent = () => [{ name: 'n2', url: 'http://10.0.0.2:2380' }];
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SnapshotWaitWarning } from '../../../src/server/monitoring/snapshot-wait-warning.ts';
+import { SnapshotWaitWarning } from '../../../src/server/monitoring/leader-log.ts';
 
 test('V4: a long wait for a snapshot causes one warning, which says whether there is a leader', () => {
   const wait = new SnapshotWaitWarning();

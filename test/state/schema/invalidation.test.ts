@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { loadState } from '../../../src/state/load/state-loader.ts';
-import { invalidationBatch } from '../../../src/state/schema/invalidation.ts';
+import { invalidationBatch } from '../../../src/state/schema/meta-record.ts';
 import { BackendCorruption } from '../../../src/state/schema/verifier.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import type { BackendBatch } from '../../../src/storage/format/backend.ts';

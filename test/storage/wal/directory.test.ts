@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { makeLogDirectory } from '../../../src/storage/wal/directory.ts';
+import { makeLogDirectory } from '../../../src/storage/wal/fs-wal.ts';
 import { scratchDirectory } from '../scratch.ts';
 
 vi.mock('node:child_process', async (original) => ({ ...(await original()), execFile: vi.fn() }));
