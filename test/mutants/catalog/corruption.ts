@@ -25,7 +25,8 @@ export const corruptionMutants: readonly Mutant[] = [
       edit(checker, 'if (index > request.index || term', 'if (term'),
       edit(checker, 'const report = { index, entryTerm,', 'const report = { index: request.index, entryTerm,'),
     ],
-    caughtBy: ['D6'],
+    // A false CORRUPT alarm suspends expiry, which L4 can notice first.
+    caughtBy: ['D6', 'L4'],
     searches: ['sim:states', 'sim:usual'],
   },
   {
