@@ -125,11 +125,13 @@ function parseRange(key: string, rangeEnd: string | undefined, values: FlagValue
   if (prefix && fromKey) throw badArgs('`--prefix` and `--from-key` cannot be set at the same time, choose one');
   if (rangeEnd !== undefined && (prefix || fromKey))
     throw badArgs('too many arguments, only accept one argument when `--prefix` or `--from-key` is set');
-  return prefix || fromKey ? openRange(key, prefix) : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
+  return prefix || fromKey
+    ? prefixOrFromKeyRange(key, prefix)
+    : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
 }
 
 /** Returns the range of all keys with the prefix `key`, or of all keys from `key` onwards. */
-export function openRange(key: string, prefix: boolean): WireRange {
+export function prefixOrFromKeyRange(key: string, prefix: boolean): WireRange {
   const bytes = Buffer.from(key);
   const zero = Buffer.of(0);
   if (bytes.length === 0) return { key: zero, rangeEnd: zero };

@@ -1,6 +1,6 @@
 /**
  * Computes how much state this process can hold. Keys, values and leases are stored outside V8's heap, so the limit is the memory of the
- * host or container. The node decides which writes to reject.
+ * host or container. `node/requests/quota.ts` decides which writes to reject.
  * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
 import { availableMemory, memoryLimit } from '../platform/memory.ts';
@@ -14,8 +14,10 @@ const reserveBytesMin = 64 * mebibyte;
 const reserveBytesMax = 512 * mebibyte;
 
 /** Limits the configured quota to what fits in memory. An infinite quota stays infinite, but the reserve still applies. */
-export function effectiveQuota(flagBytes: number, limitBytes = memoryLimit()): number {
-  return Number.isFinite(flagBytes) ? Math.min(flagBytes, Math.floor(limitBytes * quotaRatio)) : flagBytes;
+export function effectiveQuota(configuredBytes: number, limitBytes = memoryLimit()): number {
+  return Number.isFinite(configuredBytes)
+    ? Math.min(configuredBytes, Math.floor(limitBytes * quotaRatio))
+    : configuredBytes;
 }
 
 /** Writes that add data are rejected when less memory than this is available. */

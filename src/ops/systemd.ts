@@ -54,7 +54,7 @@ function datagramSocket(): DatagramSocket {
 function send(socket: DatagramSocket, path: string, state: string, onError: (error: unknown) => void): void {
   socket.on('error', () => {});
   const bytes = Buffer.from(state);
-  // An abstract name begins with a NUL; the variable has @ instead.
+  // $NOTIFY_SOCKET writes the leading NUL of an abstract socket address as @.
   socket.sendTo(bytes, 0, bytes.length, path.replace(/^@/, '\0'), (error) => {
     socket.close();
     if (error !== undefined) onError(error);

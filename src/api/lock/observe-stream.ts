@@ -3,7 +3,7 @@
  * fast as the client consumes them, so a stalled client costs one cursor and one bounded buffer (W12).
  * Invariants (docs/internals/invariants.md): F5 (former election leaders cannot proclaim), W12 (slow watchers use bounded memory).
  */
-import { watchPullBytesMax, watchPullsPerTurnMax } from '../../base/limits.ts';
+import { watchPullBytesMax, watchPullsPerIterationMax } from '../../base/limits.ts';
 import type { Range } from '../../state/commands/command.ts';
 import { ElectionObserver } from '../../state/lock/election-observer.ts';
 import { oldestKeyRange } from '../../state/lock/queue.ts';
@@ -56,7 +56,7 @@ export class ObserveStream {
 
   /** Reads and sends updates until nothing is left, the caller is slow, or other work is due. */
   #flush(): void {
-    for (let pulls = 0; pulls < watchPullsPerTurnMax && !this.#blocked && !this.#closed; pulls++) {
+    for (let pulls = 0; pulls < watchPullsPerIterationMax && !this.#blocked && !this.#closed; pulls++) {
       const { state } = this.#api.member;
       const denial = state.authorizer.checkRead(this.#ctx.caller, this.#range);
       if (denial !== undefined) {

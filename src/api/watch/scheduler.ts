@@ -6,7 +6,7 @@
  */
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
-import { watchPullsPerTurnMax } from '../../base/limits.ts';
+import { watchPullsPerIterationMax } from '../../base/limits.ts';
 import type { Incoming } from '../wire/transport.ts';
 
 /** A stream that may have something to send. */
@@ -35,7 +35,7 @@ export class WatchScheduler {
   }
 
   #run(): void {
-    let pullsLeft = watchPullsPerTurnMax;
+    let pullsLeft = watchPullsPerIterationMax;
     // A sender added again during this loop comes last in it.
     for (let sender = this.#waiting.take(); sender !== undefined; sender = this.#waiting.take()) {
       // Even a sender with nothing to pull costs some time.

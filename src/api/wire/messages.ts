@@ -6,7 +6,7 @@ import type { Messages } from '../../client/wire/codec.ts';
 import { type WireType, wireType } from './codec.ts';
 import type { Int } from './int64.ts';
 
-/** The oneofs of etcd's messages, each keyed by a field that is unique to its message. */
+/** A message that has the field on the left has the oneof that is named on the right. */
 interface Oneofs {
   requestPut: 'request';
   responsePut: 'response';

@@ -3,7 +3,7 @@
  * released round-robin by client. Without this, a thousand 1 MB reads released by one read barrier would all be encoded before a heartbeat
  * or the first response could be sent.
  */
-import { readsPerTurnMax, responseBytesPerTurnMax } from '../../base/limits.ts';
+import { readsPerIterationMax, responseBytesPerIterationMax } from '../../base/limits.ts';
 import { type Steps, stepsMsMax } from '../../base/steps.ts';
 import { RequestPriority } from './request-priority.ts';
 import type { MaybePromise } from './waiter.ts';
@@ -11,7 +11,7 @@ import type { MaybePromise } from './waiter.ts';
 /**
  * The budget charged for one step of a long operation (base/steps.ts). A step takes about a millisecond, as does encoding this many bytes.
  */
-const stepBytes = responseBytesPerTurnMax / 4;
+const stepBytes = responseBytesPerIterationMax / 4;
 
 /**
  * A client's reads are released in consecutive runs, so that their responses share a socket write. Runs are short enough to serve this many
@@ -34,7 +34,7 @@ export class ReadScheduler {
   /** When the first reads of this iteration were released. */
   #startedMs = 0;
 
-  constructor(bytesMax = responseBytesPerTurnMax) {
+  constructor(bytesMax = responseBytesPerIterationMax) {
     this.#bytesMax = bytesMax;
   }
 
@@ -58,8 +58,7 @@ export class ReadScheduler {
   async step(caller: string): Promise<void> {
     this.charge(stepBytes);
     await this.acquireLowPriority(caller);
-    // A step is charged when the next is requested, so the last one never is. If many operations ran their last step, `#largestBytes` would
-    // keep halving, and `#run` would release twice as many in each iteration.
+    // Keep the size estimate at one step or more. Final steps are never charged, so it would otherwise decay and release too many at once.
     this.#largestBytes = Math.max(this.#largestBytes, stepBytes);
   }
 
@@ -86,7 +85,8 @@ export class ReadScheduler {
   }
 
   #tryAcquire(): boolean {
-    if (this.#spentBytes >= this.#bytesMax || this.#admitted >= readsPerTurnMax || this.#waiting.size > 0) return false;
+    if (this.#spentBytes >= this.#bytesMax || this.#admitted >= readsPerIterationMax || this.#waiting.size > 0)
+      return false;
     // The read is counted now, because many may be admitted before the first response is encoded.
     if (this.#admitted++ === 0) this.#startedMs = performance.now();
     this.#schedule();
@@ -112,7 +112,7 @@ export class ReadScheduler {
     this.#admitted = 0;
     this.#startedMs = performance.now();
     const fit = Math.floor(this.#bytesMax / Math.max(1, this.#largestBytes));
-    let left = Math.min(readsPerTurnMax, Math.max(1, fit));
+    let left = Math.min(readsPerIterationMax, Math.max(1, fit));
     const runMax = Math.ceil(left / callersPerIterationMin);
     this.#largestBytes = Math.floor(this.#largestBytes / 2);
     // A caller with more reads goes behind all others.

@@ -15,6 +15,7 @@ export interface FlatTxnRequest extends Omit<TxnRequest, 'success' | 'failure'> 
   readonly failure: readonly FlatRequestOp[];
 }
 
+/** Not one of etcd's messages: `codec.ts` defines it. */
 export const flatTxnRequest = wireType<FlatTxnRequest>('etcdserverpb.FlatTxnRequest');
 
 /** The number of operations decoded or validated per step. */
@@ -40,7 +41,7 @@ function* decodeLevel(flat: FlatTxnRequest, depth: number, pauses: PauseCounter)
 
 function* decodeOps(flat: readonly FlatRequestOp[], depth: number, pauses: PauseCounter): Steps<readonly RequestOp[]> {
   if (flat.every(isLeaf)) return flat;
-  // Preallocated, because pushing onto an empty array would allocate 17 slots.
+  // Preallocated, because pushing onto an empty array makes V8 allocate 17 slots.
   const ops = new Array<RequestOp>(flat.length);
   for (const [index, op] of flat.entries()) {
     // Yield before the operation, so that descending a deep chain of txns also yields.

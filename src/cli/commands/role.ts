@@ -2,7 +2,7 @@
 import type { ResponseOf } from '../../client/wire/codec.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
-import { openRange, prefixEnd, rangeFlags } from '../kv-requests.ts';
+import { prefixEnd, prefixOrFromKeyRange, rangeFlags } from '../kv-requests.ts';
 import type { ResponseView } from '../output/output.ts';
 import { concatPieces, type Piece } from '../output/text.ts';
 
@@ -94,7 +94,7 @@ function permissionRange({ values }: Context, key: string, end: string | undefin
   if (prefix && fromKey) throw badArgs('--from-key and --prefix flags are mutually exclusive');
   if (end !== undefined && (prefix || fromKey))
     throw badArgs(`unexpected endkey argument with --${prefix ? 'prefix' : 'from-key'} flag`);
-  if (prefix || fromKey) return openRange(key, prefix);
+  if (prefix || fromKey) return prefixOrFromKeyRange(key, prefix);
   return { key: key === '' ? Buffer.of(0) : Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
 }
 

@@ -8,7 +8,7 @@ import type { Command, Context } from '../context.ts';
 import { badArgs, badInput, Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, parseCommandLine, switchFlag, valueFlag } from '../flags.ts';
 import { FlagValues } from '../global-flags.ts';
-import { openRange } from '../kv-requests.ts';
+import { prefixOrFromKeyRange } from '../kv-requests.ts';
 import { quoteGo } from '../output/go-format.ts';
 import { watchView } from '../output/kv.ts';
 import { type CreateRequest, isProgress, RawWatcher } from '../raw-watcher.ts';
@@ -56,7 +56,9 @@ function buildWatchRequest({ env }: Context, args: readonly string[], values: Fl
   if (key === undefined || keys.length > 2) throw badArgs('bad number of arguments');
   const prefix = values.isOn('prefix');
   if (prefix && rangeEnd !== undefined) throw badArgs('`range_end` and `--prefix` are mutually exclusive');
-  const range = prefix ? openRange(key, true) : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
+  const range = prefix
+    ? prefixOrFromKeyRange(key, true)
+    : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
   return {
     ...range,
     startRevision: values.number('rev'),

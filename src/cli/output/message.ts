@@ -6,7 +6,7 @@ import { encode, type Messages, parseSchemaFields, type Sparse } from '../../cli
 import { type MessageName, schema } from '../../client/wire/schema.ts';
 import type { JsonObject, JsonValue } from './go-format.ts';
 
-/** Fields that are snake_case in `proto/`. All other fields have the same name there. */
+/** Fields that are snake_case in `proto/`. */
 const snakeCaseFields = new Set(
   (
     'clusterId memberId createRevision modRevision prevKv prevKvs compactRevision hashRevision rangeEnd ' +
@@ -40,6 +40,7 @@ function toJsonObject(name: MessageName, message: Readonly<Record<string, unknow
     return [fieldName, omitEmpty(list)];
   });
   const object = Object.fromEntries(entries) as JsonObject;
+  // Go wraps a oneof in a field that is named after it.
   return name === 'ResponseOp' ? { Response: object } : object;
 }
 

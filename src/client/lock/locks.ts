@@ -84,6 +84,7 @@ export class Locks {
   #try(request: LockRequest): Promise<AcquiredKey | undefined> {
     const { queue, mode, timeoutMs } = request;
     const { session, ttl = defaultSessionTtl } = request.options;
+    // A timeout of 0 means a single attempt, which gets the client's request timeout.
     return this.#withTimeout(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
       // Without a session to reuse, one request can create both the lease and the key.
       if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {

@@ -4,8 +4,9 @@ import type { Member } from '../../api/member.ts';
 import type { Problem, ProblemKind } from '../../node/health/health.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
-/** A problem is logged once it has lasted this long, and has ended once it has been absent for `resolvedMs`. */
+/** A problem is logged once it has lasted this long. */
 const confirmMs = 1_000;
+/** A problem has ended once it has been absent this long. */
 const resolvedMs = 5_000;
 const repeatMs = 60_000;
 

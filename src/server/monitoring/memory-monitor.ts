@@ -29,8 +29,9 @@ export class MemoryMonitor {
   /** Start of the current shortage. */
   #shortSinceMs: number | undefined;
   readonly #collect: () => void;
-  /** The allocator at the last check (a snapshot replaces it), and the bytes it had released by the last collection. */
+  /** The allocator at the last check. Installing a snapshot replaces it. */
   #blocks: StateMemory['blocks'] | undefined;
+  /** The bytes that it had released by the last garbage collection. */
   #collectedBytes = 0;
 
   constructor(available = availableMemory, limitBytes = memoryLimit(), collect = requestGc) {

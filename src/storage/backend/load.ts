@@ -1,7 +1,8 @@
 /**
  * Verifies a backend's tables and loads the state directly from its files. A large backend is split among threads (docs/decisions/0040).
  *
- * The files are LevelDB's tables, and the append-only files of key versions that a catalog in LevelDB lists (`version-files/`).
+ * Key versions are in two places: those from older formats or a restore are in LevelDB's tables, and the rest in append-only files
+ * (docs/decisions/0041). In LevelDB's key order, the versions are followed by the catalog of those files, with other records on both sides.
  */
 
 import { randomInt } from 'node:crypto';
@@ -20,18 +21,18 @@ import type { LoadThreads } from './load-threads.ts';
 import { type CatalogEntry, CatalogReader, catalogRange, parseFileNumber } from './version-files/catalog.ts';
 import { visitVersions } from './version-files/read.ts';
 
-/** A part is the data that one job reads. More parts balance the threads better, but each rereads the tables that span all keys. */
+/** A part is the data that one job reads. More parts balance the threads better, but a table is read for each part it overlaps. */
 const partsPerThread = 8;
-/** If the tables are a smaller fraction of the backend than this, checking them is not worth waiting for a worker to start. */
+/** If the tables are a smaller fraction of the backend than this, the main thread checks them. */
 const parallelCheckRatioMin = 1 / 32;
 /** Limits the size of a part, because the main thread adds all of a part's memory blocks to the state without yielding. */
 const partFilesMax = 128;
 
 /** Starts the threads, and checks every table. Returns the first damage, in one line. */
 export async function checkTables(directory: string, threads: LoadThreads): Promise<string | undefined> {
-  const all = await readdir(directory);
-  const names = all.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
-  const versionFiles = all.filter((name) => parseFileNumber(name) !== undefined);
+  const entries = await readdir(directory);
+  const names = entries.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
+  const versionFiles = entries.filter((name) => parseFileNumber(name) !== undefined);
   const tableBytes = await totalFileBytes(directory, names);
   const bytes = tableBytes + (await totalFileBytes(directory, versionFiles));
   threads.start(bytes);
@@ -46,14 +47,18 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
  * the hash of the whole state; redundant file checksums are then skipped.
  */
 export async function visitRecords(
-  all: TableRange,
+  fullRange: TableRange,
   visit: (item: RecordOrPack) => boolean,
   verifiesDigest = false,
 ): Promise<boolean> {
   return (
-    (await mergeTables({ ...all, to: catalogRange.from }, visit)) &&
-    (await visitVersions({ directory: all.directory, files: await readCatalog(all) }, visit, verifiesDigest)) &&
-    mergeTables({ ...all, from: catalogRange.to }, visit)
+    (await mergeTables({ ...fullRange, to: catalogRange.from }, visit)) &&
+    (await visitVersions(
+      { directory: fullRange.directory, files: await readCatalog(fullRange) },
+      visit,
+      verifiesDigest,
+    )) &&
+    mergeTables({ ...fullRange, from: catalogRange.to }, visit)
   );
 }
 
@@ -64,11 +69,11 @@ export interface LoadedState {
 }
 
 /** Returns undefined if the files do not yield a valid state. Closes the threads unless it throws. */
-export async function loadFiles(all: TableRange, threads: LoadThreads): Promise<LoadedState | undefined> {
+export async function loadFiles(fullRange: TableRange, threads: LoadThreads): Promise<LoadedState | undefined> {
   const loader = new StateLoader(randomInt(2 ** 32));
   const isValid = await (threads.count === 1
-    ? visitRecords(all, (record) => loader.add(record) === undefined, true)
-    : readInParts(all, loader, threads));
+    ? visitRecords(fullRange, (record) => loader.add(record) === undefined, true)
+    : readInParts(fullRange, loader, threads));
   // The workers exit while this thread builds the key index.
   const closed = threads.close();
   // Yield first, because V8 has not optimized the following code yet, so it would overrun the current time slice.
@@ -81,19 +86,19 @@ export async function loadFiles(all: TableRange, threads: LoadThreads): Promise<
 }
 
 /** Workers read only key versions. The main thread loads the records that sort before and after them. */
-async function readInParts(all: TableRange, loader: StateLoader, threads: LoadThreads): Promise<boolean> {
+async function readInParts(fullRange: TableRange, loader: StateLoader, threads: LoadThreads): Promise<boolean> {
   let isValid = true;
   const read = async (range: TableRange): Promise<boolean> => {
     isValid &&= await mergeTables(range, (record) => loader.add(record) === undefined);
     return isValid;
   };
-  const splitKeys = findSplitKeys(all, threads.count * partsPerThread);
+  const splitKeys = findSplitKeys(fullRange, threads.count * partsPerThread);
   const inputs = [
-    ...splitKeys.slice(1).map((to, i) => ({ ...all, from: splitKeys[i], to })),
-    ...partition(await readCatalog(all), threads).map((files) => ({ directory: all.directory, files })),
+    ...splitKeys.slice(1).map((to, i) => ({ ...fullRange, from: splitKeys[i], to })),
+    ...partition(await readCatalog(fullRange), threads).map((files) => ({ directory: fullRange.directory, files })),
   ];
-  const first = (): Promise<boolean> => read({ ...all, to: splitKeys[0] });
-  const parts = await threads.runAll('read', inputs, (part) => part !== undefined, first);
+  const readBeforeVersions = (): Promise<boolean> => read({ ...fullRange, to: splitKeys[0] });
+  const parts = await threads.runAll('read', inputs, (part) => part !== undefined, readBeforeVersions);
   const slice = new TimeSlice();
   for (const index of inputs.keys()) {
     const part = parts[index];
@@ -101,13 +106,13 @@ async function readInParts(all: TableRange, loader: StateLoader, threads: LoadTh
     loader.addPart(part);
     if (slice.isOver(part.versions.blocks.length)) await slice.next();
   }
-  return read({ ...all, from: catalogRange.to });
+  return read({ ...fullRange, from: catalogRange.to });
 }
 
-async function readCatalog(all: TableRange): Promise<CatalogEntry[]> {
+async function readCatalog(fullRange: TableRange): Promise<CatalogEntry[]> {
   const catalog = new CatalogReader();
   const files: CatalogEntry[] = [];
-  await mergeTables({ ...all, ...catalogRange }, (record) => {
+  await mergeTables({ ...fullRange, ...catalogRange }, (record) => {
     const entry = catalog.add(record);
     if (entry !== undefined) files.push(entry);
     return true;

@@ -5,7 +5,7 @@ import type { Sparse } from '../../../src/api/wire/codec.ts';
 import { toBigInt, toNumber } from '../../../src/api/wire/int64.ts';
 import { type RequestOp, type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
 import { callUnary } from '../../../src/api/wire/transport.ts';
-import { readsPerTurnMax } from '../../../src/base/limits.ts';
+import { readsPerIterationMax } from '../../../src/base/limits.ts';
 import { fakeApi } from '../fake-api.ts';
 import { clusterId, FakeMember, memberId } from '../fake-member.ts';
 import { bytes, Fixture, text, type WireClient } from '../wire-client.ts';
@@ -55,7 +55,7 @@ describe('valid requests', () => {
       perIteration.push(completed - before);
     }
     expect(completed).toBe(calls.length);
-    expect(Math.max(...perIteration)).toBeLessThanOrEqual(2 * readsPerTurnMax);
+    expect(Math.max(...perIteration)).toBeLessThanOrEqual(2 * readsPerIterationMax);
     await Promise.all(calls);
   });
 

@@ -6,7 +6,7 @@ import { EventCache } from '../../../src/api/wire/encode/watch-responses.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
 import type { CallContext, Incoming, Outgoing } from '../../../src/api/wire/transport.ts';
-import { watchPullBytesMax, watchPullsPerTurnMax } from '../../../src/base/limits.ts';
+import { watchPullBytesMax, watchPullsPerIterationMax } from '../../../src/base/limits.ts';
 import { scansPerStep } from '../../../src/state/watch/large-revision.ts';
 import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
@@ -146,9 +146,9 @@ test('W12: pulls are limited per event loop iteration, and streams are served ro
   server.put('k');
   // Run only microtasks, without yielding to the event loop.
   await undefined;
-  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerTurnMax, 0]);
+  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerIterationMax, 0]);
   await iterations(1);
-  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerTurnMax, watchPullsPerTurnMax]);
+  expect(clients.map(({ written }) => written.length)).toEqual([watchPullsPerIterationMax, watchPullsPerIterationMax]);
   await iterations(10);
   expect(clients.map(({ written }) => written.length)).toEqual([200, 200]);
 });

@@ -1,7 +1,7 @@
 /** Tests that reads run immediately within the budget, and round-robin beyond it. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ReadScheduler } from '../../../src/api/wire/read-scheduler.ts';
-import { readsPerTurnMax } from '../../../src/base/limits.ts';
+import { readsPerIterationMax } from '../../../src/base/limits.ts';
 import { type Steps, stepsMsMax } from '../../../src/base/steps.ts';
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -24,12 +24,12 @@ test('reads within the budget do not wait', async () => {
 test('a burst of reads is limited before their response sizes are known', async () => {
   const scheduler = new ReadScheduler(100);
   let released = 0;
-  const all = Array.from({ length: 10 * readsPerTurnMax }, () => scheduler.acquire('a').then(() => released++));
+  const all = Array.from({ length: 10 * readsPerIterationMax }, () => scheduler.acquire('a').then(() => released++));
   await Promise.resolve();
   await Promise.resolve();
-  expect(released).toBe(readsPerTurnMax);
+  expect(released).toBe(readsPerIterationMax);
   await nextIteration();
-  expect(released).toBeLessThanOrEqual(3 * readsPerTurnMax);
+  expect(released).toBeLessThanOrEqual(3 * readsPerIterationMax);
   await Promise.all(all);
 });
 
@@ -55,11 +55,11 @@ test('small reads are released in runs, and each iteration serves several caller
   const scheduler = new ReadScheduler();
   const completed: string[] = [];
   const callers = Array.from({ length: 100 }, (_, n) => `c${n}`);
-  const all = Array.from({ length: readsPerTurnMax }, () => scheduler.acquire('first'));
+  const all = Array.from({ length: readsPerIterationMax }, () => scheduler.acquire('first'));
   for (let round = 0; round < 20; round++)
     for (const caller of callers) all.push(scheduler.acquire(caller).then(() => void completed.push(caller)));
   await nextIteration();
-  expect([completed.length, new Set(completed).size]).toEqual([readsPerTurnMax, 8]);
+  expect([completed.length, new Set(completed).size]).toEqual([readsPerIterationMax, 8]);
   await Promise.all(all);
 });
 

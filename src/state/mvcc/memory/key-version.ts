@@ -34,7 +34,7 @@ export interface VersionContent {
   readonly key: Uint8Array;
   readonly modRevision: number;
   readonly sub: number;
-  /** For a tombstone, its `DeleteCause`. */
+  /** For a tombstone, its `DeleteCause`, which `KeyVersion.cause` returns. */
   readonly createRevision: number;
   /** 0 for a tombstone. */
   readonly version: number;
@@ -194,6 +194,7 @@ export class KeyVersion {
 
   /** The word offset of the counters, which are the create revision and the version. */
   #countersAt(flags: number): number {
+    // `FLAG.lease` is 2, which is also the number of words in a lease ID.
     return HEADER_WORDS + (flags & FLAG.lease);
   }
 
