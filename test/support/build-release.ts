@@ -48,7 +48,9 @@ function build({ release, commit }: OldRelease, home: string): void {
     }
     const compiler = join(needsOwnPackages ? buildDir : root, 'node_modules', 'typescript', 'bin', 'tsc');
     // The release was already type-checked.
-    const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false', '--sourceMap', 'false'];
+    const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--sourceMap', 'false'];
+    // Only the script that packages the client library, from 0.3.0 on, needs declarations.
+    if (!existsSync(join(buildDir, 'scripts', 'library.mjs'))) flags.push('--declaration', 'false');
     run(`${release}: compiling`, process.execPath, [compiler, ...flags], buildDir);
     if (bundles) run(`${release}: its programs`, process.execPath, ['scripts/programs.mjs'], buildDir);
     for (const done of [archive, join(buildDir, 'src')]) rmSync(done, { recursive: true });
