@@ -47,8 +47,7 @@ export class StagedFiles {
         const target = existsSync(path) ? realpathSync(path) : path;
         created.push(directory ?? tempPath(target));
         const mode = /\.(key|p12)$/.test(path) ? 0o600 : 0o644;
-        // A Buffer rules out Node's fast path for UTF-8 strings, which ignores `flush`.
-        writeFileSync(tempPath(target), Buffer.from(data), { flag: 'wx', flush: true, mode });
+        writeFileSync(tempPath(target), data, { flag: 'wx', flush: true, mode });
         copyPermissions(target, tempPath(target));
         targets.push(target);
       }
