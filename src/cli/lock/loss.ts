@@ -1,5 +1,5 @@
 /** Explains why a lock was lost. */
-import type { Client, Held, LostReason, Session } from '../../client/client.ts';
+import type { Client, DeletionCause, Held, LostReason, Session } from '../../client/client.ts';
 
 /** An acquired lock. */
 export interface Holder {
@@ -11,17 +11,19 @@ export interface Holder {
 export const notRenewedReason =
   'its lease was not renewed in time (the cluster is unreachable, or leasectl was suspended)';
 
-const leaseReasons: Readonly<Record<LostReason, string>> = {
+const reasons: Readonly<Record<LostReason | DeletionCause, string>> = {
+  deleted: 'its key was deleted',
   expired: 'its lease expired',
   revoked: 'its lease was revoked',
   unreachable: notRenewedReason,
   closed: 'its session was closed',
 };
 
-export async function lossReason({ client, session }: Holder): Promise<string> {
-  const { lost } = session.lease;
-  if (lost !== undefined) return leaseReasons[lost];
-  // A revocation also deletes the key, and the client sees that before its next renewal fails. Query the lease to tell the two apart.
-  const lease = await client.timeToLive(session.id, { timeout: '1s' }).catch(() => undefined);
-  return lease?.ttl === -1n ? leaseReasons.revoked : 'its key was deleted';
+export async function lossReason({ client, session, held }: Holder): Promise<string> {
+  const cause = held.deletionCause ?? session.lease.lost;
+  if (cause !== undefined) return reasons[cause];
+  // etcd does not report why a key was deleted. If the lease no longer exists, its revocation deleted the key.
+  const lease = await client.timeToLive(session.id).catch(() => undefined);
+  if (lease === undefined) return `${reasons.deleted}, or ${reasons.revoked}`;
+  return lease.ttl === -1n ? reasons.revoked : reasons.deleted;
 }

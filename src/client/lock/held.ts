@@ -9,6 +9,7 @@ import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
+import type { DeletionCause } from '../watch/causes.ts';
 import { Watch } from '../watch/watch.ts';
 import type { AcquiredKey, QueueContext } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
@@ -33,6 +34,7 @@ export class Held implements AsyncDisposable {
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
+  #deletionCause: DeletionCause | undefined;
 
   /** Use `client.lock`. */
   constructor(parts: QueueContext, place: AcquiredKey) {
@@ -56,6 +58,11 @@ export class Held implements AsyncDisposable {
   /** @internal The revision at which it was acquired. */
   get revision(): bigint {
     return this.place.revision;
+  }
+
+  /** @internal Why the lock's key was deleted, if a delete event reported that. */
+  get deletionCause(): DeletionCause | undefined {
+    return this.#deletionCause;
   }
 
   /** Whether the lock is still held. Checks whether the lease has timed out and sends no request. */
@@ -163,6 +170,7 @@ export class Held implements AsyncDisposable {
     const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {
       for await (const event of new Watch(this.parts.watchPool, this.key, options)) {
+        if (event.type === 'delete') this.#deletionCause = event.cause;
         const stillExists =
           event.type === 'resync' && event.items.some(({ createRevision }) => createRevision === this.token);
         if (!stillExists && event.type !== 'progress') this.end(keyDeletedError());
