@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { NoLeaderWarning } from '../../../src/server/monitoring/leader-log.ts';
+import { NoLeaderWarning, SnapshotWaitWarning } from '../../../src/server/monitoring/leader-log.ts';
 
 const absent = () => [{ name: 'n2', url: 'http://10.0.0.2:2380' }];
 
@@ -15,4 +15,18 @@ test('a long time without a leader causes a periodic warning that names the unre
   expect(wait.check(620_001, true, absent)).toBeUndefined();
   expect(wait.check(620_002, false, absent)).toBeUndefined();
   expect(wait.check(641_000, false, absent)).toContain('no leader for 21 s');
+});
+
+test('V4: a long wait for a snapshot causes one warning, which says whether there is a leader', () => {
+  const wait = new SnapshotWaitWarning();
+  expect(wait.check(0, true, false)).toBeUndefined();
+  expect(wait.check(59_000, true, false)).toBeUndefined();
+  expect(wait.check(60_000, true, false)).toMatch(
+    /there is no leader.*if all members log this, no intact backend is left/,
+  );
+  expect(wait.check(120_000, true, true)).toBeUndefined();
+  // A snapshot has arrived, so the next wait warns again.
+  expect(wait.check(130_000, false, true)).toBeUndefined();
+  expect(wait.check(200_000, true, true)).toBeUndefined();
+  expect(wait.check(260_000, true, true)).toMatch(/the leader has not sent a snapshot yet/);
 });
