@@ -159,10 +159,12 @@ export class Checks implements Observer {
         for (const query of message.queries)
           if (query.kind === 'keepAlive') this.#expiry.keepAliveArrived(query.id, message.term);
         return;
+      case 'health':
+        this.#messages.healthReported(message, id);
+        return;
       case 'forwardCommands':
       case 'forwardReplies':
       case 'forwardRejection':
-      case 'health':
       case 'digestRequest':
       case 'digestResponse':
       case 'digestMismatch':

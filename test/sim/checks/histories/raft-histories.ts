@@ -194,6 +194,21 @@ export const badRaftHistories: readonly HistoryCase[] = [
     cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
     cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
+  bad(
+    'a member grants a pre-vote although its leader reports that it leads',
+    'R10',
+    grantAfterReport({ from: 1n, term: 2, leader: 1n }),
+  ),
+  bad(
+    'a member grants a pre-vote after a report from an earlier term',
+    'R10',
+    grantAfterReport({ from: 1n, term: 1, leader: 0n }),
+  ),
+  bad(
+    'a member grants a pre-vote because another follower has no leader',
+    'R10',
+    grantAfterReport({ from: 3n, term: 2, leader: 0n }),
+  ),
   bad('a read is confirmed by a round that began before it', 'R12', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.messages.sent({ type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 5 }, cluster.one);
@@ -296,6 +311,10 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
     cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
   }),
+  legal(
+    'a member grants a pre-vote after its leader has stepped down',
+    grantAfterReport({ from: 1n, term: 2, leader: 0n }),
+  ),
   legal('a later round confirms a read, and appends resume after a failed transfer', (cluster) => {
     cluster.elect(cluster.one, 2);
     cluster.messages.stepping(
@@ -318,3 +337,18 @@ export const legalRaftHistories: readonly HistoryCase[] = [
     cluster.turn(cluster.one);
   }),
 ];
+
+/** In one turn, a follower of member 1 in term 2 receives a health report, a pre-vote that it grants, and a delayed heartbeat. */
+function grantAfterReport(report) {
+  return (cluster) => {
+    cluster.elect(cluster.one, 2);
+    cluster.follow(cluster.two, cluster.one);
+    const heartbeat = { type: 'heartbeat', from: 1n, to: 2n, term: 2, commit: 1, round: 0 };
+    cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
+    cluster.turn(cluster.two);
+    cluster.messages.healthReported(report, 2n);
+    cluster.messages.stepping({ type: 'preVote', from: 3n, to: 2n, term: 3, ...campaign }, cluster.two, cluster.nowMs);
+    cluster.messages.stepping(heartbeat, cluster.two, cluster.nowMs);
+    cluster.messages.sent(preVoteGrant(cluster.two, cluster.three, 3), cluster.two);
+  };
+}

@@ -7,6 +7,7 @@
  * R10: a campaign needs a pre-vote quorum or a leadership transfer, and a member with an active leader grants no votes.
  * R12 is delegated to `RoundChecks`.
  */
+import type { HealthReport } from '../../../../src/node/peer-message.ts';
 import type { Message } from '../../../../src/raft/message.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
 import { type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/storage/format/entry.ts';
@@ -27,7 +28,7 @@ interface MemberHistory {
   readonly transferTerms: Set<Term>;
   /** Keyed by `candidate/term`. True once such a request has arrived while the member had no active leader. */
   readonly mayGrant: Map<string, boolean>;
-  /** The time of the last message from the leader. It is reset when the connection breaks. */
+  /** The time of the last message from the leader. It is reset when the connection breaks or the leader steps down. */
   leaderMs: number;
   leader: MemberId;
   leaderTerm: Term;
@@ -164,6 +165,11 @@ export class MessageChecks {
   linkLost(peer: MemberId, id: MemberId): void {
     const history = this.#histories.get(id);
     if (history?.leader === peer) history.leaderMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Called before the turn in which member `id` handles the report. A leader that no longer names itself has stepped down. */
+  healthReported({ from, term, leader }: HealthReport, id: MemberId): void {
+    if (leader !== from && term === this.#histories.get(id)?.leaderTerm) this.linkLost(from, id);
   }
 
   /** Called after every turn. */
