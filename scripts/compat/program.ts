@@ -52,6 +52,6 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
 
 async function performAction(action: string, cluster: Cluster): Promise<void> {
   if (action === 'kill the leader') await cluster.killLeader();
-  else if (action === 'start it again') await cluster.restartKilled();
+  else if (action === 'restart the killed member') await cluster.restartKilled();
   else throw new Error(`unknown action: ${action}`);
 }

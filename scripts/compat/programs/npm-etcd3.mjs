@@ -5,26 +5,26 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
 
 const { COMPAT_CACERT: ca, COMPAT_CERT: cert, COMPAT_KEY: key, COMPAT_PASSWORD: password } = process.env;
-const hosts = (process.argv[2] ?? '').split(',').map((each) => `${ca === undefined ? 'http' : 'https'}://${each}`);
+const hosts = (process.argv[2] ?? '').split(',').map((host) => `${ca === undefined ? 'http' : 'https'}://${host}`);
 const responses = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const [rootCertificate, certChain, privateKey] = [ca, cert, key].map((file) => file && readFileSync(file));
 const secureOptions = { credentials: { rootCertificate, certChain, privateKey }, auth: { username: 'app', password } };
 const client = new Etcd3({ hosts, ...(ca === undefined ? {} : secureOptions) });
 
 const report = (...fields) =>
-  process.stdout.write(`${fields.map((each) => String(each).replace(/\s+/g, ' ')).join('\t')}\n`);
+  process.stdout.write(`${fields.map((field) => String(field).replace(/\s+/g, ' ')).join('\t')}\n`);
 
 async function check(name, run) {
   try {
-    const late = pause(45_000, undefined, { ref: false }).then(() => Promise.reject(new Error('timed out after 45 s')));
-    report('passed', name, (await Promise.race([run(), late])) ?? '');
+    const timeout = pause(45_000, undefined, { ref: false }).then(() => Promise.reject(new Error('timed out (45 s)')));
+    report('passed', name, (await Promise.race([run(), timeout])) ?? '');
   } catch (error) {
     report('failed', name, error);
   }
 }
 
-async function requestAction(what) {
-  report('ask', what);
+async function requestAction(action) {
+  report('ask', action);
   await responses.next();
 }
 
@@ -37,14 +37,14 @@ await check('keys and txn', async () => {
 });
 
 await check('leases', async () => {
-  const kept = client.lease(3);
-  await kept.put('leased/kept').value('x');
-  const left = client.lease(3, { autoKeepAlive: false });
-  await left.put('leased/left').value('x');
+  const renewed = client.lease(3);
+  await renewed.put('leased/renewed').value('x');
+  const idle = client.lease(3, { autoKeepAlive: false });
+  await idle.put('leased/idle').value('x');
   await pause(7_000);
-  const there = await client.getAll().prefix('leased/').keys();
-  await kept.revoke();
-  return `two TTLs later ${there}, then ${await client.getAll().prefix('leased/').count()}`;
+  const remaining = await client.getAll().prefix('leased/').keys();
+  await renewed.revoke();
+  return `two TTLs later ${remaining}, then ${await client.getAll().prefix('leased/').count()}`;
 });
 
 await check('watch', async () => {
@@ -58,21 +58,21 @@ await check('watch', async () => {
 });
 
 await check('lock and election', async () => {
-  const refused = await client.lock('door').do(() =>
+  const rejection = await client.lock('job').do(() =>
     client
-      .lock('door')
+      .lock('job')
       .acquire()
       .then(
         () => 'the lock has two holders',
         (error) => error.constructor.name,
       ),
   );
-  const election = client.election('chair');
-  const campaign = election.campaign('one');
+  const election = client.election('election');
+  const campaign = election.campaign('first');
   await campaign.wait();
   const leader = await election.leader();
   await campaign.resign();
-  return `${refused}, ${leader}`;
+  return `${rejection}, ${leader}`;
 });
 
 // A renewed lease must survive the leader's failure, and a watch must see every acknowledged put.
@@ -81,14 +81,14 @@ let lost = false;
 lease.on('lost', () => {
   lost = true;
 });
-await lease.put('through/leased').value('x');
-const watcher = await client.watch().key('through/puts').create();
+await lease.put('failover/leased').value('x');
+const watcher = await client.watch().key('failover/puts').create();
 const seen = new Set();
 watcher.on('put', (kv) => seen.add(Number(kv.value)));
 const acknowledged = [];
 const put = async (value) => {
   await client
-    .put('through/puts')
+    .put('failover/puts')
     .value(value)
     .then(
       () => acknowledged.push(value),
@@ -101,10 +101,10 @@ await check('leader killed: writes continue', async () => {
   const before = acknowledged.length;
   for (let i = 50; acknowledged.length < before + 50; i++) await put(i);
 });
-await requestAction('start it again');
+await requestAction('restart the killed member');
 await check('leader killed: the watch misses nothing', async () => {
   while (!acknowledged.every((value) => seen.has(value))) await pause(50);
 });
-await check('leader killed: the lease is held', async () => `${await client.get('through/leased')}, lost: ${lost}`);
+await check('leader killed: the lease is held', async () => `${await client.get('failover/leased')}, lost: ${lost}`);
 client.close();
 process.exit(0);

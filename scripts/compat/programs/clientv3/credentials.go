@@ -18,13 +18,13 @@ func withCredentials(config clientv3.Config) clientv3.Config {
 	if err != nil {
 		panic(err)
 	}
-	authority, err := os.ReadFile(os.Getenv("COMPAT_CACERT"))
+	caCert, err := os.ReadFile(os.Getenv("COMPAT_CACERT"))
 	if err != nil {
 		panic(err)
 	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
-	config.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: trusted}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(caCert)
+	config.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots}
 	config.Username, config.Password = "root", os.Getenv("COMPAT_PASSWORD")
 	return config
 }

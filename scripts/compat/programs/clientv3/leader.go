@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// leaderDies checks that leases and locks survive the leader's death, and that a watch misses no acknowledged put.
-func leaderDies(client *clientv3.Client) {
+// leaderFailover checks that leases and locks survive a leader failure, and that a watch misses no acknowledged put.
+func leaderFailover(client *clientv3.Client) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(15))
@@ -20,19 +20,19 @@ func leaderDies(client *clientv3.Client) {
 		emit("failed", "leader killed: session", err.Error())
 		return
 	}
-	mutex := concurrency.NewMutex(session, "through/lock")
+	mutex := concurrency.NewMutex(session, "failover/lock")
 	if err := mutex.Lock(ctx); err != nil {
 		emit("failed", "leader killed: lock", err.Error())
 		return
 	}
-	if _, err := client.Put(ctx, "through/leased", "x", clientv3.WithLease(session.Lease())); err != nil {
+	if _, err := client.Put(ctx, "failover/leased", "x", clientv3.WithLease(session.Lease())); err != nil {
 		emit("failed", "leader killed: put", err.Error())
 		return
 	}
 	seen := make(chan int, 100_000)
 	go func() {
-		for answer := range client.Watch(ctx, "through/puts", clientv3.WithCreatedNotify()) {
-			for _, event := range answer.Events {
+		for response := range client.Watch(ctx, "failover/puts", clientv3.WithCreatedNotify()) {
+			for _, event := range response.Events {
 				number, _ := strconv.Atoi(string(event.Kv.Value))
 				seen <- number
 			}
@@ -41,27 +41,27 @@ func leaderDies(client *clientv3.Client) {
 	}()
 	time.Sleep(500 * time.Millisecond)
 
-	// One writer runs throughout. Failed puts may have been applied or not; the watch must see acknowledged ones.
+	// One writer runs throughout. A failed put may or may not be applied; the watch must see every acknowledged one.
 	var stop atomic.Value
 	acknowledged := make(chan []int)
 	go func() {
-		done := []int{}
+		succeeded := []int{}
 		for i := 0; stop.Load() == nil; i++ {
-			one, cancel := context.WithTimeout(ctx, 10*time.Second)
-			if _, err := client.Put(one, "through/puts", strconv.Itoa(i)); err == nil {
-				done = append(done, i)
+			putCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			if _, err := client.Put(putCtx, "failover/puts", strconv.Itoa(i)); err == nil {
+				succeeded = append(succeeded, i)
 			}
 			cancel()
 			time.Sleep(5 * time.Millisecond)
 		}
-		acknowledged <- done
+		acknowledged <- succeeded
 	}()
 	time.Sleep(500 * time.Millisecond)
 	requestAction("kill the leader")
 	check("leader killed: writes continue", func(ctx context.Context) (string, error) {
 		for {
-			one, cancel := context.WithTimeout(ctx, 10*time.Second)
-			_, err := client.Put(one, "through/next", "x")
+			putCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			_, err := client.Put(putCtx, "failover/next", "x")
 			cancel()
 			if err == nil || ctx.Err() != nil {
 				return "", err
@@ -70,32 +70,32 @@ func leaderDies(client *clientv3.Client) {
 		}
 	})
 	time.Sleep(3 * time.Second)
-	requestAction("start it again")
+	requestAction("restart the killed member")
 	time.Sleep(time.Second)
 	stop.Store(true)
-	done := <-acknowledged
+	succeeded := <-acknowledged
 	check("leader killed: the watch misses nothing", func(ctx context.Context) (string, error) {
-		if len(done) == 0 {
+		if len(succeeded) == 0 {
 			return "", fmt.Errorf("no put was acknowledged")
 		}
-		for next, last := 0, -1; next < len(done); {
+		for next, last := 0, -1; next < len(succeeded); {
 			select {
 			case number, open := <-seen:
 				if !open {
 					return "", fmt.Errorf("the watch ended")
 				}
 				if number <= last {
-					return "", fmt.Errorf("%d came after %d", number, last)
+					return "", fmt.Errorf("received %d after %d", number, last)
 				}
-				if number > done[next] {
-					return "", fmt.Errorf("put %d was acknowledged, and %d came in its place", done[next], number)
+				if number > succeeded[next] {
+					return "", fmt.Errorf("put %d was acknowledged, but the watch skipped to %d", succeeded[next], number)
 				}
-				if number == done[next] {
+				if number == succeeded[next] {
 					next++
 				}
 				last = number
 			case <-ctx.Done():
-				return "", fmt.Errorf("put %d was acknowledged and not seen", done[next])
+				return "", fmt.Errorf("put %d was acknowledged but not received", succeeded[next])
 			}
 		}
 		return "", nil
@@ -106,7 +106,7 @@ func leaderDies(client *clientv3.Client) {
 			return "", fmt.Errorf("the session ended")
 		default:
 		}
-		got, err := client.Get(ctx, "through/leased")
+		response, err := client.Get(ctx, "failover/leased")
 		if err != nil {
 			return "", err
 		}
@@ -114,6 +114,6 @@ func leaderDies(client *clientv3.Client) {
 		if err != nil {
 			return "", err
 		}
-		return fmt.Sprint(len(got.Kvs), " key, owner: ", owner.Succeeded), session.Close()
+		return fmt.Sprint(len(response.Kvs), " key, owner: ", owner.Succeeded), session.Close()
 	})
 }

@@ -33,27 +33,27 @@ func watch(ctx context.Context, client *clientv3.Client) (string, error) {
 		return "", err
 	}
 	for events := 0; events < 5; {
-		answer, open := <-all
-		if !open || answer.Err() != nil {
-			return "", fmt.Errorf("ended after %d events: %v", events, answer.Err())
+		response, open := <-all
+		if !open || response.Err() != nil {
+			return "", fmt.Errorf("ended after %d events: %v", events, response.Err())
 		}
-		for _, event := range answer.Events {
-			before := "-"
+		for _, event := range response.Events {
+			previous := "-"
 			if event.PrevKv != nil {
-				before = string(event.PrevKv.Value)
+				previous = string(event.PrevKv.Value)
 			}
-			t.add("%s %s after %s +%d", event.Type, event.Kv.Value, before, event.Kv.ModRevision-t.base)
+			t.add("%s %s, previous %s +%d", event.Type, event.Kv.Value, previous, event.Kv.ModRevision-t.base)
 			events++
 		}
 	}
-	answer := <-deletes
-	t.add("%d delete, +%d", len(answer.Events), answer.Events[0].Kv.ModRevision-t.base)
+	response := <-deletes
+	t.add("%d delete, +%d", len(response.Events), response.Events[0].Kv.ModRevision-t.base)
 	if err := client.RequestProgress(ctx); err != nil {
 		return "", err
 	}
 	select {
-	case answer := <-all:
-		t.add("progress %v +%d", answer.IsProgressNotify(), answer.Header.Revision-t.base)
+	case response := <-all:
+		t.add("progress %v +%d", response.IsProgressNotify(), response.Header.Revision-t.base)
 	case <-time.After(5 * time.Second):
 		return "", fmt.Errorf("no progress for 5 s")
 	}
@@ -62,41 +62,41 @@ func watch(ctx context.Context, client *clientv3.Client) (string, error) {
 
 func leases(ctx context.Context, client *clientv3.Client) (string, error) {
 	t := &transcript{}
-	kept, err := client.Grant(ctx, 3)
+	renewed, err := client.Grant(ctx, 3)
 	if err != nil {
 		return "", err
 	}
-	left, err := client.Grant(ctx, 3)
+	idle, err := client.Grant(ctx, 3)
 	if err != nil {
 		return "", err
 	}
-	for key, id := range map[string]clientv3.LeaseID{"leased/kept": kept.ID, "leased/left": left.ID} {
+	for key, id := range map[string]clientv3.LeaseID{"leased/renewed": renewed.ID, "leased/idle": idle.ID} {
 		if _, err := client.Put(ctx, key, "x", clientv3.WithLease(id)); err != nil {
 			return "", err
 		}
 	}
-	renewals, err := client.KeepAlive(ctx, kept.ID)
+	renewals, err := client.KeepAlive(ctx, renewed.ID)
 	if err != nil {
 		return "", err
 	}
 	renewal := <-renewals
-	t.add("granted %d and %d, renewed to %d", kept.TTL, left.TTL, renewal.TTL)
-	asked, err := client.TimeToLive(ctx, left.ID, clientv3.WithAttachedKeys())
+	t.add("granted %d and %d, renewed to %d", renewed.TTL, idle.TTL, renewal.TTL)
+	info, err := client.TimeToLive(ctx, idle.ID, clientv3.WithAttachedKeys())
 	if err != nil {
 		return "", err
 	}
-	t.add("%s of %d", asked.Keys, asked.GrantedTTL)
+	t.add("keys %s, granted TTL %d", info.Keys, info.GrantedTTL)
 	time.Sleep(6 * time.Second)
-	there, err := client.Get(ctx, "leased/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	remaining, err := client.Get(ctx, "leased/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 	if err != nil {
 		return "", err
 	}
-	for _, kv := range there.Kvs {
+	for _, kv := range remaining.Kvs {
 		t.add("two TTLs later: %s", kv.Key)
 	}
-	asked, err = client.TimeToLive(ctx, left.ID)
-	t.add("the other: %d, %v", asked.TTL, err)
-	_, err = client.Revoke(ctx, kept.ID)
+	info, err = client.TimeToLive(ctx, idle.ID)
+	t.add("TTL of the expired lease: %d, %v", info.TTL, err)
+	_, err = client.Revoke(ctx, renewed.ID)
 	t.add("revoke: %v", err)
 	for range renewals {
 	}
@@ -104,15 +104,15 @@ func leases(ctx context.Context, client *clientv3.Client) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, each := range list.Leases {
-		if each.ID == kept.ID || each.ID == left.ID {
-			return "", fmt.Errorf("listed after its end: %x", each.ID)
+	for _, lease := range list.Leases {
+		if lease.ID == renewed.ID || lease.ID == idle.ID {
+			return "", fmt.Errorf("lease %x is listed after it ended", lease.ID)
 		}
 	}
 	return t.String(), nil
 }
 
-// tryLock is replaced in versions of the client that have it.
+// tryLock is replaced by try-lock.go for client versions that have TryLock.
 var tryLock = func(context.Context, *concurrency.Mutex) error { return nil }
 
 func lock(ctx context.Context, client *clientv3.Client) (string, error) {
@@ -126,15 +126,15 @@ func lock(ctx context.Context, client *clientv3.Client) (string, error) {
 		return "", err
 	}
 	defer waiter.Close()
-	held, waits := concurrency.NewMutex(holder, "lock"), concurrency.NewMutex(waiter, "lock")
+	held, waiting := concurrency.NewMutex(holder, "lock"), concurrency.NewMutex(waiter, "lock")
 	if err := held.Lock(ctx); err != nil {
 		return "", err
 	}
-	t.add("tried: %v", tryLock(ctx, waits))
-	had := make(chan error, 1)
-	go func() { had <- waits.Lock(ctx) }()
+	t.add("try lock: %v", tryLock(ctx, waiting))
+	acquired := make(chan error, 1)
+	go func() { acquired <- waiting.Lock(ctx) }()
 	select {
-	case err := <-had:
+	case err := <-acquired:
 		return "", fmt.Errorf("the lock has two holders: %v", err)
 	case <-time.After(300 * time.Millisecond):
 	}
@@ -142,14 +142,14 @@ func lock(ctx context.Context, client *clientv3.Client) (string, error) {
 	if err := holder.Close(); err != nil {
 		return "", err
 	}
-	if err := <-had; err != nil {
+	if err := <-acquired; err != nil {
 		return "", err
 	}
-	owner, err := client.Txn(ctx).If(waits.IsOwner()).Commit()
+	owner, err := client.Txn(ctx).If(waiting.IsOwner()).Commit()
 	if err != nil {
 		return "", err
 	}
-	t.add("the next one owns it: %v; unlock: %v", owner.Succeeded, waits.Unlock(ctx))
+	t.add("the waiter is the owner: %v; unlock: %v", owner.Succeeded, waiting.Unlock(ctx))
 	return t.String(), nil
 }
 
@@ -160,20 +160,20 @@ func election(ctx context.Context, client *clientv3.Client) (string, error) {
 		return "", err
 	}
 	defer session.Close()
-	one, other := concurrency.NewElection(session, "chair"), concurrency.NewElection(session, "chair")
-	_, err = one.Leader(ctx)
-	t.add("at first: %v", err)
-	if err := one.Campaign(ctx, "one"); err != nil {
+	candidate, observer := concurrency.NewElection(session, "election"), concurrency.NewElection(session, "election")
+	_, err = candidate.Leader(ctx)
+	t.add("before the campaign: %v", err)
+	if err := candidate.Campaign(ctx, "first"); err != nil {
 		return "", err
 	}
-	seen := other.Observe(ctx)
-	leader := <-seen
-	t.add("%s leads", leader.Kvs[0].Value)
-	if err := one.Proclaim(ctx, "uno"); err != nil {
+	updates := observer.Observe(ctx)
+	leader := <-updates
+	t.add("leader: %s", leader.Kvs[0].Value)
+	if err := candidate.Proclaim(ctx, "second"); err != nil {
 		return "", err
 	}
-	leader = <-seen
-	t.add("%s leads; resigns: %v", leader.Kvs[0].Value, one.Resign(ctx))
+	leader = <-updates
+	t.add("leader: %s; resign: %v", leader.Kvs[0].Value, candidate.Resign(ctx))
 	return t.String(), nil
 }
 
@@ -201,7 +201,7 @@ func maintenance(ctx context.Context, client *clientv3.Client) (string, error) {
 			return "", err
 		}
 	}
-	t.add("%d leads", leaders)
+	t.add("leaders: %d", leaders)
 	alarms, err := client.AlarmList(ctx)
 	if err != nil {
 		return "", err
@@ -214,6 +214,6 @@ func maintenance(ctx context.Context, client *clientv3.Client) (string, error) {
 	defer snapshot.Close()
 	size, err := io.Copy(io.Discard, snapshot)
 	// Whole sectors, followed by a SHA-256.
-	t.add("snapshot: %v, %d over", err, size%512)
+	t.add("snapshot: %v, remainder %d", err, size%512)
 	return t.String(), nil
 }

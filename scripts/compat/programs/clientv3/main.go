@@ -16,8 +16,8 @@ import (
 
 var endpoints []string
 
-// more holds the checks that only some client versions support.
-var more []func(*clientv3.Client)
+// optionalChecks holds the checks that only some client versions support.
+var optionalChecks []func(*clientv3.Client)
 
 func main() {
 	endpoints = strings.Split(os.Args[1], ",")
@@ -37,19 +37,19 @@ func main() {
 	check("election", func(ctx context.Context) (string, error) { return election(ctx, client) })
 	check("members and status", func(ctx context.Context) (string, error) { return maintenance(ctx, client) })
 	check("RejectOldCluster", func(ctx context.Context) (string, error) {
-		choosy := config()
-		choosy.RejectOldCluster = true
-		return oneCall(ctx, choosy)
+		strict := config()
+		strict.RejectOldCluster = true
+		return putAndGet(ctx, strict)
 	})
 	check("compressed calls", func(ctx context.Context) (string, error) {
 		compressed := config()
 		compressed.DialOptions = append(compressed.DialOptions, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
-		return oneCall(ctx, compressed)
+		return putAndGet(ctx, compressed)
 	})
-	for _, each := range more {
-		each(client)
+	for _, run := range optionalChecks {
+		run(client)
 	}
-	leaderDies(client)
+	leaderFailover(client)
 }
 
 func config() clientv3.Config {
@@ -61,20 +61,20 @@ func config() clientv3.Config {
 	})
 }
 
-// oneCall writes and reads with a client of its own.
-func oneCall(ctx context.Context, config clientv3.Config) (string, error) {
+// putAndGet writes and reads with a new client.
+func putAndGet(ctx context.Context, config clientv3.Config) (string, error) {
 	client, err := clientv3.New(config)
 	if err != nil {
 		return "", err
 	}
 	defer client.Close()
 	value := strings.Repeat("compressible ", 1000)
-	if _, err = client.Put(ctx, "one/call", value); err != nil {
+	if _, err = client.Put(ctx, "large", value); err != nil {
 		return "", err
 	}
-	got, err := client.Get(ctx, "one/call")
+	response, err := client.Get(ctx, "large")
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprint(len(got.Kvs), " key, whole: ", string(got.Kvs[0].Value) == value), nil
+	return fmt.Sprint(len(response.Kvs), " key, intact: ", string(response.Kvs[0].Value) == value), nil
 }

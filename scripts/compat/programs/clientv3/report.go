@@ -11,48 +11,48 @@ import (
 
 // The runner reads these lines of tab-separated fields:
 //
-//	passed  CHECK  the result, which must be the same on etcd
-//	failed  CHECK  the reason
-//	ask     WHAT   an action, which the runner acknowledges with a line on stdin
+//	passed  CHECK   the result, which must be the same on etcd
+//	failed  CHECK   the reason
+//	ask     ACTION  an action, which the runner acknowledges with a line on stdin
 
-const limit = 45 * time.Second
+const checkTimeout = 45 * time.Second
 
-var answers = bufio.NewReader(os.Stdin)
+var stdin = bufio.NewReader(os.Stdin)
 
 // check runs one check and reports its result. A check that times out fails.
 func check(name string, run func(context.Context) (string, error)) {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
-	type end struct {
-		saw string
-		err error
+	type result struct {
+		observed string
+		err      error
 	}
-	ended := make(chan end, 1)
+	results := make(chan result, 1)
 	go func() {
 		defer func() {
-			if broken := recover(); broken != nil {
-				ended <- end{"", fmt.Errorf("panic: %v", broken)}
+			if cause := recover(); cause != nil {
+				results <- result{"", fmt.Errorf("panic: %v", cause)}
 			}
 		}()
-		saw, err := run(ctx)
-		ended <- end{saw, err}
+		observed, err := run(ctx)
+		results <- result{observed, err}
 	}()
 	select {
-	case e := <-ended:
-		if e.err != nil {
-			emit("failed", name, e.err.Error())
+	case r := <-results:
+		if r.err != nil {
+			emit("failed", name, r.err.Error())
 		} else {
-			emit("passed", name, e.saw)
+			emit("passed", name, r.observed)
 		}
-	case <-time.After(limit + 5*time.Second):
-		emit("failed", name, fmt.Sprint("timed out after ", limit))
+	case <-time.After(checkTimeout + 5*time.Second):
+		emit("failed", name, fmt.Sprint("timed out after ", checkTimeout))
 	}
 }
 
-// requestAction has the runner act on the cluster, and waits until it is done.
-func requestAction(what string) {
-	emit("ask", what)
-	if _, err := answers.ReadString('\n'); err != nil {
+// requestAction asks the runner to act on the cluster, and waits until it is done.
+func requestAction(action string) {
+	emit("ask", action)
+	if _, err := stdin.ReadString('\n'); err != nil {
 		os.Exit(1)
 	}
 }

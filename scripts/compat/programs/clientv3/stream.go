@@ -7,18 +7,18 @@ import (
 )
 
 func init() {
-	more = append(more, func(client *clientv3.Client) {
+	optionalChecks = append(optionalChecks, func(client *clientv3.Client) {
 		check("streamed lists", func(ctx context.Context) (string, error) {
 			t := &transcript{}
 			stream, err := client.GetStream(ctx, "", clientv3.WithPrefix())
 			if err != nil {
 				return "", err
 			}
-			answer, err := clientv3.GetStreamToGetResponse(stream)
+			response, err := clientv3.GetStreamToGetResponse(stream)
 			if err != nil {
 				return "", err
 			}
-			t.add("%v keys, more %v", int64(len(answer.Kvs)) == answer.Count, answer.More)
+			t.add("count matches %v, more %v", int64(len(response.Kvs)) == response.Count, response.More)
 			return t.String(), nil
 		})
 	})

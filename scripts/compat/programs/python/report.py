@@ -3,7 +3,7 @@
 import sys
 import time
 
-ENDPOINTS = [(each.split(':')[0], int(each.split(':')[1])) for each in sys.argv[1].split(',')]
+ENDPOINTS = [(endpoint.split(':')[0], int(endpoint.split(':')[1])) for endpoint in sys.argv[1].split(',')]
 
 
 def emit(*fields):
@@ -17,21 +17,21 @@ def check(name, run):
         emit('failed', name, f'{type(error).__name__}: {error}')
 
 
-def request_action(what):
-    emit('ask', what)
+def request_action(action):
+    emit('ask', action)
     if not sys.stdin.readline():
         sys.exit(1)
 
 
-def until(holds, what, seconds=30):
-    """Polls until holds() is true. Errors are retried, because each client talks to one member, which may be down."""
+def wait_until(condition, description, seconds=30):
+    """Polls until condition() is true. Errors are retried, because each client talks to one member, which may be down."""
     end = time.monotonic() + seconds
     while True:
         try:
-            if holds():
+            if condition():
                 return
         except Exception as error:
-            what = f'{what}: {error}'[:300]
+            description = f'{description}: {error}'[:300]
         if time.monotonic() > end:
-            raise TimeoutError(f'timed out waiting until {what}')
+            raise TimeoutError(f'timed out waiting until {description}')
         time.sleep(0.1)

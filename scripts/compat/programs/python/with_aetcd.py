@@ -3,12 +3,12 @@
 import asyncio
 
 import aetcd
-from report import ENDPOINTS, check, request_action, until
+from report import ENDPOINTS, check, request_action, wait_until
 
 loop = asyncio.new_event_loop()
 
 
-def client_of(member):
+def connect(member):
     host, port = ENDPOINTS[member]
     return aetcd.Client(host=host, port=port, timeout=10)
 
@@ -17,7 +17,7 @@ async def keys(client):
     for name in (b'a', b'b'):
         await client.put(b'keys/' + name, name)
     swapped = await client.replace(b'keys/a', b'a', b'c'), await client.replace(b'keys/a', b'a', b'd')
-    found = [(each.key, each.value, each.version) for each in await client.get_prefix(b'keys/')]
+    found = [(kv.key, kv.value, kv.version) for kv in await client.get_prefix(b'keys/')]
     await client.delete_prefix(b'keys/')
     return swapped, found, await client.get(b'keys/a')
 
@@ -25,17 +25,17 @@ async def keys(client):
 async def leases(client):
     lease = await client.lease(60)
     await client.put(b'leased', b'x', lease=lease)
-    seen = await lease.keys(), await lease.granted_ttl()
+    info = await lease.keys(), await lease.granted_ttl()
     await lease.refresh()
     await lease.revoke()
-    return seen, await client.get(b'leased')
+    return info, await client.get(b'leased')
 
 
 async def locks(client):
-    one, other = client.lock(b'door', 60), client.lock(b'door', 60)
-    taken = await one.acquire(), await other.acquire(timeout=1)
-    await one.release()
-    return taken, await other.acquire(), await other.release()
+    first, second = client.lock(b'job', 60), client.lock(b'job', 60)
+    acquired = await first.acquire(), await second.acquire(timeout=1)
+    await first.release()
+    return acquired, await second.acquire(), await second.release()
 
 
 async def watch(client):
@@ -53,35 +53,35 @@ async def watch(client):
 
 async def maintenance(client):
     status = await client.status()
-    return len([each async for each in client.members()]), status.db_size > 0, [each async for each in client.list_alarms()]
+    return len([member async for member in client.members()]), status.db_size > 0, [alarm async for alarm in client.list_alarms()]
 
 
 def run(scenario, member=0):
-    async def whole():
-        async with client_of(member) as client:
+    async def with_client():
+        async with connect(member) as client:
             return await scenario(client)
 
-    return loop.run_until_complete(asyncio.wait_for(whole(), 40))
+    return loop.run_until_complete(asyncio.wait_for(with_client(), 40))
 
 
-async def hold(client):
+async def put_leased_key(client):
     lease = await client.lease(60)
-    await client.put(b'through', b'x', lease=lease)
+    await client.put(b'failover', b'x', lease=lease)
 
 
-async def after(client):
+async def put(client):
     await client.put(b'after', b'x')
     return True
 
 
-async def held(client):
-    found = await client.get(b'through')
+async def has_leased_key(client):
+    found = await client.get(b'failover')
     return found is not None and found.value == b'x'
 
 
-def passes(member):
+def can_write(member):
     try:
-        return run(after, member)
+        return run(put, member)
     except Exception:
         return False
 
@@ -92,11 +92,11 @@ check('leases', lambda: run(leases))
 check('locks', lambda: run(locks))
 check('watch', lambda: run(watch))
 check('members and status', lambda: run(maintenance))
-run(hold)
+run(put_leased_key)
 request_action('kill the leader')
-check('leader killed: writes continue', lambda: until(lambda: any(passes(member) for member in members), 'a write passes'))
-request_action('start it again')
+check('leader killed: writes continue', lambda: wait_until(lambda: any(can_write(member) for member in members), 'a write succeeds'))
+request_action('restart the killed member')
 check(
-    'leader killed: the leased key is there',
-    lambda: until(lambda: all(run(held, member) for member in members), 'every member has the key'),
+    'leader killed: the leased key exists',
+    lambda: wait_until(lambda: all(run(has_leased_key, member) for member in members), 'every member has the key'),
 )

@@ -3,11 +3,11 @@
 import os
 
 import etcd3
-from report import ENDPOINTS, check, request_action, until
+from report import ENDPOINTS, check, request_action, wait_until
 
 CACERT, CERT, KEY, PASSWORD = (os.environ.get(f'COMPAT_{name}') for name in ('CACERT', 'CERT', 'KEY', 'PASSWORD'))
-GUARDED = {'ca_cert': CACERT, 'cert_cert': CERT, 'cert_key': KEY, 'user': 'app', 'password': PASSWORD} if CERT else {}
-members = [etcd3.client(host=host, port=port, timeout=10, **GUARDED) for host, port in ENDPOINTS]
+CREDENTIALS = {'ca_cert': CACERT, 'cert_cert': CERT, 'cert_key': KEY, 'user': 'app', 'password': PASSWORD} if CERT else {}
+members = [etcd3.client(host=host, port=port, timeout=10, **CREDENTIALS) for host, port in ENDPOINTS]
 client = members[0]
 
 
@@ -25,15 +25,15 @@ def keys():
 def leases():
     lease = client.lease(60)
     client.put('leased', 'x', lease=lease)
-    seen = lease.granted_ttl, lease.keys, [answer.TTL for answer in lease.refresh()]
+    info = lease.granted_ttl, lease.keys, [response.TTL for response in lease.refresh()]
     lease.revoke()
-    return seen, client.get('leased')[0]
+    return info, client.get('leased')[0]
 
 
 def locks():
-    one, other = client.lock('door', ttl=60), client.lock('door', ttl=60)
-    taken = one.acquire(), other.acquire(timeout=1)
-    return taken, one.release(), other.acquire(), other.release()
+    first, second = client.lock('job', ttl=60), client.lock('job', ttl=60)
+    acquired = first.acquire(), second.acquire(timeout=1)
+    return acquired, first.release(), second.acquire(), second.release()
 
 
 def watch():
@@ -45,7 +45,7 @@ def watch():
     return seen == list(range(50))
 
 
-def put(member):
+def can_write(member):
     try:
         member.put('after', 'x')
         return True
@@ -58,11 +58,11 @@ check('leases', leases)
 check('locks', locks)
 check('watch', watch)
 check('members and status', lambda: (len(list(client.members)), client.status().db_size > 0, list(client.list_alarms())))
-client.put('through', 'x', lease=client.lease(60))
+client.put('failover', 'x', lease=client.lease(60))
 request_action('kill the leader')
-check('leader killed: writes continue', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
-request_action('start it again')
+check('leader killed: writes continue', lambda: wait_until(lambda: any(can_write(member) for member in members), 'a write succeeds'))
+request_action('restart the killed member')
 check(
-    'leader killed: the leased key is there',
-    lambda: until(lambda: all(member.get('through')[0] == b'x' for member in members), 'every member has the key'),
+    'leader killed: the leased key exists',
+    lambda: wait_until(lambda: all(member.get('failover')[0] == b'x' for member in members), 'every member has the key'),
 )

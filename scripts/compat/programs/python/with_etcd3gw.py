@@ -3,7 +3,7 @@
 import threading
 
 from etcd3gw.client import Etcd3Client
-from report import ENDPOINTS, check, request_action, until
+from report import ENDPOINTS, check, request_action, wait_until
 
 members = [Etcd3Client(host=host, port=port, api_path='/v3/', timeout=10) for host, port in ENDPOINTS]
 client = members[0]
@@ -12,22 +12,22 @@ client = members[0]
 def keys():
     for name in ('a', 'b'):
         client.put(f'keys/{name}', name)
-    made = client.create('keys/c', 'c'), client.create('keys/c', 'd')
+    created = client.create('keys/c', 'c'), client.create('keys/c', 'd')
     swapped = client.replace('keys/c', 'c', 'e'), client.replace('keys/c', 'c', 'f')
     found = client.get_prefix('keys/')
-    return made, swapped, [(value, meta['key']) for value, meta in found], client.delete_prefix('keys/')
+    return created, swapped, [(value, meta['key']) for value, meta in found], client.delete_prefix('keys/')
 
 
 def leases():
     lease = client.lease(ttl=60)
     client.put('leased', 'x', lease=lease)
-    seen = lease.ttl() > 50, lease.refresh(), lease.keys()
-    return seen, lease.revoke(), client.get('leased')
+    info = lease.ttl() > 50, lease.refresh(), lease.keys()
+    return info, lease.revoke(), client.get('leased')
 
 
 def locks():
-    one, other = client.lock('door', ttl=60), client.lock('door', ttl=60)
-    return one.acquire(), other.acquire(), one.is_acquired(), one.release(), other.acquire(), other.release()
+    first, second = client.lock('job', ttl=60), client.lock('job', ttl=60)
+    return first.acquire(), second.acquire(), first.is_acquired(), first.release(), second.acquire(), second.release()
 
 
 def watch():
@@ -41,15 +41,15 @@ def watch():
     return seen == [str(i).encode() for i in range(50)]
 
 
-def put(member):
+def can_write(member):
     try:
         return member.put('after', 'x')
     except Exception:
         return False
 
 
-def found_by_all():
-    until(lambda: all(member.get('through') == [b'x'] for member in members), 'every member has the key')
+def wait_for_leased_key():
+    wait_until(lambda: all(member.get('failover') == [b'x'] for member in members), 'every member has the key')
 
 
 check('members and status', lambda: (len(client.members()), sorted(client.status())))
@@ -57,9 +57,8 @@ check('keys', keys)
 check('leases', leases)
 check('locks', locks)
 check('watch', watch)
-kept = client.lease(ttl=30)
-client.put('through', 'x', lease=kept)
+client.put('failover', 'x', lease=client.lease(ttl=30))
 request_action('kill the leader')
-check('leader killed: writes continue', lambda: until(lambda: any(put(member) for member in members), 'a write passes'))
-request_action('start it again')
-check('leader killed: the leased key is there', found_by_all)
+check('leader killed: writes continue', lambda: wait_until(lambda: any(can_write(member) for member in members), 'a write succeeds'))
+request_action('restart the killed member')
+check('leader killed: the leased key exists', wait_for_leased_key)

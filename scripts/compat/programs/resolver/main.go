@@ -31,15 +31,15 @@ func main() {
 		return
 	}
 	defer client.Close()
-	register, err := endpoints.NewManager(client, service)
+	manager, err := endpoints.NewManager(client, service)
 	if err != nil {
 		emit("failed", "register", err.Error())
 		return
 	}
-	var connection *grpc.ClientConn
+	var conn *grpc.ClientConn
 	check("services register and are found by name", func(ctx context.Context) (string, error) {
 		for _, port := range ports {
-			if err := serve(ctx, client, register, port); err != nil {
+			if err := serve(ctx, client, manager, port); err != nil {
 				return "", err
 			}
 		}
@@ -47,41 +47,41 @@ func main() {
 		if err != nil {
 			return "", err
 		}
-		connection, err = grpc.NewClient("etcd:///"+service, grpc.WithResolvers(builder),
+		conn, err = grpc.NewClient("etcd:///"+service, grpc.WithResolvers(builder),
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"round_robin":{}}]}`))
 		if err != nil {
 			return "", err
 		}
-		return "three", reached(ctx, connection, ports)
+		return "three", waitForRouting(ctx, conn, ports)
 	})
 	check("a deregistered service is not called", func(ctx context.Context) (string, error) {
-		if err := register.DeleteEndpoint(ctx, service+"/"+ports[0]); err != nil {
+		if err := manager.DeleteEndpoint(ctx, service+"/"+ports[0]); err != nil {
 			return "", err
 		}
-		return "two", reached(ctx, connection, ports[1:])
+		return "two", waitForRouting(ctx, conn, ports[1:])
 	})
 	requestAction("kill the leader")
-	check("leader killed: a new one is found", func(ctx context.Context) (string, error) {
+	check("leader killed: a new service is found", func(ctx context.Context) (string, error) {
 		for {
-			one, cancel := context.WithTimeout(ctx, 10*time.Second)
-			err := register.AddEndpoint(one, service+"/"+ports[0], endpoints.Endpoint{Addr: "127.0.0.1:" + ports[0]})
+			callCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+			err := manager.AddEndpoint(callCtx, service+"/"+ports[0], endpoints.Endpoint{Addr: "127.0.0.1:" + ports[0]})
 			cancel()
 			if err == nil || ctx.Err() != nil {
 				break
 			}
 		}
-		return "three", reached(ctx, connection, ports)
+		return "three", waitForRouting(ctx, conn, ports)
 	})
-	requestAction("start it again")
+	requestAction("restart the killed member")
 	check("leader killed: services stay registered", func(ctx context.Context) (string, error) {
 		time.Sleep(3 * time.Second)
-		return "three", reached(ctx, connection, ports)
+		return "three", waitForRouting(ctx, conn, ports)
 	})
 }
 
 // serve starts a service that is registered for as long as it renews its lease.
-func serve(ctx context.Context, client *clientv3.Client, register endpoints.Manager, port string) error {
+func serve(ctx context.Context, client *clientv3.Client, manager endpoints.Manager, port string) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:"+port)
 	if err != nil {
 		return err
@@ -101,11 +101,11 @@ func serve(ctx context.Context, client *clientv3.Client, register endpoints.Mana
 		for range renewals {
 		}
 	}()
-	return register.AddEndpoint(ctx, service+"/"+port, endpoints.Endpoint{Addr: listener.Addr().String()}, clientv3.WithLease(lease.ID))
+	return manager.AddEndpoint(ctx, service+"/"+port, endpoints.Endpoint{Addr: listener.Addr().String()}, clientv3.WithLease(lease.ID))
 }
 
-// reached waits until thirty calls in a row come to exactly these services.
-func reached(ctx context.Context, connection *grpc.ClientConn, ports []string) error {
+// waitForRouting waits until thirty consecutive calls reach exactly these services.
+func waitForRouting(ctx context.Context, conn *grpc.ClientConn, ports []string) error {
 	want := []string{}
 	for _, port := range ports {
 		want = append(want, "127.0.0.1:"+port)
@@ -115,8 +115,8 @@ func reached(ctx context.Context, connection *grpc.ClientConn, ports []string) e
 		seen := map[string]bool{}
 		for i := 0; i < 30; i++ {
 			var server peer.Peer
-			one, cancel := context.WithTimeout(ctx, 2*time.Second)
-			if _, err := grpc_health_v1.NewHealthClient(connection).Check(one, &grpc_health_v1.HealthCheckRequest{}, grpc.Peer(&server)); err == nil {
+			callCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			if _, err := grpc_health_v1.NewHealthClient(conn).Check(callCtx, &grpc_health_v1.HealthCheckRequest{}, grpc.Peer(&server)); err == nil {
 				seen[server.Addr.String()] = true
 			}
 			cancel()

@@ -27,16 +27,16 @@ import java.util.concurrent.TimeoutException;
 
 /** Test program for the unmodified jetcd, against any endpoints: Compat host:port,… */
 public final class Compat {
-  private static final BufferedReader answers = new BufferedReader(new InputStreamReader(System.in));
+  private static final BufferedReader stdin = new BufferedReader(new InputStreamReader(System.in));
   private static Client client;
   private static KV keys;
 
-  interface Run {
+  interface Check {
     String run() throws Exception;
   }
 
   public static void main(String[] args) throws Exception {
-    String[] endpoints = Arrays.stream(args[0].split(",")).map(each -> "http://" + each).toArray(String[]::new);
+    String[] endpoints = Arrays.stream(args[0].split(",")).map(endpoint -> "http://" + endpoint).toArray(String[]::new);
     client = Client.builder().endpoints(endpoints).build();
     keys = client.getKVClient();
     check("keys and txn", Compat::keysAndTxn);
@@ -44,22 +44,22 @@ public final class Compat {
     check("watch", Compat::watch);
     check("lock", Compat::lock);
     check("election", Compat::election);
-    leaderDies();
+    leaderFailover();
     client.close();
     System.exit(0);
   }
 
-  static void check(String name, Run run) {
+  static void check(String name, Check body) {
     try {
-      emit("passed", name, run.run());
+      emit("passed", name, body.run());
     } catch (Throwable error) {
       emit("failed", name, error.toString());
     }
   }
 
-  static void requestAction(String what) throws Exception {
-    emit("ask", what);
-    answers.readLine();
+  static void requestAction(String action) throws Exception {
+    emit("ask", action);
+    stdin.readLine();
   }
 
   private static void emit(String... fields) {
@@ -71,33 +71,33 @@ public final class Compat {
     return ByteSequence.from(text.getBytes());
   }
 
-  static <T> T soon(CompletableFuture<T> future) throws Exception {
+  static <T> T await(CompletableFuture<T> future) throws Exception {
     return future.get(30, TimeUnit.SECONDS);
   }
 
   private static String keysAndTxn() throws Exception {
-    for (String name : List.of("a", "b", "c")) soon(keys.put(bytes("keys/" + name), bytes(name)));
-    var listed = soon(keys.get(bytes("keys/"), GetOption.builder().isPrefix(true).withLimit(2).build()));
-    var txn = soon(keys.txn()
+    for (String name : List.of("a", "b", "c")) await(keys.put(bytes("keys/" + name), bytes(name)));
+    var listed = await(keys.get(bytes("keys/"), GetOption.builder().isPrefix(true).withLimit(2).build()));
+    var txn = await(keys.txn()
         .If(new Cmp(bytes("keys/a"), Cmp.Op.EQUAL, CmpTarget.value(bytes("a"))))
         .Then(Op.put(bytes("keys/d"), bytes("d"), PutOption.DEFAULT))
         .Else(Op.delete(bytes("keys/a"), DeleteOption.DEFAULT))
         .commit());
-    var deleted = soon(keys.delete(bytes("keys/"), DeleteOption.builder().isPrefix(true).build()));
+    var deleted = await(keys.delete(bytes("keys/"), DeleteOption.builder().isPrefix(true).build()));
     return listed.getKvs().size() + " of " + listed.getCount() + ", more " + listed.isMore() + ", txn " + txn.isSucceeded()
         + ", deleted " + deleted.getDeleted();
   }
 
   private static long grant(String key, long ttl) throws Exception {
-    long lease = soon(client.getLeaseClient().grant(ttl)).getID();
-    soon(keys.put(bytes(key), bytes("x"), PutOption.builder().withLeaseId(lease).build()));
+    long lease = await(client.getLeaseClient().grant(ttl)).getID();
+    await(keys.put(bytes(key), bytes("x"), PutOption.builder().withLeaseId(lease).build()));
     return lease;
   }
 
-  private static AutoCloseable keep(long lease) {
+  private static AutoCloseable keepAlive(long lease) {
     return client.getLeaseClient().keepAlive(lease, new StreamObserver<>() {
       @Override
-      public void onNext(LeaseKeepAliveResponse answer) {}
+      public void onNext(LeaseKeepAliveResponse response) {}
 
       @Override
       public void onError(Throwable error) {
@@ -110,32 +110,32 @@ public final class Compat {
   }
 
   private static long count(String prefix) throws Exception {
-    return soon(keys.get(bytes(prefix), GetOption.builder().isPrefix(true).withCountOnly(true).build())).getCount();
+    return await(keys.get(bytes(prefix), GetOption.builder().isPrefix(true).withCountOnly(true).build())).getCount();
   }
 
   private static String leases() throws Exception {
-    long kept = grant("leased/kept", 5);
-    grant("leased/left", 5);
-    String seen;
-    try (AutoCloseable renewals = keep(kept)) {
-      var asked = soon(client.getLeaseClient().timeToLive(kept, LeaseOption.builder().withAttachedKeys().build()));
+    long renewed = grant("leased/renewed", 5);
+    grant("leased/idle", 5);
+    String observed;
+    try (AutoCloseable renewals = keepAlive(renewed)) {
+      var info = await(client.getLeaseClient().timeToLive(renewed, LeaseOption.builder().withAttachedKeys().build()));
       Thread.sleep(9000);
-      seen = asked.getKeys().size() + " key, two TTLs later " + count("leased/");
+      observed = info.getKeys().size() + " key, two TTLs later " + count("leased/");
     }
-    soon(client.getLeaseClient().revoke(kept));
-    return seen + ", revoked " + count("leased/");
+    await(client.getLeaseClient().revoke(renewed));
+    return observed + ", revoked " + count("leased/");
   }
 
   private static String watch() throws Exception {
     BlockingQueue<String> events = new LinkedBlockingQueue<>();
-    long revision = soon(keys.put(bytes("watched"), bytes("0"))).getHeader().getRevision();
+    long revision = await(keys.put(bytes("watched"), bytes("0"))).getHeader().getRevision();
     var option = WatchOption.builder().withRevision(revision).withPrevKV(true).build();
-    try (Watch.Watcher watcher = client.getWatchClient().watch(bytes("watched"), option, Watch.listener(answer -> {
-      for (WatchEvent event : answer.getEvents())
-        events.add(event.getEventType() + " " + event.getKeyValue().getValue() + " over " + event.getPrevKV().getValue());
+    try (Watch.Watcher watcher = client.getWatchClient().watch(bytes("watched"), option, Watch.listener(response -> {
+      for (WatchEvent event : response.getEvents())
+        events.add(event.getEventType() + " " + event.getKeyValue().getValue() + " replaces " + event.getPrevKV().getValue());
     }, error -> events.add(error.toString())))) {
-      soon(keys.put(bytes("watched"), bytes("1")));
-      soon(keys.delete(bytes("watched")));
+      await(keys.put(bytes("watched"), bytes("1")));
+      await(keys.delete(bytes("watched")));
       List<String> seen = new ArrayList<>();
       while (seen.size() < 3) seen.add(String.valueOf(events.poll(20, TimeUnit.SECONDS)));
       return String.join(", ", seen);
@@ -143,49 +143,49 @@ public final class Compat {
   }
 
   private static String lock() throws Exception {
-    long one = soon(client.getLeaseClient().grant(60)).getID();
-    long other = soon(client.getLeaseClient().grant(60)).getID();
-    ByteSequence held = soon(client.getLockClient().lock(bytes("door"), one)).getKey();
-    var waiting = client.getLockClient().lock(bytes("door"), other);
+    long holder = await(client.getLeaseClient().grant(60)).getID();
+    long waiter = await(client.getLeaseClient().grant(60)).getID();
+    ByteSequence held = await(client.getLockClient().lock(bytes("job"), holder)).getKey();
+    var waiting = client.getLockClient().lock(bytes("job"), waiter);
     try {
       waiting.get(500, TimeUnit.MILLISECONDS);
       throw new IllegalStateException("the lock has two holders");
     } catch (TimeoutException expected) {
-      soon(client.getLockClient().unlock(held));
+      await(client.getLockClient().unlock(held));
     }
-    soon(client.getLockClient().unlock(soon(waiting).getKey()));
-    return "one after the other";
+    await(client.getLockClient().unlock(await(waiting).getKey()));
+    return "acquired in order";
   }
 
   private static String election() throws Exception {
-    long lease = soon(client.getLeaseClient().grant(60)).getID();
-    CampaignResponse won = soon(client.getElectionClient().campaign(bytes("chair"), lease, bytes("one")));
-    String first = soon(client.getElectionClient().leader(bytes("chair"))).getKv().getValue().toString();
-    soon(client.getElectionClient().proclaim(won.getLeader(), bytes("uno")));
-    String then = soon(client.getElectionClient().leader(bytes("chair"))).getKv().getValue().toString();
-    soon(client.getElectionClient().resign(won.getLeader()));
-    return first + ", " + then;
+    long lease = await(client.getLeaseClient().grant(60)).getID();
+    CampaignResponse campaign = await(client.getElectionClient().campaign(bytes("election"), lease, bytes("first")));
+    String first = await(client.getElectionClient().leader(bytes("election"))).getKv().getValue().toString();
+    await(client.getElectionClient().proclaim(campaign.getLeader(), bytes("second")));
+    String second = await(client.getElectionClient().leader(bytes("election"))).getKv().getValue().toString();
+    await(client.getElectionClient().resign(campaign.getLeader()));
+    return first + ", " + second;
   }
 
-  /** A leased key must survive the leader's death, and a watch must see each acknowledged put. */
-  private static void leaderDies() throws Exception {
-    long lease = grant("through/leased", 15);
+  /** A leased key must survive a leader failure, and a watch must see each acknowledged put. */
+  private static void leaderFailover() throws Exception {
+    long lease = grant("failover/leased", 15);
     BlockingQueue<Integer> events = new LinkedBlockingQueue<>();
-    var watcher = client.getWatchClient().watch(bytes("through/puts"), Watch.listener(answer -> {
-      for (WatchEvent event : answer.getEvents()) events.add(Integer.parseInt(event.getKeyValue().getValue().toString()));
+    var watcher = client.getWatchClient().watch(bytes("failover/puts"), Watch.listener(response -> {
+      for (WatchEvent event : response.getEvents()) events.add(Integer.parseInt(event.getKeyValue().getValue().toString()));
     }));
     List<Integer> acknowledged = new ArrayList<>();
-    try (AutoCloseable renewals = keep(lease)) {
+    try (AutoCloseable renewals = keepAlive(lease)) {
       Thread.sleep(1000);
-      puts(0, 50, acknowledged);
+      putSequence(0, 50, acknowledged);
       requestAction("kill the leader");
       check("leader killed: writes continue", () -> {
         int before = acknowledged.size();
-        for (int i = 50; acknowledged.size() < before + 50 && i < 5000; i++) puts(i, i + 1, acknowledged);
+        for (int i = 50; acknowledged.size() < before + 50 && i < 5000; i++) putSequence(i, i + 1, acknowledged);
         if (acknowledged.size() < before + 50) throw new IllegalStateException("fewer than 50 writes succeeded");
         return "";
       });
-      requestAction("start it again");
+      requestAction("restart the killed member");
       check("leader killed: the watch misses nothing", () -> {
         List<Integer> seen = new ArrayList<>();
         while (!seen.containsAll(acknowledged)) {
@@ -200,15 +200,15 @@ public final class Compat {
         return "";
       });
       Thread.sleep(3000);
-      check("leader killed: the lease is held", () -> count("through/leased") + " key");
+      check("leader killed: the lease is held", () -> count("failover/leased") + " key");
     }
     watcher.close();
   }
 
-  private static void puts(int from, int to, List<Integer> acknowledged) throws InterruptedException {
+  private static void putSequence(int from, int to, List<Integer> acknowledged) throws InterruptedException {
     for (int i = from; i < to; i++) {
       try {
-        keys.put(bytes("through/puts"), bytes(String.valueOf(i))).get(10, TimeUnit.SECONDS);
+        keys.put(bytes("failover/puts"), bytes(String.valueOf(i))).get(10, TimeUnit.SECONDS);
         acknowledged.add(i);
       } catch (InterruptedException error) {
         throw error;

@@ -47,7 +47,7 @@ public final class Tokens {
     writeForTwoLifetimes(tokensExpire);
     verify("a leader kill");
     // The auth client does not retry with a new token.
-    Compat.soon(connect("root", endpoints).getAuthClient().userChangePassword(Compat.bytes("app"), password));
+    Compat.await(connect("root", endpoints).getAuthClient().userChangePassword(Compat.bytes("app"), password));
     writeForTwoLifetimes(true);
     verify("a password change");
   }
@@ -58,8 +58,8 @@ public final class Tokens {
   }
 
   private static void hold(Client client, String key) throws Exception {
-    long lease = Compat.soon(client.getLeaseClient().grant(9)).getID();
-    Compat.soon(client.getKVClient().put(Compat.bytes(key), ByteSequence.EMPTY, PutOption.builder().withLeaseId(lease).build()));
+    long lease = Compat.await(client.getLeaseClient().grant(9)).getID();
+    Compat.await(client.getKVClient().put(Compat.bytes(key), ByteSequence.EMPTY, PutOption.builder().withLeaseId(lease).build()));
     client.getLeaseClient().keepAlive(lease, Observers.observer(response -> {}));
     holders.add(client);
   }
@@ -90,13 +90,13 @@ public final class Tokens {
   private static void verify(String event) {
     Compat.check("leases survive " + event, () -> {
       var prefix = GetOption.builder().isPrefix(true).build();
-      long held = Compat.soon(root.getKVClient().get(Compat.bytes("app/lease/"), prefix)).getCount();
+      long held = Compat.await(root.getKVClient().get(Compat.bytes("app/lease/"), prefix)).getCount();
       if (held != holders.size()) throw new AssertionError(held + " of " + holders.size() + " are left");
       return "";
     });
     Compat.check("watches survive " + event, () -> {
-      Compat.soon(root.getKVClient().put(counter, ByteSequence.EMPTY));
-      long last = Compat.soon(root.getKVClient().get(counter)).getKvs().get(0).getVersion();
+      Compat.await(root.getKVClient().put(counter, ByteSequence.EMPTY));
+      long last = Compat.await(root.getKVClient().get(counter)).getKvs().get(0).getVersion();
       for (int tries = 0; versions.stream().anyMatch(version -> version.get() < last); tries++) {
         if (tries == 100) throw new AssertionError("watches are at versions " + versions + " of " + last);
         Thread.sleep(100);
