@@ -50,17 +50,17 @@ function transcript(
       for (const request of requests.slice(handled)) {
         handled++;
         const action = actions[request];
-        if (action === undefined) reject(new Error(`the program asks to ${request}`));
+        if (action === undefined) reject(new Error(`unknown action: ${request}`));
         else action().then(() => program.stdin.write('done\n'), reject);
       }
     });
     program.stderr.on('data', (chunk: Buffer) => {
       err += chunk.toString();
     });
-    const limit = setTimeout(() => program.kill('SIGKILL'), 120_000);
+    const killTimer = setTimeout(() => program.kill('SIGKILL'), 120_000);
     program.on('error', reject);
     program.on('close', (code, signal) => {
-      clearTimeout(limit);
+      clearTimeout(killTimer);
       if (code !== 0) reject(new Error(`${target.endpoints[0]}: exit ${code ?? signal}\n${out}${err}`));
       const lines = out.split('\n').filter((line) => line !== '' && !/^\S+\? /.test(line));
       resolve(scenarios.flatMap((name) => lines.filter((line) => line.startsWith(`${name}: `))));
@@ -85,8 +85,8 @@ test.each(['txn', 'kubernetes', 'watch'])(
 
 test('a txn that fails on a nested read has no effect on any member', async () => {
   const error = 'etcdserver: mvcc: required revision is a future revision';
-  expect(await transcript((targets as NonNullable<typeof targets>).ours, ['refusedInside'])).toEqual(
-    [0, 1, 2].flatMap((i) => [`refusedInside: member ${i}: ${error}`, `refusedInside: member ${i}: a=1 v1`]),
+  expect(await transcript((targets as NonNullable<typeof targets>).ours, ['rejectedRead'])).toEqual(
+    [0, 1, 2].flatMap((i) => [`rejectedRead: member ${i}: ${error}`, `rejectedRead: member ${i}: a=1 v1`]),
   );
 });
 
@@ -96,19 +96,19 @@ test('sessions, mutexes, elections, leases, keep-alive channels, software transa
   expect(ours).toEqual(theirs);
   for (const name of scenarios) expect(ours.filter((line) => line.startsWith(`${name}: `))).not.toEqual([]);
   expect(ours).toContain('keepAliveOnce: 2000 calls');
-  expect(ours).toContain('leases: keep-alive of the dead: etcdserver: requested lease not found');
-  expect(ours).toContain('leases: the channel of the dead is open: false');
+  expect(ours).toContain('leases: keep-alive of a revoked lease: etcdserver: requested lease not found');
+  expect(ours).toContain('leases: the channel of a revoked lease is open: false');
   expect(ours).toContain('channels: ten TTLs later: unread=x');
   expect(ours).toContain('channels: after Close a keep-alive has halted: true');
-  expect(ours).toContain('mutex: 30 turns, at most 1 at a time; left: ""');
-  expect(ours).toContain('stm: in the end: account0=100 account1=100 account2=100 account3=100');
+  expect(ours).toContain('mutex: 30 acquisitions, at most 1 at a time; remaining: ""');
+  expect(ours).toContain('stm: final balances: account0=100 account1=100 account2=100 account3=100');
 }, 150_000);
 
 test('a watch resumes when its member is killed', async () => {
   const [ours, theirs] = await both((target) =>
     transcript(target, ['resume'], {
       'kill the first member': () => target.kill(0),
-      'start the first member again': () => target.restart(0),
+      'restart the first member': () => target.restart(0),
     }),
   );
   expect(ours).toEqual(theirs);
@@ -118,16 +118,19 @@ test('a watch resumes when its member is killed', async () => {
 test('without a leader, a require-leader keep-alive ends, and an ordinary one resumes later', async () => {
   const [ours, theirs] = await both((target) =>
     transcript(target, ['requireLeader'], {
-      'take the others away': async () => {
+      'kill the other members': async () => {
         await target.kill(1);
         await target.kill(2);
       },
-      'bring the others back': async () => {
+      'restart the other members': async () => {
         // Restart both together, because a member is not ready without a quorum.
         await Promise.all([target.restart(1), target.restart(2)]);
       },
     }),
   );
   expect(ours).toEqual(theirs);
-  expect(ours).toEqual(['requireLeader: the guarded one ends', 'requireLeader: the patient one goes on']);
+  expect(ours).toEqual([
+    'requireLeader: the require-leader keep-alive ends',
+    'requireLeader: the ordinary keep-alive resumes',
+  ]);
 }, 150_000);

@@ -250,7 +250,7 @@ test('watches: start revision, prefix, previous values, commands and interactive
     await interactive.waitForOutput(/progress notify: \d+/);
     interactive.write('nonsense\n');
     interactive.child.stdin.end();
-    seen['by hand'] = runner.mask.apply((await interactive.ended).out).replace(/notify: \d+/, 'notify');
+    seen['interactive'] = runner.mask.apply((await interactive.ended).out).replace(/notify: \d+/, 'notify');
     return seen;
   });
 });
@@ -323,19 +323,19 @@ test('locks: holding, waiting and releasing', async () => {
 
 test('elections: a leader, a candidate, an observer', async () => {
   await expectSame(async (runner) => {
-    const observer = new RunningCommand(runner.endpoint, ['elect', 'chair', '-l']);
-    const one = new RunningCommand(runner.endpoint, ['elect', 'chair', 'one']);
-    await one.waitForOutput(/^chair\/[0-9a-f]+\none\n/);
+    const observer = new RunningCommand(runner.endpoint, ['elect', 'scheduler', '-l']);
+    const one = new RunningCommand(runner.endpoint, ['elect', 'scheduler', 'one']);
+    await one.waitForOutput(/^scheduler\/[0-9a-f]+\none\n/);
     await observer.waitForOutput('one\n');
-    const two = new RunningCommand(runner.endpoint, ['elect', 'chair', 'two']);
+    const two = new RunningCommand(runner.endpoint, ['elect', 'scheduler', 'two']);
     await pause(300);
     const before = two.out;
     await one.interrupt();
-    await two.waitForOutput(/^chair\/[0-9a-f]+\ntwo\n/);
+    await two.waitForOutput(/^scheduler\/[0-9a-f]+\ntwo\n/);
     await observer.waitForOutput('two\n');
     await two.interrupt();
     const watched = await observer.interrupt();
-    return [before, watched.out.replace(/chair\/[0-9a-f]+/g, '<key>'), await runner.run('get chair --prefix')];
+    return [before, watched.out.replace(/scheduler\/[0-9a-f]+/g, '<key>'), await runner.run('get scheduler --prefix')];
   });
 });
 

@@ -17,7 +17,7 @@ const serializable = 1;
 type Scenario = (client: Etcd3, record: (line: string) => void) => Promise<void>;
 
 const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expected: readonly string[] }>> = {
-  'a lease: kept alive beyond its TTL, put on, revoked, lost': {
+  'a lease: kept alive beyond its TTL, revoked, expired': {
     run: async (client, record) => {
       const lease = client.lease(2);
       await lease.put('kept').value('x').exec();
@@ -32,23 +32,23 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       const id = await lost.grant();
       await client.leaseClient.leaseRevoke({ ID: id });
       const outcome = await lost.keepaliveOnce().then(
-        () => 'it lives',
+        () => 'succeeded',
         (error: Error) => `${error.constructor.name}: ${error.message.replace(/\d+/, '#')}`,
       );
       record(`a keep-alive of a revoked lease: ${outcome}`);
-      const left = client.lease(2, { autoKeepAlive: false });
-      await left.put('left').value('x').exec();
-      const shown = await client.leaseClient.leaseTimeToLive({ ID: await left.grant(), keys: true });
-      record(`granted ${shown.grantedTTL}, ${shown.keys.length} key`);
-      for (let tries = 0; (await client.get('left').string()) !== null && tries < 100; tries++) await pause(50);
-      record(`left alone: ${await client.get('left').string()}`);
+      const idle = client.lease(2, { autoKeepAlive: false });
+      await idle.put('idle').value('x').exec();
+      const info = await client.leaseClient.leaseTimeToLive({ ID: await idle.grant(), keys: true });
+      record(`granted ${info.grantedTTL}, ${info.keys.length} key`);
+      for (let tries = 0; (await client.get('idle').string()) !== null && tries < 100; tries++) await pause(50);
+      record(`without renewals: ${await client.get('idle').string()}`);
     },
     expected: [
       'after 3.5 s: x, renewed: true',
       'revoked: null',
       'a keep-alive of a revoked lease: EtcdLeaseInvalidError: Lease # is expired or revoked',
       'granted 2, 1 key',
-      'left alone: null',
+      'without renewals: null',
     ],
   },
   'a lock: one at a time, released, acquired after a revocation': {
@@ -76,9 +76,9 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
       };
       await Promise.all(Array.from({ length: 6 }, contend));
       record(`at most ${holdersMax} at a time, contended: ${rejections > 0}`);
-      const dead = client.lock('mutex').ttl(2);
-      await dead.acquire();
-      const id = (await dead.leaseId()) as string;
+      const revoked = client.lock('mutex').ttl(2);
+      await revoked.acquire();
+      const id = (await revoked.leaseId()) as string;
       await client.leaseClient.leaseRevoke({ ID: id });
       await client.lock('mutex').acquire();
       record('acquired after a revocation');
@@ -87,7 +87,7 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
   },
   'an election: in order, observed, resigned': {
     run: async (client, record) => {
-      const election: Election = client.election('chair', 5);
+      const election: Election = client.election('scheduler', 5);
       const observer = await election.observe();
       const seen: string[] = [];
       observer.on('change', (value) => seen.push(value ?? 'nobody'));

@@ -41,10 +41,10 @@ function transcript(target: Target, member: number, scenario: string): Promise<s
     child.stderr.on('data', (chunk: Buffer) => {
       err += chunk.toString();
     });
-    const limit = setTimeout(() => child.kill('SIGKILL'), 60_000);
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), 60_000);
     child.on('error', reject);
     child.on('close', (code, signal) => {
-      clearTimeout(limit);
+      clearTimeout(killTimer);
       if (code === 0) resolve(out.trimEnd().split('\n'));
       else reject(new Error(`${endpoint}: exit ${code ?? signal}\n${out}${err}`));
     });

@@ -35,11 +35,11 @@ export class RunningCommand {
       this.#err += chunk.toString();
     });
     this.child.stdin.on('error', () => {});
-    const limit = setTimeout(() => this.child.kill('SIGKILL'), timeoutMs);
+    const killTimer = setTimeout(() => this.child.kill('SIGKILL'), timeoutMs);
     this.ended = new Promise((resolve, reject) => {
       this.child.on('error', reject);
       this.child.on('close', (code) => {
-        clearTimeout(limit);
+        clearTimeout(killTimer);
         const err = this.#err.replace(/^(\{"level":|\d{4}-\d\d-\d\d |\d{4}\/\d\d\/\d\d ).*\n/gm, '');
         resolve({ out: this.out + err, code: code ?? undefined });
       });

@@ -176,7 +176,7 @@ func (l *load) lockAndRelease() error {
 	if err != nil {
 		return err
 	}
-	// The grant counts by itself, as an overloaded server may complete no lock request.
+	// Count the grant separately, because an overloaded server may complete no lock request.
 	l.count(nil)
 	_, err = v3lockpb.NewLockClient(l.ActiveConnection()).Lock(ctx, &v3lockpb.LockRequest{Name: []byte("lock"), Lease: int64(lease.ID)})
 	return errors.Join(err, errorOf(l.Revoke(ctx, lease.ID)))

@@ -118,7 +118,7 @@ func (h *holder) start(endpoints []string, delay time.Duration) {
 	}()
 }
 
-// A renewal that never gets a response counts with the time that it has waited.
+// Records the latency of the pending renewal. If no response arrived, that is the time waited so far.
 func (h *holder) endWait() {
 	if h.waitingSince.IsZero() {
 		return

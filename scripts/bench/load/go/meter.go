@@ -118,11 +118,11 @@ func cpuSeconds(pids ...int) float64 {
 		if err != nil {
 			return 0
 		}
-		// After the name in brackets: state is field 3, user and system time fields 14 and 15.
+		// The fields after the parenthesized name start at number 3. User and system time are fields 14 and 15.
 		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 		for _, field := range fields[11:13] {
-			each, _ := strconv.Atoi(field)
-			ticks += each
+			count, _ := strconv.Atoi(field)
+			ticks += count
 		}
 	}
 	return float64(ticks) * tickSeconds

@@ -21,7 +21,7 @@ const (
 // Holds one session per connection, and measures the renewals that clientv3 sends for them.
 func holdSessions(spec loadSpec, m *meter, all connections) {
 	callAll(len(all), len(all), func(n int) {
-		// Independent processes do not renew in step.
+		// Independent processes do not renew at the same time.
 		time.Sleep(rand.N(renewalInterval))
 		session, err := concurrency.NewSession(all[n], concurrency.WithTTL(sessionTTLSeconds))
 		must(err)

@@ -12,21 +12,21 @@ import (
 
 // leases tests the five lease RPCs, on live and revoked leases.
 func leases(s *scenario) {
-	ctx, cancel := within(20 * time.Second)
+	ctx, cancel := withTimeout(20 * time.Second)
 	defer cancel()
 	for _, ttl := range []int64{0, 1, 2, 60, 9000000000} {
-		answer, err := s.client.Grant(ctx, ttl)
+		response, err := s.client.Grant(ctx, ttl)
 		s.must(err)
-		s.record("grant %d: %d", ttl, answer.TTL)
+		s.record("grant %d: %d", ttl, response.TTL)
 	}
 	_, err := s.client.Grant(ctx, 9000000001)
-	s.record("grant of too much: %v", err)
+	s.record("grant above the maximum TTL: %v", err)
 	id := s.grant(60)
 	s.put("b", "1", clientv3.WithLease(id))
 	s.put("a", "1", clientv3.WithLease(id))
-	asked, err := s.client.TimeToLive(ctx, id, clientv3.WithAttachedKeys())
+	info, err := s.client.TimeToLive(ctx, id, clientv3.WithAttachedKeys())
 	s.must(err)
-	s.record("time to live: %v of %d, %d keys", asked.TTL > 55, asked.GrantedTTL, len(asked.Keys))
+	s.record("time to live: %v of %d, %d keys", info.TTL > 55, info.GrantedTTL, len(info.Keys))
 	listed, err := s.client.Leases(ctx)
 	s.must(err)
 	found := false
@@ -39,33 +39,33 @@ func leases(s *scenario) {
 	s.record("after the revoke: %q", s.keys(""))
 	_, err = s.client.Revoke(ctx, id)
 	s.record("revoke again: %v", err)
-	asked, err = s.client.TimeToLive(ctx, id)
+	info, err = s.client.TimeToLive(ctx, id)
 	s.must(err)
-	s.record("time to live of the dead: %d of %d", asked.TTL, asked.GrantedTTL)
+	s.record("time to live of a revoked lease: %d of %d", info.TTL, info.GrantedTTL)
 	_, err = s.client.KeepAliveOnce(ctx, id)
-	s.record("keep-alive of the dead: %v", err)
+	s.record("keep-alive of a revoked lease: %v", err)
 	ch, err := s.client.KeepAlive(ctx, id)
 	s.must(err)
 	_, open := <-ch
-	s.record("the channel of the dead is open: %v", open)
+	s.record("the channel of a revoked lease is open: %v", open)
 }
 
 // keepAliveOnce makes 2,000 calls, each on a stream that the client resets. None may fail.
 func keepAliveOnce(s *scenario) {
 	id := s.grant(60)
 	calls := make(chan int)
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := 0; i < 8; i++ {
-		all.Add(1)
+		wg.Add(1)
 		go func() {
-			defer all.Done()
+			defer wg.Done()
 			for range calls {
-				ctx, cancel := within(30 * time.Second)
-				answer, err := s.client.KeepAliveOnce(ctx, id)
+				ctx, cancel := withTimeout(30 * time.Second)
+				response, err := s.client.KeepAliveOnce(ctx, id)
 				cancel()
 				s.must(err)
-				if answer.TTL != 60 {
-					fail(s.name, fmt.Sprint("a TTL of ", answer.TTL))
+				if response.TTL != 60 {
+					fail(s.name, fmt.Sprint("unexpected TTL ", response.TTL))
 				}
 			}
 		}()
@@ -74,7 +74,7 @@ func keepAliveOnce(s *scenario) {
 		calls <- i
 	}
 	close(calls)
-	all.Wait()
+	wg.Wait()
 	s.record("2000 calls")
 }
 
@@ -84,27 +84,27 @@ func channels(s *scenario) {
 	s.put("unread", "x", clientv3.WithLease(unread))
 	_, err := s.client.KeepAlive(context.Background(), unread)
 	s.must(err)
-	left := s.grant(2)
-	s.put("left", "x", clientv3.WithLease(left))
+	cancelled := s.grant(2)
+	s.put("cancelled", "x", clientv3.WithLease(cancelled))
 	ctx, cancel := context.WithCancel(context.Background())
-	ch, err := s.client.KeepAlive(ctx, left)
+	ch, err := s.client.KeepAlive(ctx, cancelled)
 	s.must(err)
 	<-ch
 	cancel()
 	for range ch {
 	}
 	s.record("a channel ends with its context")
-	s.eventually("the lease that nobody renews is gone", func() bool { return len(s.get("left").Kvs) == 0 })
+	s.eventually("the lease without renewals expires", func() bool { return len(s.get("cancelled").Kvs) == 0 })
 	// Ten TTLs produce more responses than the channel can buffer.
 	time.Sleep(20 * time.Second)
 	s.record("ten TTLs later: %s", s.keys(""))
 
 	other := s.connect(s.endpoints)
-	kept, err := other.KeepAlive(context.Background(), unread)
+	responses, err := other.KeepAlive(context.Background(), unread)
 	s.must(err)
-	<-kept
+	<-responses
 	s.must(other.Lease.Close())
-	for range kept {
+	for range responses {
 	}
 	_, err = other.KeepAlive(context.Background(), unread)
 	_, halted := err.(clientv3.ErrKeepAliveHalted)
@@ -114,73 +114,73 @@ func channels(s *scenario) {
 
 // session tests sessions that are kept alive, closed, orphaned, and revoked by another client.
 func session(s *scenario) {
-	one, err := concurrency.NewSession(s.client, concurrency.WithTTL(2))
+	renewed, err := concurrency.NewSession(s.client, concurrency.WithTTL(2))
 	s.must(err)
-	s.put("kept", "x", clientv3.WithLease(one.Lease()))
+	s.put("renewed", "x", clientv3.WithLease(renewed.Lease()))
 	orphan, err := concurrency.NewSession(s.client, concurrency.WithTTL(2))
 	s.must(err)
 	s.put("orphan", "x", clientv3.WithLease(orphan.Lease()))
 	orphan.Orphan()
-	s.eventually("the orphan is gone", func() bool { return len(s.get("orphan").Kvs) == 0 })
+	s.eventually("the orphaned session expires", func() bool { return len(s.get("orphan").Kvs) == 0 })
 	time.Sleep(time.Second)
-	s.record("after the orphan's end: %s", s.keys(""))
-	s.must(one.Close())
-	<-one.Done()
+	s.record("after the orphaned session expired: %s", s.keys(""))
+	s.must(renewed.Close())
+	<-renewed.Done()
 	s.record("after Close: %q", s.keys(""))
-	two, err := concurrency.NewSession(s.client, concurrency.WithTTL(3))
+	revoked, err := concurrency.NewSession(s.client, concurrency.WithTTL(3))
 	s.must(err)
-	_, err = s.client.Revoke(context.Background(), two.Lease())
+	_, err = s.client.Revoke(context.Background(), revoked.Lease())
 	s.must(err)
 	select {
-	case <-two.Done():
+	case <-revoked.Done():
 		s.record("a session whose lease is revoked is done")
 	case <-time.After(10 * time.Second):
-		s.record("a session whose lease was revoked goes on")
+		s.record("a session whose lease is revoked is still open")
 	}
 }
 
 // requireLeader runs two keep-alives for one lease while their member loses its quorum.
 func requireLeader(s *scenario) {
-	alone := s.connect(s.endpoints[:1])
-	defer alone.Close()
+	client := s.connect(s.endpoints[:1])
+	defer client.Close()
 	id := s.grant(30)
-	guarded, err := alone.KeepAlive(clientv3.WithRequireLeader(context.Background()), id)
+	withLeader, err := client.KeepAlive(clientv3.WithRequireLeader(context.Background()), id)
 	s.must(err)
-	patient, err := alone.KeepAlive(context.Background(), id)
+	ordinary, err := client.KeepAlive(context.Background(), id)
 	s.must(err)
-	<-guarded
-	s.request("take the others away")
+	<-withLeader
+	s.request("kill the other members")
 	ended := make(chan bool)
 	go func() {
-		for range guarded {
+		for range withLeader {
 		}
 		ended <- true
 	}()
 	select {
 	case <-ended:
-		s.record("the guarded one ends")
+		s.record("the require-leader keep-alive ends")
 	case <-time.After(15 * time.Second):
-		s.record("the guarded one goes on without a leader")
+		s.record("the require-leader keep-alive continues without a leader")
 	}
-	s.request("bring the others back")
-	answered := time.After(20 * time.Second)
+	s.request("restart the other members")
+	timeout := time.After(20 * time.Second)
 	for {
 		select {
-		case answer, open := <-patient:
+		case response, open := <-ordinary:
 			if !open {
-				s.record("the patient one ended")
+				s.record("the ordinary keep-alive ended")
 				return
 			}
-			if answer.TTL == 30 {
-				asked, err := s.client.TimeToLive(context.Background(), id)
+			if response.TTL == 30 {
+				info, err := s.client.TimeToLive(context.Background(), id)
 				s.must(err)
-				if asked.TTL >= 28 {
-					s.record("the patient one goes on")
+				if info.TTL >= 28 {
+					s.record("the ordinary keep-alive resumes")
 					return
 				}
 			}
-		case <-answered:
-			s.record("the patient one is silent")
+		case <-timeout:
+			s.record("the ordinary keep-alive got no response")
 			return
 		}
 	}

@@ -31,7 +31,7 @@ type scenario struct {
 
 var scenarios = map[string]func(*scenario){
 	"txn":           txn,
-	"refusedInside": refusedInside,
+	"rejectedRead":  rejectedRead,
 	"stm":           stm,
 	"session":       session,
 	"mutex":         mutex,
@@ -45,7 +45,7 @@ var scenarios = map[string]func(*scenario){
 	"kubernetes":    kubernetes,
 }
 
-var answers = bufio.NewReader(os.Stdin)
+var stdin = bufio.NewReader(os.Stdin)
 var output sync.Mutex
 
 func main() {
@@ -54,7 +54,7 @@ func main() {
 		os.Exit(2)
 	}
 	endpoints := strings.Split(os.Args[1], ",")
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, name := range os.Args[3:] {
 		run, known := scenarios[name]
 		if !known {
@@ -62,9 +62,9 @@ func main() {
 		}
 		s := &scenario{name: name, endpoints: endpoints, prefix: os.Args[2] + "/" + name + "/"}
 		s.client = s.connect(endpoints)
-		all.Add(1)
+		wg.Add(1)
 		go func() {
-			defer all.Done()
+			defer wg.Done()
 			run(s)
 			s.client.Close()
 			output.Lock()
@@ -72,7 +72,7 @@ func main() {
 			output.Unlock()
 		}()
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 func (s *scenario) connect(endpoints []string) *clientv3.Client {
@@ -88,12 +88,12 @@ func (s *scenario) record(format string, values ...interface{}) {
 	s.lines = append(s.lines, s.name+": "+fmt.Sprintf(format, values...))
 }
 
-// request makes the caller perform an action, and waits until it is done.
-func (s *scenario) request(what string) {
+// request asks the caller to perform an action, and waits until it is done.
+func (s *scenario) request(action string) {
 	output.Lock()
 	defer output.Unlock()
-	fmt.Println(s.name + "? " + what)
-	_, err := answers.ReadString('\n')
+	fmt.Println(s.name + "? " + action)
+	_, err := stdin.ReadString('\n')
 	s.must(err)
 }
 
@@ -103,54 +103,54 @@ func (s *scenario) must(err error) {
 	}
 }
 
-func fail(name, why string) {
-	fmt.Fprintf(os.Stderr, "%s: cannot go on: %s\n", name, why)
+func fail(name, reason string) {
+	fmt.Fprintf(os.Stderr, "%s: failed: %s\n", name, reason)
 	os.Exit(1)
 }
 
-func within(d time.Duration) (context.Context, context.CancelFunc) {
+func withTimeout(d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), d)
 }
 
 func (s *scenario) put(key, value string, opts ...clientv3.OpOption) *clientv3.PutResponse {
-	ctx, cancel := within(10 * time.Second)
+	ctx, cancel := withTimeout(10 * time.Second)
 	defer cancel()
-	answer, err := s.client.Put(ctx, s.prefix+key, value, opts...)
+	response, err := s.client.Put(ctx, s.prefix+key, value, opts...)
 	s.must(err)
-	return answer
+	return response
 }
 
 func (s *scenario) get(key string, opts ...clientv3.OpOption) *clientv3.GetResponse {
-	ctx, cancel := within(10 * time.Second)
+	ctx, cancel := withTimeout(10 * time.Second)
 	defer cancel()
-	answer, err := s.client.Get(ctx, s.prefix+key, opts...)
+	response, err := s.client.Get(ctx, s.prefix+key, opts...)
 	s.must(err)
-	return answer
+	return response
 }
 
 func (s *scenario) grant(ttl int64) clientv3.LeaseID {
-	ctx, cancel := within(10 * time.Second)
+	ctx, cancel := withTimeout(10 * time.Second)
 	defer cancel()
-	answer, err := s.client.Grant(ctx, ttl)
+	response, err := s.client.Grant(ctx, ttl)
 	s.must(err)
-	return answer.ID
+	return response.ID
 }
 
-// keys returns the scenario's keys with the prefix `under`, sorted and with their values.
-func (s *scenario) keys(under string) string {
+// keys returns the scenario's keys that start with subPrefix, sorted and with their values.
+func (s *scenario) keys(subPrefix string) string {
 	pairs := []string{}
-	for _, kv := range s.get(under, clientv3.WithPrefix()).Kvs {
+	for _, kv := range s.get(subPrefix, clientv3.WithPrefix()).Kvs {
 		pairs = append(pairs, strings.TrimPrefix(string(kv.Key), s.prefix)+"="+string(kv.Value))
 	}
 	sort.Strings(pairs)
 	return strings.Join(pairs, " ")
 }
 
-// eventually waits until the condition holds, at most 15 s.
-func (s *scenario) eventually(what string, holds func() bool) {
-	for end := time.Now().Add(15 * time.Second); !holds(); time.Sleep(20 * time.Millisecond) {
+// eventually waits until the condition is true, for at most 15 s.
+func (s *scenario) eventually(description string, condition func() bool) {
+	for end := time.Now().Add(15 * time.Second); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			fail(s.name, "in vain waited until "+what)
+			fail(s.name, "timed out waiting until "+description)
 		}
 	}
 }

@@ -22,26 +22,26 @@ func watch(s *scenario) {
 	_, err = s.client.Revoke(context.Background(), lease)
 	s.must(err)
 	s.put("end", "5")
-	read := func(what string, last string, opts ...clientv3.OpOption) {
-		ctx, cancel := within(15 * time.Second)
+	read := func(label string, last string, opts ...clientv3.OpOption) {
+		ctx, cancel := withTimeout(15 * time.Second)
 		defer cancel()
-		for answer := range s.client.Watch(ctx, p, append(opts, clientv3.WithPrefix())...) {
-			if answer.Created {
-				s.record("%s: created", what)
+		for response := range s.client.Watch(ctx, p, append(opts, clientv3.WithPrefix())...) {
+			if response.Created {
+				s.record("%s: created", label)
 			}
-			s.must(answer.Err())
-			for _, event := range answer.Events {
+			s.must(response.Err())
+			for _, event := range response.Events {
 				key := strings.TrimPrefix(string(event.Kv.Key), p)
-				s.record("%s: %s %s=%s +%d v%d create %v before %q", what, event.Type, key, event.Kv.Value, event.Kv.ModRevision-base, event.Kv.Version, event.IsCreate(), valueOf(event.PrevKv))
+				s.record("%s: %s %s=%s +%d v%d create %v previous %q", label, event.Type, key, event.Kv.Value, event.Kv.ModRevision-base, event.Kv.Version, event.IsCreate(), valueOf(event.PrevKv))
 				if key == last {
 					return
 				}
 			}
 		}
-		s.record("%s: ended early", what)
+		s.record("%s: ended early", label)
 	}
 	read("all", "end", clientv3.WithRev(base))
-	read("with before", "end", clientv3.WithRev(base), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
+	read("with previous values", "end", clientv3.WithRev(base), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
 	read("puts only", "end", clientv3.WithRev(base), clientv3.WithFilterDelete())
 	read("deletes only", "b", clientv3.WithRev(base), clientv3.WithFilterPut())
 	read("fragments", "end", clientv3.WithRev(base+3), clientv3.WithFragment())
@@ -51,10 +51,10 @@ func watch(s *scenario) {
 	<-idle
 	s.must(s.client.RequestProgress(ctx))
 	select {
-	case answer := <-idle:
-		s.record("asked for progress: %v, at the end or later: %v", answer.IsProgressNotify(), answer.Header.Revision >= base+6)
+	case response := <-idle:
+		s.record("progress notification: %v, at the last revision or later: %v", response.IsProgressNotify(), response.Header.Revision >= base+6)
 	case <-time.After(10 * time.Second):
-		s.record("asked for progress in vain")
+		s.record("no progress notification")
 	}
 	cancel()
 	for range idle {
@@ -68,7 +68,7 @@ func resume(s *scenario) {
 	defer writer.Close()
 	reader := s.connect(s.endpoints[:1])
 	defer reader.Close()
-	ctx, cancel := within(40 * time.Second)
+	ctx, cancel := withTimeout(40 * time.Second)
 	defer cancel()
 	events := reader.Watch(ctx, s.prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-events
@@ -78,7 +78,7 @@ func resume(s *scenario) {
 		for i := 0; i < 400; i++ {
 			// A put whose response was lost may still have been applied, so a value can repeat.
 			for {
-				putCtx, putCancel := within(5 * time.Second)
+				putCtx, putCancel := withTimeout(5 * time.Second)
 				_, err := writer.Put(putCtx, s.prefix+"k", fmt.Sprintf("%04d", i))
 				putCancel()
 				if err == nil {
@@ -93,12 +93,12 @@ func resume(s *scenario) {
 	}()
 	seen, last, revision := 0, "", int64(0)
 	for last != "0399" {
-		answer, open := <-events
+		response, open := <-events
 		if !open {
 			fail(s.name, fmt.Sprintf("the watch ended after %d events", seen))
 		}
-		s.must(answer.Err())
-		for _, event := range answer.Events {
+		s.must(response.Err())
+		for _, event := range response.Events {
 			value := string(event.Kv.Value)
 			if event.Kv.ModRevision <= revision {
 				fail(s.name, fmt.Sprintf("revision %d after %d", event.Kv.ModRevision, revision))
@@ -113,6 +113,6 @@ func resume(s *scenario) {
 		}
 	}
 	s.record("%d values seen, all in order", seen)
-	s.request("start the first member again")
+	s.request("restart the first member")
 	<-done
 }

@@ -47,14 +47,14 @@ func main() {
 		case "list":
 			found, err := manager.List(ctx)
 			must(err)
-			said := []string{}
+			entries := []string{}
 			for key, endpoint := range found {
 				metadata, err := json.Marshal(endpoint.Metadata)
 				must(err)
-				said = append(said, key+" "+endpoint.Addr+" "+string(metadata))
+				entries = append(entries, key+" "+endpoint.Addr+" "+string(metadata))
 			}
-			sort.Strings(said)
-			fmt.Println(strings.Join(said, "; "))
+			sort.Strings(entries)
+			fmt.Println(strings.Join(entries, "; "))
 		case "add":
 			lease, err := client.Grant(ctx, 60)
 			must(err)
@@ -62,10 +62,10 @@ func main() {
 			must(manager.AddEndpoint(ctx, words[1], endpoint, clientv3.WithLease(lease.ID)))
 			fmt.Println("added")
 		case "who":
-			asked, answer := []byte{}, []byte{}
+			request, response := []byte{}, []byte{}
 			call := []grpc.CallOption{grpc.ForceCodec(raw{}), grpc.WaitForReady(true)}
-			must(channel.Invoke(ctx, "/test.Names/Who", &asked, &answer, call...))
-			fmt.Println(string(answer))
+			must(channel.Invoke(ctx, "/test.Names/Who", &request, &response, call...))
+			fmt.Println(string(response))
 		}
 		cancel()
 	}
