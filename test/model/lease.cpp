@@ -1,6 +1,5 @@
 // Checks the rules for lease renewal and expiry over every interleaving within small bounds. README.md describes the model.
-// One lease id, and a Raft cluster of three or four members. A breadth-first search over all states: the violation it prints is a shortest
-// one.
+// It has one lease ID and a Raft cluster of three or four members. The search is breadth-first, so a printed trace is a shortest one.
 
 #include <algorithm>
 #include <chrono>
@@ -19,13 +18,13 @@ using u64 = uint64_t;
 
 // ── Bounds and variants: `name=value` ───────────────────────────────────────────────────────────────────────────────────────────
 
-constexpr int memberSpace = 4, logSpace = 8, renewalSpace = 2;
+constexpr int memberCapacity = 4, logCapacity = 8, renewalCapacity = 2;
 
 static int ttl = 2, units = 1, slowest = 0, fastest = 1;
 static int logMax = 4, termMax = 3, renewalMax = 1;
 static int members = 3, voters = 3, changes = 0;
 static int expires = 1, checkpoints = 1, clears = 1, empties = 0, revokes = 0, endingPuts = 0, grants = 0;
-static int notes = 1, handOvers = 1, toItself = 0, lag = 0, outbox = 0, lateAnswers = 0, raised = 0, handOverFirst = 0;
+static int countdowns = 1, transfers = 1, selfTransfers = 0, lag = 0, outbox = 0, lateResponses = 0, raiseOnArrival = 0, transferFirst = 0;
 static int bits = 24, seconds = 600, trace = 1;
 
 struct Option {
@@ -34,31 +33,31 @@ struct Option {
   const char* meaning;
 };
 static const Option options[] = {
-    {"ttl", &ttl, "granted time in ticks of real time"},
-    {"units", &units, "units of a checkpoint in a tick"},
-    {"slowest", &slowest, "a member's clock moves at least so many steps in a tick"},
-    {"fastest", &fastest, "... and at most so many; fastest / units is 1 + rho"},
-    {"log", &logMax, "entries after the first grant"},
-    {"terms", &termMax, "terms"},
-    {"renewals", &renewalMax, "renewals in flight at once; their number in all is unbounded"},
+    {"ttl", &ttl, "granted TTL, in ticks of real time"},
+    {"units", &units, "checkpoint time units per tick"},
+    {"slowest", &slowest, "minimum steps of a member's clock per tick"},
+    {"fastest", &fastest, "maximum steps per tick; fastest / units is 1 + rho"},
+    {"log", &logMax, "maximum log entries after the first grant"},
+    {"terms", &termMax, "maximum term"},
+    {"renewals", &renewalMax, "maximum renewals in flight; the total is unbounded"},
     {"members", &members, "voters and learners, 3 or 4"},
     {"voters", &voters, "initial number of voters"},
-    {"changes", &changes, "entries that make a voter of a learner, or the other way round"},
-    {"expires", &expires, "entries of this kind"},
-    {"checkpoints", &checkpoints, "entries of this kind"},
-    {"clears", &clears, "entries of this kind"},
-    {"empties", &empties, "empty entries besides each leader's first"},
-    {"revokes", &revokes, "entries of this kind, by a user"},
-    {"puts", &endingPuts, "entries that take the lease's last key, and so end it"},
-    {"grants", &grants, "entries of this kind: the id again, after a revoke or a put"},
-    {"notes", &notes, "1: a checkpoint runs on every member's clock; 0: from the promotion on"},
-    {"handOvers", &handOvers, "members that hold a transferred TTL at once; transfers are unbounded"},
-    {"toItself", &toItself, "1: a leader may transfer to itself, too"},
-    {"lag", &lag, "1: members apply what is committed at any later time; 0: followers at once"},
+    {"changes", &changes, "maximum entries that promote a learner or demote a voter"},
+    {"expires", &expires, "maximum expire entries"},
+    {"checkpoints", &checkpoints, "maximum checkpoint entries"},
+    {"clears", &clears, "maximum clear entries"},
+    {"empties", &empties, "maximum empty entries besides each leader's first"},
+    {"revokes", &revokes, "maximum revoke entries"},
+    {"puts", &endingPuts, "maximum puts that detach the lease's last key, which ends the lease"},
+    {"grants", &grants, "maximum grants of the same ID after a revoke or a put"},
+    {"countdowns", &countdowns, "1: every member counts down from a checkpoint; 0: the countdown starts at promotion"},
+    {"transfers", &transfers, "maximum members that hold a transferred TTL at once; the total is unbounded"},
+    {"selfTransfers", &selfTransfers, "1: a leader may transfer to itself, too"},
+    {"lag", &lag, "1: members apply committed entries at any later time; 0: followers apply them immediately"},
     {"outbox", &outbox, "1: a decision may wait before it enters the log"},
-    {"lateAnswers", &lateAnswers, "1: a response leaves at any time after the step that decided it"},
-    {"raised", &raised, "1: a renewal in flight raises the deadline when it arrives"},
-    {"handOverFirst", &handOverFirst, "1: a TTL transfer also takes precedence over a checkpoint"},
+    {"lateResponses", &lateResponses, "1: a response is sent at any time after the step that decided it"},
+    {"raiseOnArrival", &raiseOnArrival, "1: a renewal in flight raises the deadline when it arrives"},
+    {"transferFirst", &transferFirst, "1: a TTL transfer also takes precedence over a checkpoint"},
     {"bits", &bits, "capacity for 2^bits states, of 14 bytes each"},
     {"seconds", &seconds, "time limit"},
     {"trace", &trace, "0: do not print the steps to a violation"},
@@ -67,12 +66,12 @@ static const Option options[] = {
 // ── Guards: `without=name` removes one ──────────────────────────────────────────────────────────────────────────────────────────
 
 enum Guard {
-  ROUND, FRESH_ROUND, OWN_ENTRY, READ_INDEX, GONE_INDEX, CLEAR_COMMITTED, CLEAR_STAMP,
-  PENDING_EXPIRE, PENDING_CHECKPOINT, PENDING_REVOKE, RECORD, LOOK_AGAIN, LEADERSHIP, ONE_STEP, LATER_DEADLINE,
-  DUTY_BEGINS, DUTY_ENDS, STAMP, DECISION, MARGIN,
-  NOTE_ENDS, NOTE_BEGINS, NOTE_APPLIED,
-  PAUSE, PAUSE_COMMITTED, LAST_ENTRY, LAST_TERM, TOLD_STAMP, LEFT_RAISED,
-  ONE_CHANGE, OWN_FIRST, LEARNER_ROUNDS, LEARNER_COPIES, NEWEST_VOTERS, VOTERS_AT_END, DIRECTORY,
+  ROUND, FRESH_ROUND, OWN_ENTRY, READ_INDEX, GRANT_INDEX, CLEAR_COMMITTED, CLEAR_STAMP,
+  PENDING_EXPIRE, PENDING_CHECKPOINT, PENDING_REVOKE, ACTIVE_CHECKPOINT, RECHECK, LEADERSHIP, ONE_STEP, LATER_DEADLINE,
+  PROMOTION, DEMOTION, STAMP, DECISION, MARGIN,
+  COUNTDOWN_CLEARED, COUNTDOWN_START, COUNTDOWN_AT_APPLY,
+  PAUSE, PAUSE_COMMITTED, LAST_ENTRY, LAST_TERM, TRANSFER_STAMP, TRANSFER_RAISED,
+  ONE_CHANGE, OWN_FIRST, LEARNER_ROUNDS, LEARNER_COMMITS, NEWEST_VOTERS, VOTERS_AT_END, DIRECTORY,
   GUARDS
 };
 struct GuardText {
@@ -84,44 +83,44 @@ static const GuardText guardTexts[GUARDS] = {
     {"freshRound", "... that began after it arrived"},
     {"ownEntry", "... and for the leader's first entry to be applied"},
     {"readIndex", "... and for a put that was committed when it arrived to be applied"},
-    {"goneIndex", "the response TTL 0 waits for a grant that was committed when the renewal arrived"},
+    {"grantIndex", "the response TTL 0 waits for a grant that was committed when the renewal arrived"},
     {"clearCommitted", "a clear voids a checkpoint once it is committed, not when it is appended"},
     {"clearStamp", "... and only a checkpoint of its own stamp"},
-    {"pendingExpire", "no renewal while an expire is decided"},
-    {"pendingCheckpoint", "no renewal while a checkpoint is decided"},
+    {"pendingExpire", "no renewal while an expire is pending"},
+    {"pendingCheckpoint", "no renewal while a checkpoint is pending"},
     {"pendingRevoke", "a renewal waits for a revoke that was proposed before it arrived"},
-    {"record", "no renewal while a checkpoint is in force"},
-    {"lookAgain", "a clear only removes the checkpoint: the renewal is checked again"},
+    {"activeCheckpoint", "no renewal while the lease has an applied checkpoint"},
+    {"recheck", "a clear only removes the checkpoint: the renewal is checked again"},
     {"leadership", "a pending renewal is dropped when leadership is lost"},
     {"oneStep", "the check and the new deadline are one step"},
-    {"laterDeadline", "a renewal never brings a deadline forward"},
-    {"dutyBegins", "deadlines begin when the leader's first entry is applied, not at the election"},
-    {"dutyEnds", "deadlines are forgotten with the leadership"},
-    {"stamp", "expire and checkpoint touch only the stamp they were decided for"},
+    {"laterDeadline", "a renewal never makes a deadline earlier"},
+    {"promotion", "deadlines are set when the leader's first entry is applied, not at the election"},
+    {"demotion", "deadlines are discarded when leadership is lost"},
+    {"stamp", "expire and checkpoint apply only to the stamp they were proposed for"},
     {"decision", "a decision counts before it is in the log"},
-    {"margin", "times are stretched by 1 + rho"},
-    {"noteEnds", "a clear ends the countdown of a checkpoint"},
-    {"noteBegins", "a countdown runs from its own checkpoint, not from the entry applied before it"},
-    {"noteApplied", "a countdown runs from the apply, not from the arrival in the log"},
+    {"margin", "durations are multiplied by 1 + rho"},
+    {"countdownCleared", "a clear ends the countdown of a checkpoint"},
+    {"countdownStart", "a countdown runs from its own checkpoint, not from the entry applied before it"},
+    {"countdownAtApply", "a countdown runs from the apply, not from the arrival in the log"},
     {"pause", "no renewal after a TTL transfer"},
     {"pauseCommitted", "... until a later entry is committed, not only appended"},
     {"lastEntry", "a TTL transfer counts only if the log before the new term ends with its entry"},
     {"lastTerm", "... of the same term, not only the same index"},
-    {"toldStamp", "a TTL transfer counts only for the stamp it names"},
-    {"leftRaised", "a transferred TTL includes renewals in flight"},
-    {"oneChange", "no change of the voters before the one before it is committed"},
-    {"ownFirst", "... and before an entry of the leader's own term is"},
-    {"learnerRounds", "learners do not count when a round is answered"},
-    {"learnerCopies", "... nor when an entry is committed"},
+    {"transferStamp", "a TTL transfer counts only for the stamp it names"},
+    {"transferRaised", "a transferred TTL includes renewals in flight"},
+    {"oneChange", "a membership change waits until the previous one is committed"},
+    {"ownFirst", "... and until an entry of the leader's own term is committed"},
+    {"learnerRounds", "learners do not count when a round is confirmed"},
+    {"learnerCommits", "... nor when an entry is committed"},
     {"newestVoters", "a round counts the newest voters, not those of the leader's election"},
     {"votersAtEnd", "... nor those at the renewal's arrival"},
-    {"directory", "a member whose directory is lost never comes back"},
+    {"directory", "a member whose directory is lost never rejoins"},
 };
 static bool removed[GUARDS];
 static inline bool enabled(Guard guard) { return !removed[guard]; }
 
 /** Whether all members are voters and the membership never changes. */
-static bool fixed() { return changes == 0 && voters == members && members == 3; }
+static bool isStatic() { return changes == 0 && voters == members && members == 3; }
 
 // ── State ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -131,35 +130,35 @@ static const char* const kindNames[] = {"-", "empty", "expire", "checkpoint", "c
 /** A set of members: bit n is member n. */
 using Set = u8;
 
-/** `remaining` is the new set where the kind is VOTERS. */
+/** In a VOTERS entry, `remaining` holds the new set of voters. */
 struct Entry {
-  u16 kind : 4, term : 3, stamp : 3, remaining : 4, spare : 2;
+  u16 kind : 4, term : 3, stamp : 3, remaining : 4, padding : 2;
 };
 static Entry entry(Kind kind, int term, int stamp = 0, int remaining = 0) {
   return Entry{u16(kind), u16(term), u16(stamp), u16(remaining), 0};
 }
 static bool same(Entry a, Entry b) { return memcmp(&a, &b, sizeof a) == 0; }
 
-/** The replicated state of the lease. `life` numbers its incarnations. Every grant and clear issues a new stamp. */
+/** The replicated state of the lease. `generation` counts the grants of its ID, from 0. Every grant and clear issues a new stamp. */
 struct Lease {
-  u8 isLive, stamp, stamps, life, grantCount, remaining;
+  u8 isLive, stamp, stamps, generation, grantCount, remaining;
 };
 
 /** A renewal in flight at a member that was the leader when it arrived. */
 struct Renewal {
-  u8 here, term, confirmed, own;
+  u8 inFlight, term, confirmed, own;
   /** Ticks until send time + TTL, in real time and on the member's clock. */
   u8 left, localLeft;
-  /** The oldest incarnation that it may renew, and a bit set of those that expired before send time + TTL. */
-  u8 oldestLife, ended;
-  /** Only with a removed guard or late responses: its clear (index + 1, or DONE), whether it was checked, and for which incarnation. */
-  u8 cleared, checked, life;
-  /** The members that have acknowledged its unconfirmed round, and, if that guard is removed, the voters at its arrival. */
+  /** The oldest generation that it may renew, and a bit set of the generations that expired before send time + TTL. */
+  u8 minGeneration, ended;
+  /** Used only with a removed guard or late responses: its clear (index + 1, or DONE), whether it was checked, and for which generation. */
+  u8 cleared, checked, generation;
+  /** The members that have acknowledged its unconfirmed round. Without the guard votersAtEnd, also the voters at its arrival. */
   Set acks : 4, firstVoters : 4;
   /** The number of entries that must be applied first, or 0 once they are. */
   u8 readIndex;
-  /** The same for the response TTL 0; and whether the lease existed when the renewal arrived. */
-  u8 goneIndex, existed;
+  /** The same count for a response with TTL 0, and whether the lease existed when the renewal arrived. */
+  u8 grantIndex, existed;
 };
 constexpr int DONE = 15;
 
@@ -169,33 +168,33 @@ struct TtlTransfer {
 };
 
 struct Member {
-  Entry log[logSpace];
-  Entry waiting;
+  Entry log[logCapacity];
+  Entry queued;
   u8 length, applied, committed, term;
-  /** Whether it acts as leader; whether it is promoted; the remaining TTL on its clock, with and without renewals in flight. */
-  u8 leads, promoted, deadline, earned;
-  /** Whether a checkpoint is in force, and its remaining TTL on this member's clock. */
+  /** Whether it acts as leader; whether it is promoted; the remaining TTL on its clock, with and without unacknowledged renewals. */
+  u8 leads, promoted, deadline, ackedDeadline;
+  /** Whether the lease has a checkpoint, and its remaining TTL on this member's clock. */
   u8 hasCountdown, countdown;
   TtlTransfer transfer;
   /** The applied count at which acknowledgements resume after a transfer, and whether a successor used the transferred TTL. */
-  u8 pausedTo, followed;
-  u8 earlierRound, sinceApply, arrived[logSpace];
-  Renewal renewals[renewalSpace];
-  /** How much of its log each member has acknowledged to this leader, as long as that is not committed. */
-  u8 match[memberSpace];
-  u8 spare;
+  u8 pausedUntil, transferUsed;
+  u8 earlierRound, sinceApply, arrived[logCapacity];
+  Renewal renewals[renewalCapacity];
+  /** The log length that each member has acknowledged to this leader, or 0 once that is committed. */
+  u8 match[memberCapacity];
+  u8 padding;
 };
 
 struct State {
-  /** For each incarnation, the ticks until the latest acknowledged send time + TTL. */
-  u8 promised[2];
+  /** For each generation, the ticks until the latest acknowledged send time + TTL. */
+  u8 guaranteed[2];
   /** The entries stored on a quorum, which any member may apply from then on. */
   Lease chosen;
   u8 chosenLength, chosenTerm;
-  u8 expires, checkpoints, clears, empties, revokes, puts, grants, changes, spare;
+  u8 expires, checkpoints, clears, empties, revokes, puts, grants, changes, padding;
   Set firstVoters;
-  /** The last field, as only the first `members` are read. */
-  Member member[memberSpace];
+  /** Must be the last field, because the fingerprint covers only the first `members` elements. */
+  Member member[memberCapacity];
 
   Member* begin() { return member; }
   Member* end() { return member + members; }
@@ -208,13 +207,13 @@ static_assert(std::has_unique_object_representations_v<State>, "states are compa
 
 static const char* const propertyNames[] = {"L1", "L2", "L3", "L8", "R4"};
 enum Property { L1, L2, L3, L8, R4, PROPERTIES };
-static bool watched[PROPERTIES] = {true, true, true, true, true};
-static const char* why;
-static Property broken;
+static bool isChecked[PROPERTIES] = {true, true, true, true, true};
+static const char* violation;
+static Property violatedProperty;
 static void violate(Property property, const char* text) {
-  if (why != nullptr || !watched[property]) return;
-  why = text;
-  broken = property;
+  if (violation != nullptr || !isChecked[property]) return;
+  violation = text;
+  violatedProperty = property;
 }
 
 // ── Time: a tick is `units` long, and between `slowest` and `fastest` steps of a clock ──────────────────────────────────────────
@@ -231,23 +230,23 @@ static const Lease firstLease = {1, 0, 1, 0, 1, 0};
 
 /** True if the entry took effect. */
 static bool apply(Lease& lease, Entry e) {
-  bool meant = lease.isLive && lease.stamp == e.stamp;
-  bool taken = lease.isLive && (meant || !enabled(STAMP));
+  bool stampMatches = lease.isLive && lease.stamp == e.stamp;
+  bool applies = lease.isLive && (stampMatches || !enabled(STAMP));
   switch (e.kind) {
     case EXPIRE:
-      if (taken) lease.isLive = lease.remaining = 0;
-      return taken;
+      if (applies) lease.isLive = lease.remaining = 0;
+      return applies;
     case CHECKPOINT:
-      if (taken) lease.remaining = e.remaining;
-      return taken;
+      if (applies) lease.remaining = e.remaining;
+      return applies;
     case CLEAR:
-      if (meant) lease.remaining = 0, lease.stamp = lease.stamps++;
-      return meant;
+      if (stampMatches) lease.remaining = 0, lease.stamp = lease.stamps++;
+      return stampMatches;
     case PUT:
     case REVOKE: {
-      bool lived = lease.isLive;
+      bool wasLive = lease.isLive;
       lease.isLive = lease.remaining = 0;
-      return lived;
+      return wasLive;
     }
     case GRANT:
       if (lease.isLive || lease.grantCount == 2) return false;
@@ -276,17 +275,17 @@ static int termStart(const Member& m) {
 /** Whether an entry of the member's own term is applied. The first leader needs none. */
 static bool ownApplied(const Member& m) { return m.term == 1 || m.applied > termStart(m); }
 
-static bool holdsChosen(const State& s, const Member& m) {
+static bool hasChosen(const State& s, const Member& m) {
   return m.length >= s.chosenLength && lastTerm(m, s.chosenLength) == s.chosenTerm;
 }
 
-/** How many of the first entries of its log are chosen. */
+/** The length of the chosen prefix of its log. */
 static int chosenIn(const State& s, const Member& m) {
-  if (holdsChosen(s, m)) return s.chosenLength;
-  const Member* whole = std::find_if(s.begin(), s.end(), [&](const Member& other) { return holdsChosen(s, other); });
+  if (hasChosen(s, m)) return s.chosenLength;
+  const Member* source = std::find_if(s.begin(), s.end(), [&](const Member& other) { return hasChosen(s, other); });
   int at = 0;
-  if (whole == s.end()) violate(R4, "no member has the chosen entries");
-  else while (at < s.chosenLength && at < m.length && same(m.log[at], whole->log[at])) at++;
+  if (source == s.end()) violate(R4, "no member has the chosen entries");
+  else while (at < s.chosenLength && at < m.length && same(m.log[at], source->log[at])) at++;
   return at;
 }
 
@@ -300,7 +299,7 @@ static Set votersOf(const State& s, const Member& m) { return votersOf(s, m, m.l
 static int size(Set set) { return __builtin_popcount(set); }
 static bool isQuorum(Set voters, Set set, bool learnersToo = false) { return 2 * size(learnersToo ? set : set & voters) > size(voters); }
 
-/** The leader's first `length` entries are on a quorum. */
+/** Marks the leader's first `length` entries as chosen, that is, stored on a quorum. */
 static void choose(State& s, Member& leader, int length) {
   leader.committed = std::max<int>(leader.committed, length);
   if (chosenIn(s, leader) < std::min<int>(length, s.chosenLength)) violate(R4, "two entries are chosen for one index");
@@ -310,15 +309,15 @@ static void choose(State& s, Member& leader, int length) {
     bool effective = apply(s.chosen, e);
     s.chosenTerm = e.term;
     if (!effective) continue;
-    if ((e.kind == EXPIRE || e.kind == CHECKPOINT) && e.stamp != before.stamp) violate(L8, "an entry touched another stamp than its own");
+    if ((e.kind == EXPIRE || e.kind == CHECKPOINT) && e.stamp != before.stamp) violate(L8, "an entry took effect despite a stale stamp");
     if (e.kind == EXPIRE) {
-      if (s.promised[before.life] > 0) violate(L1, "an expire is applied before an acknowledged send time + TTL");
+      if (s.guaranteed[before.generation] > 0) violate(L1, "an expire is applied before an acknowledged send time + TTL");
       for (Member& m : s)
         for (Renewal& r : m.renewals)
-          if (r.here && r.left > 0) r.ended |= 1 << before.life;
+          if (r.inFlight && r.left > 0) r.ended |= 1 << before.generation;
     }
-    if (!s.chosen.isLive) s.promised[before.life] = 0;
-    if (e.kind == GRANT) s.promised[s.chosen.life] = ttl;
+    if (!s.chosen.isLive) s.guaranteed[before.generation] = 0;
+    if (e.kind == GRANT) s.guaranteed[s.chosen.generation] = ttl;
   }
 }
 
@@ -328,17 +327,17 @@ static void commit(State& s, int n) {
   for (int length = m.length; length > m.committed && m.log[length - 1].term == m.term; length--) {
     Set holders = 1 << n;
     for (int f = 0; f < members; f++) holders |= (m.match[f] >= length) << f;
-    if (isQuorum(votersOf(s, m), holders, !enabled(LEARNER_COPIES))) choose(s, m, length);
+    if (isQuorum(votersOf(s, m), holders, !enabled(LEARNER_COMMITS))) choose(s, m, length);
   }
   for (u8& match : m.match)
     if (match <= m.committed) match = 0;
 }
 
 static void loseLeadership(Member& m) {
-  m.leads = m.committed = m.pausedTo = m.followed = m.earlierRound = 0;
-  m.waiting = entry(NOTHING, 0);
+  m.leads = m.committed = m.pausedUntil = m.transferUsed = m.earlierRound = 0;
+  m.queued = entry(NOTHING, 0);
   for (u8& match : m.match) match = 0;
-  if (enabled(DUTY_ENDS)) m.promoted = m.deadline = m.earned = 0;
+  if (enabled(DEMOTION)) m.promoted = m.deadline = m.ackedDeadline = 0;
   if (!enabled(LEADERSHIP)) return;
   for (Renewal& r : m.renewals)
     if (!r.checked) r = Renewal{};
@@ -353,45 +352,45 @@ static void follow(Member& m, int term) {
 
 // ── Deadlines ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-/** Rule B: a transferred TTL applies to the lease as it was at the end of the previous term. */
+/** A transferred TTL applies to the lease as it was at the end of the previous term. */
 static bool mayUseTransfer(const Member& m, const Lease& lease) {
   int start = termStart(m);
   if (!m.transfer.received) return false;
-  if (enabled(TOLD_STAMP) && m.transfer.stamp != lease.stamp) return false;
+  if (enabled(TRANSFER_STAMP) && m.transfer.stamp != lease.stamp) return false;
   if (!enabled(LAST_ENTRY)) return true;
   return m.transfer.index == start && (!enabled(LAST_TERM) || m.transfer.term == lastTerm(m, start));
 }
 
-/** The new leader's deadline, by its own clock from now on. */
+/** The new leader's deadline, in steps of its own clock from now. */
 static int firstDeadline(const Member& m, const Lease& lease) {
   if (!lease.isLive) return 0;
-  if (handOvers && handOverFirst && mayUseTransfer(m, lease)) return m.transfer.left;
-  if (notes && m.hasCountdown) return m.countdown;
+  if (transfers && transferFirst && mayUseTransfer(m, lease)) return m.transfer.left;
+  if (countdowns && m.hasCountdown) return m.countdown;
   if (lease.remaining) return addDrift(lease.remaining);
-  if (handOvers && mayUseTransfer(m, lease)) return m.transfer.left;
+  if (transfers && mayUseTransfer(m, lease)) return m.transfer.left;
   return grantedSteps();
 }
 
 static void promote(State& s, Member& m) {
   Lease lease = leaseAt(m, m.applied);
   m.promoted = 1;
-  m.deadline = m.earned = firstDeadline(m, lease);
+  m.deadline = m.ackedDeadline = firstDeadline(m, lease);
   if (mayUseTransfer(m, lease))
-    for (Member& other : s) other.followed |= other.pausedTo && other.term == m.transfer.term;
-  // A deposed leader may get here late, but its entries can no longer be chosen.
-  bool newest = m.term >= s.chosenTerm && s.chosen.isLive && s.chosen.life == lease.life;
-  if (lease.isLive && newest && m.deadline < s.promised[lease.life] * fastest)
+    for (Member& other : s) other.transferUsed |= other.pausedUntil && other.term == m.transfer.term;
+  // A deposed leader may be promoted late, but its entries can no longer be chosen.
+  bool newest = m.term >= s.chosenTerm && s.chosen.isLive && s.chosen.generation == lease.generation;
+  if (lease.isLive && newest && m.deadline < s.guaranteed[lease.generation] * fastest)
     violate(L3, "a new leader's deadline is before an acknowledged send time + TTL");
 }
 
-/** Rule A: each member records on its own clock when it applied a checkpoint. */
+/** Each member records on its own clock when it applied a checkpoint. */
 static void updateCountdown(Member& m, int at, const Lease& after) {
   Entry e = m.log[at];
   if (e.kind == CHECKPOINT) {
     int full = addDrift(after.remaining);
     m.hasCountdown = 1;
-    m.countdown = !enabled(NOTE_APPLIED) ? m.arrived[at] : !enabled(NOTE_BEGINS) ? std::max(0, full - m.sinceApply) : full;
-  } else if (e.kind != CLEAR || enabled(NOTE_ENDS)) {
+    m.countdown = !enabled(COUNTDOWN_AT_APPLY) ? m.arrived[at] : !enabled(COUNTDOWN_START) ? std::max(0, full - m.sinceApply) : full;
+  } else if (e.kind != CLEAR || enabled(COUNTDOWN_CLEARED)) {
     m.hasCountdown = m.countdown = 0;
   }
 }
@@ -402,22 +401,22 @@ static void applyTo(State& s, Member& m, int length) {
     int at = m.applied++;
     Lease before = leaseAt(m, at), after = before;
     bool effective = apply(after, m.log[at]);
-    if (effective && notes) updateCountdown(m, at, after);
-    if (m.promoted && effective && m.log[at].kind == GRANT) m.deadline = m.earned = grantedSteps();
-    if (m.promoted && !after.isLive) m.deadline = m.earned = 0;
+    if (effective && countdowns) updateCountdown(m, at, after);
+    if (m.promoted && effective && m.log[at].kind == GRANT) m.deadline = m.ackedDeadline = grantedSteps();
+    if (m.promoted && !after.isLive) m.deadline = m.ackedDeadline = 0;
     for (Renewal& r : m.renewals)
-      if (r.here && r.cleared == at + 1) r.cleared = effective ? DONE : 0;
+      if (r.inFlight && r.cleared == at + 1) r.cleared = effective ? DONE : 0;
     if (at != ownFirst || m.term == 1) continue;
-    if (enabled(DUTY_BEGINS)) promote(s, m);
+    if (enabled(PROMOTION)) promote(s, m);
     for (Renewal& r : m.renewals)
-      if (r.here && r.term == m.term) r.own = 1;
+      if (r.inFlight && r.term == m.term) r.own = 1;
   }
-  if (!enabled(NOTE_BEGINS)) m.sinceApply = 0;
+  if (!enabled(COUNTDOWN_START)) m.sinceApply = 0;
   for (Renewal& r : m.renewals) {
     if (m.applied >= r.readIndex) r.readIndex = 0;
-    if (m.applied >= r.goneIndex) r.goneIndex = 0;
+    if (m.applied >= r.grantIndex) r.grantIndex = 0;
   }
-  if (m.applied >= m.pausedTo) m.pausedTo = m.followed = 0;
+  if (m.applied >= m.pausedUntil) m.pausedUntil = m.transferUsed = 0;
 }
 
 static void lead(State& s, int n, int term) {
@@ -428,11 +427,11 @@ static void lead(State& s, int n, int term) {
   m.committed = chosenIn(s, m);
   if (m.committed < s.chosenLength) violate(R4, "a leader lacks a chosen entry");
   m.log[m.length++] = entry(EMPTY, term);
-  if (!enabled(DUTY_BEGINS)) promote(s, m);
+  if (!enabled(PROMOTION)) promote(s, m);
   commit(s, n);
 }
 
-// ── The ack rule ────────────────────────────────────────────────────────────────────────────────────────────────────────────────
+// ── Acknowledging ───────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** A clear of the lease is committed and not yet applied. Every later leader applies it before it sets a deadline. */
 static bool hasCommittedClear(const Member& m, const Lease& lease) {
@@ -441,26 +440,26 @@ static bool hasCommittedClear(const Member& m, const Lease& lease) {
   return false;
 }
 
-/** Requires that no checkpoint is in force and no expire or transfer is pending. Other entries may be unapplied. */
+/** Requires that the lease has no checkpoint and no expire or transfer is pending. Other entries may be unapplied. */
 static bool mayAcknowledge(const Member& m, const Renewal& r, const Lease& lease) {
   int reached = enabled(PAUSE_COMMITTED) ? m.committed : m.length;
-  if (reached < m.pausedTo || m.applied < r.readIndex) return false;
-  bool permitted = hasCommittedClear(m, lease) || (!enabled(LOOK_AGAIN) && r.cleared == DONE);
-  if (enabled(RECORD) && lease.remaining && !permitted) return false;
+  if (reached < m.pausedUntil || m.applied < r.readIndex) return false;
+  bool permitted = hasCommittedClear(m, lease) || (!enabled(RECHECK) && r.cleared == DONE);
+  if (enabled(ACTIVE_CHECKPOINT) && lease.remaining && !permitted) return false;
   auto decided = [&](Entry e) {
-    // Decisions about an incarnation are discarded when it is revoked.
-    if (lease.life > 0 && e.stamp != lease.stamp) return false;
+    // Decisions about a generation are discarded when it is revoked.
+    if (lease.generation > 0 && e.stamp != lease.stamp) return false;
     return (e.kind == EXPIRE && enabled(PENDING_EXPIRE)) || (e.kind == CHECKPOINT && enabled(PENDING_CHECKPOINT) && !permitted);
   };
   for (int i = m.applied; i < m.length; i++)
     if (decided(m.log[i])) return false;
-  return !enabled(DECISION) || !decided(m.waiting);
+  return !enabled(DECISION) || !decided(m.queued);
 }
 
-static void acknowledge(State& s, Renewal& r, int life) {
-  if (life < r.oldestLife) violate(L2, "a renewal sent after the lease's end is acknowledged");
-  if (r.ended >> life & 1) violate(L1, "a renewal is acknowledged, and the lease was ended before its send time + TTL");
-  if (s.chosen.isLive && s.chosen.life == life) s.promised[life] = std::max(s.promised[life], r.left);
+static void acknowledge(State& s, Renewal& r, int generation) {
+  if (generation < r.minGeneration) violate(L2, "a renewal sent after the lease's end is acknowledged");
+  if (r.ended >> generation & 1) violate(L1, "a renewal is acknowledged, and the lease was ended before its send time + TTL");
+  if (s.chosen.isLive && s.chosen.generation == generation) s.guaranteed[generation] = std::max(s.guaranteed[generation], r.left);
   r = Renewal{};
 }
 
@@ -478,14 +477,14 @@ static void completeRound(const State& s, const Member& m, Renewal& r) {
 }
 
 static void renew(Member& m, int steps) {
-  m.earned = enabled(LATER_DEADLINE) ? std::max<int>(m.earned, steps) : steps;
+  m.ackedDeadline = enabled(LATER_DEADLINE) ? std::max<int>(m.ackedDeadline, steps) : steps;
   m.deadline = enabled(LATER_DEADLINE) ? std::max<int>(m.deadline, steps) : steps;
 }
 
 // ── Steps ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** Whether a transferred TTL can still be used, by a later leader with a matching log or by one that is not yet promoted. */
-static bool mayCount(const State& s, const Member& m) {
+static bool isTransferUsable(const State& s, const Member& m) {
   const TtlTransfer& transfer = m.transfer;
   if (!transfer.received || !enabled(LAST_ENTRY)) return transfer.received;
   if (m.leads && !m.promoted && transfer.index == termStart(m)) return true;
@@ -498,7 +497,7 @@ static bool mayCount(const State& s, const Member& m) {
 /** The log prefix that a follower can know to be chosen. It excludes entries missing from a leader that it would still follow. */
 static int knownIn(const State& s, const Member& m) {
   int known = chosenIn(s, m);
-  for (int n = 0; n < members && !fixed(); n++)
+  for (int n = 0; n < members && !isStatic(); n++)
     if (s.member[n].leads && s.member[n].term >= m.term) known = std::min(known, chosenIn(s, s.member[n]));
   return known;
 }
@@ -507,15 +506,15 @@ static int knownIn(const State& s, const Member& m) {
 static void normalize(State& s) {
   for (Member& m : s) {
     if (!lag && !m.leads) applyTo(s, m, std::max<int>(m.applied, knownIn(s, m)));
-    if (!mayCount(s, m)) m.transfer = TtlTransfer{};
-    if (enabled(NOTE_APPLIED)) continue;
-    for (int i = 0; i < logSpace; i++)
+    if (!isTransferUsable(s, m)) m.transfer = TtlTransfer{};
+    if (enabled(COUNTDOWN_AT_APPLY)) continue;
+    for (int i = 0; i < logCapacity; i++)
       if (i < m.applied || i >= m.length) m.arrived[i] = 0;
   }
   // A transfer that can no longer be used is treated as never sent.
   for (Member& m : s) {
     auto received = [&](const Member& other) { return other.transfer.received && other.transfer.term >= m.term; };
-    if (!m.followed && std::none_of(s.begin(), s.end(), received)) m.pausedTo = 0;
+    if (!m.transferUsed && std::none_of(s.begin(), s.end(), received)) m.pausedUntil = 0;
   }
 }
 
@@ -532,44 +531,44 @@ static std::string nameAll(Set set) {
 /** Calls `visit` with each successor state and, while tracing, a description of the step. */
 template <class Visit>
 static void forEachStep(const State& s, Visit visit) {
-  auto step = [&](auto change, auto words) {
+  auto step = [&](auto change, auto describeStep) {
     State next = s;
-    why = nullptr;
+    violation = nullptr;
     change(next);
     normalize(next);
-    visit(next, tracing ? words(next) : std::string());
+    visit(next, tracing ? describeStep(next) : std::string());
   };
   auto name = [](int n) { return std::string(1, names[n]); };
   auto number = [](int n) { return std::to_string(n); };
 
   // Time passes. Clocks that nothing reads are not advanced.
-  bool passes = s.promised[0] || s.promised[1];
-  int least[memberSpace] = {}, most[memberSpace] = {};
+  bool timeMatters = s.guaranteed[0] || s.guaranteed[1];
+  int least[memberCapacity] = {}, most[memberCapacity] = {};
   for (int n = 0; n < members; n++) {
     const Member& m = s.member[n];
-    bool read = m.deadline || m.countdown || m.transfer.left || (!enabled(NOTE_BEGINS) && m.sinceApply < grantedSteps());
+    bool read = m.deadline || m.countdown || m.transfer.left || (!enabled(COUNTDOWN_START) && m.sinceApply < grantedSteps());
     for (u8 left : m.arrived) read |= left > 0;
-    for (const Renewal& r : m.renewals) read |= r.localLeft > 0, passes |= r.left > 0;
+    for (const Renewal& r : m.renewals) read |= r.localLeft > 0, timeMatters |= r.left > 0;
     least[n] = read ? slowest : 0;
     most[n] = read ? fastest : 0;
-    passes |= read;
+    timeMatters |= read;
   }
-  if (passes)
+  if (timeMatters)
     for (int a = least[0]; a <= most[0]; a++)
       for (int b = least[1]; b <= most[1]; b++)
         for (int c = least[2]; c <= most[2]; c++)
           for (int d = least[3]; d <= most[3]; d++) {
-            const int steps[memberSpace] = {a, b, c, d};
+            const int steps[memberCapacity] = {a, b, c, d};
             step(
                 [&](State& t) {
-                  auto less = [](u8& left, int by) { left = std::max(0, left - by); };
-                  for (u8& left : t.promised) less(left, 1);
+                  auto decrease = [](u8& left, int by) { left = std::max(0, left - by); };
+                  for (u8& left : t.guaranteed) decrease(left, 1);
                   for (int n = 0; n < members; n++) {
                     Member& m = t.member[n];
-                    for (u8* left : {&m.deadline, &m.earned, &m.countdown, &m.transfer.left}) less(*left, steps[n]);
-                    for (u8& left : m.arrived) less(left, steps[n]);
-                    for (Renewal& r : m.renewals) less(r.left, 1), less(r.localLeft, steps[n]);
-                    if (!enabled(NOTE_BEGINS)) m.sinceApply = std::min(grantedSteps(), m.sinceApply + steps[n]);
+                    for (u8* left : {&m.deadline, &m.ackedDeadline, &m.countdown, &m.transfer.left}) decrease(*left, steps[n]);
+                    for (u8& left : m.arrived) decrease(left, steps[n]);
+                    for (Renewal& r : m.renewals) decrease(r.left, 1), decrease(r.localLeft, steps[n]);
+                    if (!enabled(COUNTDOWN_START)) m.sinceApply = std::min(grantedSteps(), m.sinceApply + steps[n]);
                   }
                 },
                 [&](State&) {
@@ -580,22 +579,22 @@ static void forEachStep(const State& s, Visit visit) {
           }
 
   // An election can happen at any time. This covers timeouts, transfers, pauses and partitions.
-  int newest = 0, underWay = 0, transfer = 0;
+  int newest = 0, inFlightCount = 0, transferCount = 0;
   for (const Member& m : s) {
-    transfer += m.transfer.received;
+    transferCount += m.transfer.received;
     newest = std::max<int>(newest, m.term);
-    for (const Renewal& r : m.renewals) underWay += r.here;
+    for (const Renewal& r : m.renewals) inFlightCount += r.inFlight;
   }
   for (int n = 0; n < members; n++) {
     const Member& m = s.member[n];
-    Set voting = votersOf(s, m), able = 0;
+    Set voting = votersOf(s, m), eligible = 0;
     for (int v = 0; v < members; v++) {
-      int mine = lastTerm(m, m.length), its = lastTerm(s.member[v], s.member[v].length);
-      able |= (v != n && (mine > its || (mine == its && m.length >= s.member[v].length))) << v;
+      int candidateTerm = lastTerm(m, m.length), voterTerm = lastTerm(s.member[v], s.member[v].length);
+      eligible |= (v != n && (candidateTerm > voterTerm || (candidateTerm == voterTerm && m.length >= s.member[v].length))) << v;
     }
     if (newest == termMax || m.length == logMax || !(voting >> n & 1)) continue;
     for (Set votes = 0; votes < 1 << members; votes++) {
-      if ((votes & voting & able) != votes || size(votes) != size(voting) / 2) continue;
+      if ((votes & voting & eligible) != votes || size(votes) != size(voting) / 2) continue;
       step(
           [&](State& t) {
             for (int v = 0; v < members; v++)
@@ -609,30 +608,30 @@ static void forEachStep(const State& s, Visit visit) {
   for (int n = 0; n < members; n++) {
     const Member& m = s.member[n];
     auto change = [&](auto what) { return [n, what](State& t) { what(t, t.member[n]); }; };
-    auto say = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
+    auto label = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
 
-    // A restart loses the volatile state, and a checkpoint counts from now.
+    // A restart loses the volatile state, and restarts the countdown of a checkpoint.
     if (m.leads || m.transfer.received || m.hasCountdown || (lag && m.applied))
-      for (int image = lag ? 0 : m.applied; image <= m.applied; image++)
+      for (int persisted = lag ? 0 : m.applied; persisted <= m.applied; persisted++)
         step(change([&](State&, Member& u) {
                if (u.leads) loseLeadership(u);
                u.transfer = TtlTransfer{};
-               u.applied = image;
-               u.hasCountdown = notes && leaseAt(u, image).remaining > 0;
-               u.countdown = u.hasCountdown ? addDrift(leaseAt(u, image).remaining) : 0;
-               for (int i = 0; i < logSpace && !enabled(NOTE_APPLIED); i++) u.arrived[i] = addDrift(u.log[i].remaining);
+               u.applied = persisted;
+               u.hasCountdown = countdowns && leaseAt(u, persisted).remaining > 0;
+               u.countdown = u.hasCountdown ? addDrift(leaseAt(u, persisted).remaining) : 0;
+               for (int i = 0; i < logCapacity && !enabled(COUNTDOWN_AT_APPLY); i++) u.arrived[i] = addDrift(u.log[i].remaining);
              }),
-             say("restarts"));
+             label("restarts"));
 
     if (!enabled(DIRECTORY))
-      step(change([&](State&, Member& u) { u = Member{}, u.term = 1; }), say("loses its directory and comes back"));
+      step(change([&](State&, Member& u) { u = Member{}, u.term = 1; }), label("loses its directory and rejoins"));
 
     // A follower applies entries, if applies may lag.
     if (lag && !m.leads && m.applied < knownIn(s, m))
-      step(change([&](State& t, Member& u) { applyTo(t, u, u.applied + 1); }), say("applies entry " + number(m.applied + 1)));
+      step(change([&](State& t, Member& u) { applyTo(t, u, u.applied + 1); }), label("applies entry " + number(m.applied + 1)));
 
     if (!m.leads) continue;
-    step(change([](State&, Member& u) { loseLeadership(u); }), say("steps down"));
+    step(change([](State&, Member& u) { loseLeadership(u); }), label("steps down"));
 
     // The leader replicates part of its log to another member.
     for (int f = 0; f < members; f++) {
@@ -645,15 +644,15 @@ static void forEachStep(const State& s, Visit visit) {
                Member& g = t.member[f];
                follow(g, u.term);
                if (g.applied > known) violate(R4, "an applied entry is replaced");
-               for (int i = known; i < logSpace; i++) {
+               for (int i = known; i < logCapacity; i++) {
                  g.log[i] = i < length ? u.log[i] : entry(NOTHING, 0);
-                 if (!enabled(NOTE_APPLIED)) g.arrived[i] = addDrift(g.log[i].remaining);
+                 if (!enabled(COUNTDOWN_AT_APPLY)) g.arrived[i] = addDrift(g.log[i].remaining);
                }
                g.length = length;
                u.match[f] = u.log[length - 1].term == u.term ? length : 0;
                commit(t, n);
              }),
-             say("sends " + name(f) + " its log up to entry " + number(length)));
+             label("sends " + name(f) + " its log up to entry " + number(length)));
     }
 
     // The leader applies committed entries. Its first entry and all earlier ones are applied in one step.
@@ -665,20 +664,20 @@ static void forEachStep(const State& s, Visit visit) {
 
     // The leader proposes. A command in the outbox is appended only by the leader that decided it, in the same term.
     Lease lease = leaseAt(m, m.applied);
-    bool room = m.length < logMax;
+    bool hasCapacity = m.length < logMax;
     auto append = [&](State& t, Member& u, Entry e) {
       u.log[u.length++] = e;
       commit(t, n);
-      if (!enabled(NOTE_APPLIED)) u.arrived[u.length - 1] = addDrift(e.remaining);
+      if (!enabled(COUNTDOWN_AT_APPLY)) u.arrived[u.length - 1] = addDrift(e.remaining);
     };
     auto propose = [&](Entry e, u8 State::* count) {
       std::string text = kindNames[e.kind] + (e.remaining ? " of " + number(e.remaining) : std::string());
-      if (room) step(change([&](State& t, Member& u) { (t.*count)++, append(t, u, e); }), say("appends " + text));
-      if (outbox && m.waiting.kind == NOTHING && (e.kind == EXPIRE || e.kind == CHECKPOINT))
-        step(change([&](State& t, Member& u) { (t.*count)++, u.waiting = e; }), say("decides " + text));
+      if (hasCapacity) step(change([&](State& t, Member& u) { (t.*count)++, append(t, u, e); }), label("appends " + text));
+      if (outbox && m.queued.kind == NOTHING && (e.kind == EXPIRE || e.kind == CHECKPOINT))
+        step(change([&](State& t, Member& u) { (t.*count)++, u.queued = e; }), label("decides " + text));
     };
-    if (room && m.waiting.kind != NOTHING)
-      step(change([&](State& t, Member& u) { append(t, u, u.waiting), u.waiting = entry(NOTHING, 0); }), say("appends what it decided"));
+    if (hasCapacity && m.queued.kind != NOTHING)
+      step(change([&](State& t, Member& u) { append(t, u, u.queued), u.queued = entry(NOTHING, 0); }), label("appends the queued command"));
     bool expirePending = false, checkpointPending = false;
     for (int i = m.applied; i < m.length; i++) {
       expirePending |= m.log[i].kind == EXPIRE;
@@ -688,13 +687,13 @@ static void forEachStep(const State& s, Visit visit) {
       if (m.deadline == 0 && s.expires < expires && !expirePending) propose(entry(EXPIRE, m.term, lease.stamp), &State::expires);
       if (m.deadline > 0 && s.checkpoints < checkpoints)
         propose(entry(CHECKPOINT, m.term, lease.stamp, std::min(removeDrift(m.deadline), ttl * units)), &State::checkpoints);
-      if (s.clears < clears && room && (lease.remaining || checkpointPending)) {
+      if (s.clears < clears && hasCapacity && (lease.remaining || checkpointPending)) {
         Entry clear = entry(CLEAR, m.term, lease.stamp);
-        if (enabled(LOOK_AGAIN)) propose(clear, &State::clears);
-        for (int k = 0; k < renewalSpace && !enabled(LOOK_AGAIN); k++)
-          if (m.renewals[k].here && !m.renewals[k].cleared)
+        if (enabled(RECHECK)) propose(clear, &State::clears);
+        for (int k = 0; k < renewalCapacity && !enabled(RECHECK); k++)
+          if (m.renewals[k].inFlight && !m.renewals[k].cleared)
             step(change([&](State& t, Member& u) { t.clears++, append(t, u, clear), u.renewals[k].cleared = u.length; }),
-                 say("appends clear for a renewal"));
+                 label("appends clear for a renewal"));
       }
     }
     if (s.empties < empties) propose(entry(EMPTY, m.term), &State::empties);
@@ -707,98 +706,98 @@ static void forEachStep(const State& s, Visit visit) {
     int newestChange = m.length;
     while (newestChange > 0 && m.log[newestChange - 1].kind != VOTERS) newestChange--;
     bool mayChange = (!enabled(ONE_CHANGE) || newestChange <= m.committed) && (!enabled(OWN_FIRST) || m.term == 1 || m.committed > termStart(m));
-    for (int f = 0; f < members && mayChange && room && s.changes < changes; f++)
+    for (int f = 0; f < members && mayChange && hasCapacity && s.changes < changes; f++)
       if (f != n)
         step(change([&](State& t, Member& u) {
                t.changes++, append(t, u, entry(VOTERS, u.term, 0, voting ^ 1 << f));
                for (Renewal& r : u.renewals)
-                 if (r.here && !r.confirmed && enabled(ROUND)) completeRound(t, u, r);
+                 if (r.inFlight && !r.confirmed && enabled(ROUND)) completeRound(t, u, r);
              }),
-             say("appends the voters " + nameAll(voting ^ 1 << f)));
+             label("appends the voters " + nameAll(voting ^ 1 << f)));
 
-    // Rule B: the leader transfers the remaining TTL. A delayed message would only make the receiver's deadline later.
+    // The leader transfers the remaining TTL. A delayed message would only make the receiver's deadline later.
     if (m.promoted && lease.isLive)
       for (int f = 0; f < members; f++)
-        if ((f != n || toItself) && transfer - s.member[f].transfer.received < handOvers)
+        if ((f != n || selfTransfers) && transferCount - s.member[f].transfer.received < transfers)
           step(change([&](State& t, Member& u) {
-                 int left = removeDrift(enabled(LEFT_RAISED) ? u.deadline : u.earned);
+                 int left = removeDrift(enabled(TRANSFER_RAISED) ? u.deadline : u.ackedDeadline);
                  t.member[f].transfer = TtlTransfer{1, u.length, u8(lastTerm(u, u.length)), lease.stamp, u8(addDrift(left))};
-                 if (enabled(PAUSE)) u.pausedTo = u.length + 1;
+                 if (enabled(PAUSE)) u.pausedUntil = u.length + 1;
                }),
                [&](State& t) {
-                 return name(n) + " hands over to " + name(f) + " at entry " + number(m.length) + ": " + number(t.member[f].transfer.left) + " left";
+                 return name(n) + " sends TTL " + number(t.member[f].transfer.left) + " to " + name(f) + " at entry " + number(m.length);
                });
 
     // A renewal arrives without network delay, which is the strictest case.
-    if (underWay < renewalMax)
+    if (inFlightCount < renewalMax)
       step(change([&](State& t, Member& u) {
-             Renewal* free = std::find_if(u.renewals, u.renewals + renewalSpace, [](const Renewal& r) { return !r.here; });
+             Renewal* free = std::find_if(u.renewals, u.renewals + renewalCapacity, [](const Renewal& r) { return !r.inFlight; });
              *free = Renewal{1, u.term, u8(!enabled(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
              // It waits only for entries that revoke or grant this lease.
              for (int i = u.applied; i < u.length; i++) {
                if (u.log[i].kind == REVOKE && enabled(PENDING_REVOKE)) free->readIndex = i + 1;
                if (u.log[i].kind == PUT && i < u.committed && enabled(READ_INDEX)) free->readIndex = i + 1;
-               if (u.log[i].kind == GRANT && i < u.committed && enabled(GONE_INDEX)) free->goneIndex = i + 1;
+               if (u.log[i].kind == GRANT && i < u.committed && enabled(GRANT_INDEX)) free->grantIndex = i + 1;
              }
              free->existed = t.chosen.isLive;
              if (!enabled(VOTERS_AT_END)) free->firstVoters = voting;
              if (enabled(ROUND) && !free->confirmed) completeRound(t, u, *free);
-             free->oldestLife = t.chosen.isLive ? t.chosen.life : t.chosen.grantCount;
-             if (raised && u.promoted && lease.isLive) u.deadline = std::max<int>(u.deadline, grantedSteps());
+             free->minGeneration = t.chosen.isLive ? t.chosen.generation : t.chosen.grantCount;
+             if (raiseOnArrival && u.promoted && lease.isLive) u.deadline = std::max<int>(u.deadline, grantedSteps());
            }),
-           say("gets a renewal"));
+           label("receives a renewal"));
     if (!enabled(FRESH_ROUND) && !m.earlierRound)
       for (int f = 0; f < members; f++)
         if (f != n && s.member[f].term <= m.term && isQuorum(voting, 1 << n | 1 << f))
-          step(change([&](State& t, Member& u) { follow(t.member[f], u.term), u.earlierRound = 1; }), say("has a round answered by " + name(f)));
+          step(change([&](State& t, Member& u) { follow(t.member[f], u.term), u.earlierRound = 1; }), label("gets a round ack from " + name(f)));
   }
 
   // Renewals in flight.
   for (int n = 0; n < members; n++)
-    for (int k = 0; k < renewalSpace; k++) {
+    for (int k = 0; k < renewalCapacity; k++) {
       const Member& m = s.member[n];
       const Renewal& r = m.renewals[k];
-      if (!r.here) continue;
+      if (!r.inFlight) continue;
       bool leads = m.leads && m.term == r.term;
       auto change = [&](auto what) { return [n, k, what](State& t) { what(t, t.member[n], t.member[n].renewals[k]); }; };
-      auto say = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
-      step(change([](State&, Member&, Renewal& q) { q = Renewal{}; }), say("drops a renewal"));
+      auto label = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
+      step(change([](State&, Member&, Renewal& q) { q = Renewal{}; }), label("drops a renewal"));
       if (!r.confirmed && enabled(ROUND))
         for (int f = 0; f < members; f++)
           if (f != n && s.member[f].term <= r.term && !(r.acks >> f & 1) && (roundVoters(s, m, r) >> f & 1 || !enabled(LEARNER_ROUNDS)))
             step(change([&](State& t, Member& u, Renewal& q) { follow(t.member[f], q.term), q.acks |= 1 << f, completeRound(t, u, q); }),
-                 say("has the round of a renewal answered by " + name(f)));
+                 label("gets an ack for a renewal's round from " + name(f)));
       if (r.checked) {
         step(change([&](State& t, Member& u, Renewal& q) {
                if (!enabled(ONE_STEP) && leads && u.promoted) renew(u, q.localLeft);
-               acknowledge(t, q, q.life);
+               acknowledge(t, q, q.generation);
              }),
-             say("sends the answer OK"));
+             label("sends the response"));
         continue;
       }
       Lease lease = leaseAt(m, m.applied);
       bool confirmed = r.confirmed || !enabled(ROUND);
       bool own = r.own || !enabled(OWN_ENTRY);
-      if (!lease.isLive && confirmed && own && leads && !r.goneIndex)
+      if (!lease.isLive && confirmed && own && leads && !r.grantIndex)
         step(change([](State& t, Member&, Renewal& q) {
-               if (q.existed && t.chosen.isLive && t.chosen.life == q.oldestLife) violate(L2, "TTL 0 for a lease that existed throughout");
+               if (q.existed && t.chosen.isLive && t.chosen.generation == q.minGeneration) violate(L2, "TTL 0 for an existing lease");
                q = Renewal{};
              }),
-             say("responds with TTL 0"));
+             label("responds with TTL 0"));
       if (!lease.isLive || !confirmed || !own) continue;
       if (leads ? !mayAcknowledge(m, r, lease) : enabled(LEADERSHIP)) continue;
-      if (lateAnswers || !enabled(ONE_STEP))
+      if (lateResponses || !enabled(ONE_STEP))
         step(change([&](State&, Member& u, Renewal& q) {
-               q.checked = 1, q.life = lease.life;
+               q.checked = 1, q.generation = lease.generation;
                if (enabled(ONE_STEP) && u.promoted) renew(u, q.localLeft);
              }),
-             say("checks a renewal: OK"));
+             label("checks a renewal: OK"));
       else
         step(change([&](State& t, Member& u, Renewal& q) {
                if (leads && u.promoted) renew(u, q.localLeft);
-               acknowledge(t, q, lease.life);
+               acknowledge(t, q, lease.generation);
              }),
-             say("acknowledges a renewal"));
+             label("acknowledges a renewal"));
     }
 }
 
@@ -819,7 +818,7 @@ static u64 fingerprint(const void* bytes, size_t left) {
   }
   return hash ? hash : 1;
 }
-static u64 fingerprint(const State& s) { return fingerprint(&s, sizeof s - (memberSpace - members) * sizeof(Member)); }
+static u64 fingerprint(const State& s) { return fingerprint(&s, sizeof s - (memberCapacity - members) * sizeof(Member)); }
 
 /** Maps every member set in a member's state through `renamed`. */
 template <class Renamed>
@@ -833,7 +832,7 @@ static void exchange(State& s, int a, int b) {
   auto renamed = [&](Set set) { return Set((set & ~(1 << a | 1 << b)) | (set >> a & 1) << b | (set >> b & 1) << a); };
   std::swap(s.member[a], s.member[b]);
   if (tracing) std::swap(names[a], names[b]);
-  if (fixed()) return;
+  if (isStatic()) return;
   s.firstVoters = renamed(s.firstVoters);
   for (Member& m : s) renameSets(m, renamed), std::swap(m.match[a], m.match[b]);
 }
@@ -842,12 +841,12 @@ static void exchange(State& s, int a, int b) {
 static void sortMembers(State& s) {
   for (Member& m : s)
     if (memcmp(&m.renewals[0], &m.renewals[1], sizeof(Renewal)) < 0) std::swap(m.renewals[0], m.renewals[1]);
-  u64 own[memberSpace], keys[memberSpace];
+  u64 own[memberCapacity], keys[memberCapacity];
   auto sort = [&](auto less) {
     for (int i = 1; i < members; i++)
       for (int j = i; j > 0 && less(j, j - 1); j--) exchange(s, j, j - 1), std::swap(keys[j], keys[j - 1]);
   };
-  if (fixed()) return sort([&](int a, int b) { return memcmp(&s.member[a], &s.member[b], sizeof(Member)) > 0; });
+  if (isStatic()) return sort([&](int a, int b) { return memcmp(&s.member[a], &s.member[b], sizeof(Member)) > 0; });
   for (int n = 0; n < members; n++) {
     Member alone = s.member[n];
     renameSets(alone, [](Set) { return Set(0); });
@@ -857,9 +856,9 @@ static void sortMembers(State& s) {
   for (int n = 0; n < members; n++) {
     keys[n] = s.firstVoters >> n & 1;
     for (int by = 0; by < members; by++) {
-      u64 said[] = {own[by], u64(by == n) << 8 | s.member[by].match[n]};
-      renameSets(s.member[by], [&](Set set) { return said[1] = said[1] << 1 | (set >> n & 1), set; });
-      keys[n] += fingerprint(said, sizeof said);
+      u64 features[] = {own[by], u64(by == n) << 8 | s.member[by].match[n]};
+      renameSets(s.member[by], [&](Set set) { return features[1] = features[1] << 1 | (set >> n & 1), set; });
+      keys[n] += fingerprint(features, sizeof features);
     }
   }
   sort([&](int a, int b) { return keys[a] > keys[b]; });
@@ -868,19 +867,19 @@ static void sortMembers(State& s) {
 /** The fingerprints of all visited states, each with the predecessor and step that first reached it. */
 struct Seen {
   u64 size = 1ull << bits;
-  u64* prints = static_cast<u64*>(calloc(size, sizeof(u64)));
+  u64* hashes = static_cast<u64*>(calloc(size, sizeof(u64)));
   u32* from = static_cast<u32*>(malloc(size * sizeof(u32)));
   u16* by = static_cast<u16*>(malloc(size * sizeof(u16)));
   /** Returns the position of a new state, or -1 if it was already visited. */
-  int64_t add(u64 print, u32 parent, int ordinal) {
-    u64 at = print & (size - 1);
-    for (; prints[at]; at = (at + 1) & (size - 1))
-      if (prints[at] == print) return -1;
-    prints[at] = print, from[at] = parent, by[at] = ordinal;
+  int64_t add(u64 hash, u32 parent, int ordinal) {
+    u64 at = hash & (size - 1);
+    for (; hashes[at]; at = (at + 1) & (size - 1))
+      if (hashes[at] == hash) return -1;
+    hashes[at] = hash, from[at] = parent, by[at] = ordinal;
     return at;
   }
 };
-constexpr u32 nowhere = ~0u;
+constexpr u32 noParent = ~0u;
 
 static std::string describe(const State& s) {
   std::string text;
@@ -888,10 +887,10 @@ static std::string describe(const State& s) {
     int n = names.find("ABCD"[who]);
     const Member& m = s.member[n];
     text += std::string(1, names[n]) + "[term " + std::to_string(m.term);
-    if (m.promoted) text += ", on duty, " + std::to_string(m.deadline) + " left";
+    if (m.promoted) text += ", primary, " + std::to_string(m.deadline) + " left";
     else if (m.leads) text += ", leads";
-    if (m.hasCountdown) text += ", note " + std::to_string(m.countdown);
-    if (m.transfer.received) text += ", told " + std::to_string(m.transfer.left);
+    if (m.hasCountdown) text += ", countdown " + std::to_string(m.countdown);
+    if (m.transfer.received) text += ", transferred " + std::to_string(m.transfer.left);
     text += ":";
     for (int i = 0; i < m.length; i++) {
       if (i == m.applied) text += " |";
@@ -900,7 +899,7 @@ static std::string describe(const State& s) {
     }
     text += "] ";
   }
-  return text + "promised " + std::to_string(std::max(s.promised[0], s.promised[1]));
+  return text + "guaranteed " + std::to_string(std::max(s.guaranteed[0], s.guaranteed[1]));
 }
 
 static State firstState() {
@@ -909,8 +908,8 @@ static State firstState() {
   for (Member& m : s) m.term = 1;
   s.firstVoters = (1 << voters) - 1;
   s.member[0].leads = s.member[0].promoted = 1;
-  s.member[0].deadline = s.member[0].earned = grantedSteps();
-  s.promised[0] = ttl;
+  s.member[0].deadline = s.member[0].ackedDeadline = grantedSteps();
+  s.guaranteed[0] = ttl;
   s.chosen = firstLease;
   s.chosenTerm = 1;
   return s;
@@ -925,8 +924,8 @@ static void printSteps(const std::vector<int>& ordinals) {
     int at = 0;
     State next = s;
     std::string text;
-    forEachStep(s, [&](const State& t, const std::string& words) {
-      if (at++ == ordinal) next = t, text = words;
+    forEachStep(s, [&](const State& t, const std::string& description) {
+      if (at++ == ordinal) next = t, text = description;
     });
     printf("%3d. %s\n     %s\n", ++count, text.c_str(), describe(next).c_str());
     sortMembers(next);
@@ -941,40 +940,40 @@ static int search() {
   State first = firstState();
   sortMembers(first);
   std::vector<State> level{first}, nextLevel;
-  std::vector<u32> places{u32(seen.add(fingerprint(first), nowhere, 0))}, nextPlaces;
+  std::vector<u32> slots{u32(seen.add(fingerprint(first), noParent, 0))}, nextSlots;
   u64 states = 1, transitions = 0;
   int depth = 0, lastStep = -1;
-  u32 lastPlace = nowhere;
+  u32 lastSlot = noParent;
   Property property = R4;
   const char* reason = nullptr;
   bool unfinished = false;
   while (!level.empty() && !reason && !unfinished) {
-    nextLevel.clear(), nextPlaces.clear();
+    nextLevel.clear(), nextSlots.clear();
     for (size_t i = 0; i < level.size() && !reason && !unfinished; i++) {
       int ordinal = -1;
       forEachStep(level[i], [&](State& next, const std::string&) {
         transitions++, ordinal++;
         if (reason) return;
-        if (why) {
-          reason = why, property = broken, lastStep = ordinal, lastPlace = places[i];
+        if (violation) {
+          reason = violation, property = violatedProperty, lastStep = ordinal, lastSlot = slots[i];
           return;
         }
         sortMembers(next);
-        int64_t place = seen.add(fingerprint(next), places[i], ordinal);
-        if (place < 0) return;
+        int64_t slot = seen.add(fingerprint(next), slots[i], ordinal);
+        if (slot < 0) return;
         states++;
-        nextLevel.push_back(next), nextPlaces.push_back(u32(place));
+        nextLevel.push_back(next), nextSlots.push_back(u32(slot));
       });
       unfinished = states > seen.size / 10 * 8 || (i % 4096 == 0 && spent() > seconds);
     }
-    if (!unfinished) level.swap(nextLevel), places.swap(nextPlaces), depth++;
+    if (!unfinished) level.swap(nextLevel), slots.swap(nextSlots), depth++;
   }
   const char* verdict = reason ? "violated" : unfinished ? "unfinished" : "holds";
   printf("%s %s states=%llu transitions=%llu depth=%d seconds=%.1f\n", verdict, reason ? propertyNames[property] : "-",
          static_cast<unsigned long long>(states), static_cast<unsigned long long>(transitions), depth, spent());
   if (!reason) return unfinished ? 3 : 0;
   std::vector<int> path{lastStep};
-  for (u32 place = lastPlace; seen.from[place] != nowhere; place = seen.from[place]) path.push_back(seen.by[place]);
+  for (u32 slot = lastSlot; seen.from[slot] != noParent; slot = seen.from[slot]) path.push_back(seen.by[slot]);
   std::reverse(path.begin(), path.end());
   if (trace) printSteps(path);
   printf("%s: %s\n", propertyNames[property], reason);
@@ -1000,10 +999,10 @@ static bool parseOption(const std::string& name, const std::string& value) {
     for (int g = 0; g < GUARDS; g++)
       if (value == guardTexts[g].name) return removed[g] = true;
   if (name == "only") {
-    if (!chosen) std::fill(watched, watched + R4, false);
+    if (!chosen) std::fill(isChecked, isChecked + R4, false);
     chosen = true;
     for (int p = 0; p < R4; p++)
-      if (value == propertyNames[p]) return watched[p] = true;
+      if (value == propertyNames[p]) return isChecked[p] = true;
   }
   char* end = nullptr;
   long number = strtol(value.c_str(), &end, 10);
@@ -1012,15 +1011,15 @@ static bool parseOption(const std::string& name, const std::string& value) {
   return false;
 }
 
-int main(int count, char** words) {
-  for (int i = 1; i < count; i++) {
-    std::string word = words[i];
+int main(int argc, char** argv) {
+  for (int i = 1; i < argc; i++) {
+    std::string word = argv[i];
     size_t equals = word.find('=');
     if (word == "--help") return usage("");
-    if (equals == std::string::npos || !parseOption(word.substr(0, equals), word.substr(equals + 1))) return usage("what is \"" + word + "\"?");
+    if (equals == std::string::npos || !parseOption(word.substr(0, equals), word.substr(equals + 1))) return usage("invalid argument " + word);
   }
-  bool fits = ttl >= 1 && units >= 1 && fastest >= units && slowest <= fastest && ttl * units <= 15 && logMax <= logSpace && termMax <= 7 &&
-              renewalMax <= renewalSpace && clears + grants <= 6 && bits >= 10 && bits <= 31 && members >= 3 && members <= memberSpace &&
-              voters >= 1 && voters <= members;
-  return fits ? search() : usage("these bounds do not fit into its states");
+  bool fits = ttl >= 1 && units >= 1 && fastest >= units && slowest <= fastest && ttl * units <= 15 && logMax <= logCapacity &&
+              termMax <= 7 && renewalMax <= renewalCapacity && clears + grants <= 6 && bits >= 10 && bits <= 31 && members >= 3 &&
+              members <= memberCapacity && voters >= 1 && voters <= members;
+  return fits ? search() : usage("a bound is out of range");
 }
