@@ -29,7 +29,7 @@ export const chaosFaults = [
 export type ChaosFault = (typeof chaosFaults)[number];
 
 /** Every member is started with this, so that its disk can be made slow. */
-export const slowDiskEnv = { STRANGE_SYNC: '1' };
+export const slowDiskEnv = { FAULT_WAL_DELAY: '1' };
 
 const stoppedMs = 5_000;
 /** etcd3 may take more than twice this long to send again, and no lease may expire in that time. */

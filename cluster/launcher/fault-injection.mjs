@@ -1,13 +1,13 @@
 /**
  * Injects faults into one member. It is loaded before the member starts, and environment variables select the faults:
- * STRANGE_DISK=path   once `path.hang` exists, synced writes of the log hang; once `path.fail` exists too, they fail. While the pipe
- *                     `path.stuck` exists, they hang in the kernel and block a thread
- * STRANGE_SYNC=1      while the file `DATA_DIR.sync` exists, synced writes of the log take as many ms longer as it says; `fail`: they fail
- * STRANGE_FULL=path   there is no space for new log files while `path.log` exists, nor for backend writes while `path.image` does
- * STRANGE_PUT=path    the member NAME applies puts with another value while `path.NAME` exists
- * STRANGE_BOOT=1      renaming a file to IDENTITY never finishes
- * STRANGE_DNS=host:port   SRV records come from this name server
- * STRANGE_NOW_MS=ms   time of the wall clock when the process started
+ * FAULT_WAL_HANG=path         WAL writes hang while `path.hang` exists, and fail once `path.fail` exists too. While the named pipe
+ *                             `path.stuck` exists, they hang in the kernel and block a thread
+ * FAULT_WAL_DELAY=1           WAL writes are delayed by the milliseconds in the file `DATA_DIR.sync`, or fail if it contains `fail`
+ * FAULT_DISK_FULL=path        ENOSPC for new WAL segments while `path.log` exists, and for backend writes while `path.backend` exists
+ * FAULT_CORRUPT_PUT=path      the member NAME applies puts with a wrong value while `path.NAME` exists
+ * FAULT_BOOT_HANG=1           renaming a file to IDENTITY never finishes
+ * FAULT_DNS_SERVER=host:port  SRV records come from this name server
+ * FAULT_WALL_CLOCK_MS=ms      the wall clock starts at this Unix time
  */
 import dns from 'node:dns/promises';
 import fs from 'node:fs';
@@ -15,68 +15,68 @@ import { syncBuiltinESMExports } from 'node:module';
 import { pathToFileURL } from 'node:url';
 
 const {
-  STRANGE_DISK: disk,
-  STRANGE_SYNC: sync,
-  STRANGE_FULL: full,
-  STRANGE_PUT: put,
-  STRANGE_BOOT: boot,
-  STRANGE_DNS: names,
-  STRANGE_NOW_MS: nowMs,
+  FAULT_WAL_HANG: hangPath,
+  FAULT_WAL_DELAY: walDelay,
+  FAULT_DISK_FULL: fullPath,
+  FAULT_CORRUPT_PUT: corruptPath,
+  FAULT_BOOT_HANG: bootHang,
+  FAULT_DNS_SERVER: dnsServer,
+  FAULT_WALL_CLOCK_MS: nowMs,
 } = process.env;
 
-if (names !== undefined) {
+if (dnsServer !== undefined) {
   const resolver = new dns.Resolver();
-  resolver.setServers([names]);
+  resolver.setServers([dnsServer]);
   dns.resolveSrv = (name) => resolver.resolveSrv(name);
 }
 
-const failed = () => Object.assign(new Error('EIO: i/o error, write'), { code: 'EIO', syscall: 'write' });
+const ioError = () => Object.assign(new Error('EIO: i/o error, write'), { code: 'EIO', syscall: 'write' });
 
 /** Tracks the descriptors of WAL segments. Nothing else is opened for writing through `fs.open`. */
-const watchSynced = () => {
+const trackWalFds = () => {
   const { open } = fs;
-  const synced = new Set();
+  const walFds = new Set();
   fs.open = (path, flags, ...rest) => {
     const done = rest.pop();
     open(path, flags, ...rest, (error, fd) => {
-      synced.delete(fd);
-      if ((flags & (fs.constants.O_WRONLY | fs.constants.O_RDWR)) !== 0) synced.add(fd);
+      walFds.delete(fd);
+      if ((flags & (fs.constants.O_WRONLY | fs.constants.O_RDWR)) !== 0) walFds.add(fd);
       done(error, fd);
     });
   };
-  return synced;
+  return walFds;
 };
 
-if (disk !== undefined) {
+if (hangPath !== undefined) {
   const { open, write } = fs;
-  const synced = watchSynced();
+  const walFds = trackWalFds();
   fs.write = (fd, ...rest) => {
-    if (synced.has(fd) && fs.existsSync(`${disk}.stuck`)) return open(`${disk}.stuck`, 'r', rest.at(-1));
-    if (!synced.has(fd) || !fs.existsSync(`${disk}.hang`)) return write(fd, ...rest);
+    if (walFds.has(fd) && fs.existsSync(`${hangPath}.stuck`)) return open(`${hangPath}.stuck`, 'r', rest.at(-1));
+    if (!walFds.has(fd) || !fs.existsSync(`${hangPath}.hang`)) return write(fd, ...rest);
     const poll = () => {
-      if (!fs.existsSync(`${disk}.fail`)) setTimeout(poll, 5);
-      else rest.at(-1)(failed());
+      if (!fs.existsSync(`${hangPath}.fail`)) setTimeout(poll, 5);
+      else rest.at(-1)(ioError());
     };
     poll();
   };
 }
 
-if (sync !== undefined) {
+if (walDelay !== undefined) {
   const { write } = fs;
-  const synced = watchSynced();
-  const file = `${process.argv.find((each) => each.startsWith('--data-dir='))?.slice('--data-dir='.length)}.sync`;
+  const walFds = trackWalFds();
+  const file = `${process.argv.find((arg) => arg.startsWith('--data-dir='))?.slice('--data-dir='.length)}.sync`;
   fs.write = (fd, ...rest) => {
-    if (!synced.has(fd) || !fs.existsSync(file)) return write(fd, ...rest);
+    if (!walFds.has(fd) || !fs.existsSync(file)) return write(fd, ...rest);
     const mode = fs.readFileSync(file, 'utf8');
-    if (mode === 'fail') setImmediate(() => rest.at(-1)(failed()));
+    if (mode === 'fail') setImmediate(() => rest.at(-1)(ioError()));
     else setTimeout(() => write(fd, ...rest), Number(mode));
   };
 }
 
-if (full !== undefined) {
+if (fullPath !== undefined) {
   const { open } = fs;
   fs.open = (path, flags, ...rest) => {
-    if ((flags & fs.constants.O_CREAT) === 0 || !String(path).endsWith('.new') || !fs.existsSync(`${full}.log`))
+    if ((flags & fs.constants.O_CREAT) === 0 || !String(path).endsWith('.new') || !fs.existsSync(`${fullPath}.log`))
       return open(path, flags, ...rest);
     const error = Object.assign(new Error('ENOSPC: no space left on device, open'), {
       code: 'ENOSPC',
@@ -90,7 +90,7 @@ if (full !== undefined) {
     const chained = batch.apply(this, args);
     const write = chained.write.bind(chained);
     chained.write = (options) => {
-      if (!fs.existsSync(`${full}.image`)) return write(options);
+      if (!fs.existsSync(`${fullPath}.backend`)) return write(options);
       const text = 'IO error: 000042.log: No space left on device';
       return Promise.reject(Object.assign(new Error(text), { code: 'LEVEL_IO_ERROR' }));
     };
@@ -98,17 +98,17 @@ if (full !== undefined) {
   };
 }
 
-if (put !== undefined) {
+if (corruptPath !== undefined) {
   const { KvStore } = await import(new URL('../state/mvcc/kv-store.js', pathToFileURL(process.argv[1])).href);
   const { put: apply } = KvStore.prototype;
-  const name = process.argv.find((each) => each.startsWith('--name='))?.slice('--name='.length);
+  const name = process.argv.find((arg) => arg.startsWith('--name='))?.slice('--name='.length);
   KvStore.prototype.put = function (command) {
-    const isFaulty = fs.existsSync(`${put}.${name}`);
-    return apply.call(this, isFaulty ? { ...command, value: Buffer.from('strange') } : command);
+    const isFaulty = fs.existsSync(`${corruptPath}.${name}`);
+    return apply.call(this, isFaulty ? { ...command, value: Buffer.from('corrupt') } : command);
   };
 }
 
-if (boot !== undefined) {
+if (bootHang !== undefined) {
   const { rename } = fs.promises;
   fs.promises.rename = (from, to) => (String(to).endsWith('IDENTITY') ? new Promise(() => {}) : rename(from, to));
 }

@@ -129,9 +129,9 @@ export class MemberProcess {
   }
 }
 
-/** `--import` makes a member load its modules instead of its bundle, which is much slower. Only STRANGE_PUT patches a module. */
+/** `--import` makes a member load its modules instead of its bundle, which is much slower. Only FAULT_CORRUPT_PUT patches a module. */
 function preloadFlags(faultEnv: Readonly<Record<string, string>>): string[] {
-  if ('STRANGE_PUT' in faultEnv) return ['--import', faultInjectionUrl];
+  if ('FAULT_CORRUPT_PUT' in faultEnv) return ['--import', faultInjectionUrl];
   return ['--eval', `import(${JSON.stringify(faultInjectionUrl)}).then(() => require(process.argv[1]))`];
 }
 

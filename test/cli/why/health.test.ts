@@ -76,7 +76,7 @@ test('a heavy client is a problem only when it is throttled, and its name is esc
 test('reports a pause, a hung disk and an isolated member in a running cluster', {
   tags: ['slow', 'linux'],
 }, async () => {
-  const cluster = await ProcessCluster.start({ faultEnv: { STRANGE_SYNC: '1' } });
+  const cluster = await ProcessCluster.start({ faultEnv: { FAULT_WAL_DELAY: '1' } });
   onTestFinished(() => cluster.stop());
   await cluster.ready(60_000);
   const leader = await cluster.leader();

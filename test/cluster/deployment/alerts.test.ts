@@ -107,7 +107,7 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
   });
 
   test('a long pause, late or frozen expiry, and a slow or hung disk', async () => {
-    const { members } = await start({ members: 1, faultEnv: { STRANGE_SYNC: '1' } });
+    const { members } = await start({ members: 1, faultEnv: { FAULT_WAL_DELAY: '1' } });
     const [member] = members;
     await expectAlerts(members, { LeaseholdStandsStill: {}, LeaseholdLeasesEndLate: {} }, async () => {
       await post(member, 'lease/grant', { TTL: 2 });

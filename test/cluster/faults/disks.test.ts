@@ -209,7 +209,7 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
 
 test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever free space is reported', async () => {
   const full = join(home, 'disk');
-  const cluster = await start({ members: 1, faultEnv: { STRANGE_FULL: full } });
+  const cluster = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
   const member = cluster.members[0] as MemberProcess;
   const client = connectTo(member);
   writeFileSync(`${full}.log`, '');
@@ -233,7 +233,7 @@ test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever
 
 test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged write', async () => {
   const full = join(home, 'disk');
-  const cluster = await start({ members: 1, faultEnv: { STRANGE_FULL: full } });
+  const cluster = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
   const member = cluster.members[0] as MemberProcess;
   const client = connectTo(member);
   const acknowledged: string[] = [];
@@ -246,12 +246,12 @@ test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged writ
     return ok;
   };
   for (let i = 0; i < 20; i++) await put(`key/${i}`);
-  writeFileSync(`${full}.image`, '');
+  writeFileSync(`${full}.backend`, '');
   for (let i = 20; member.running && i < 10_000; i++) if (!(await put(`key/${i}`))) break;
   await until(() => !member.running, 'the member exits');
   expect(member.exits).toEqual(['1']);
   expect(member.logTail()).toMatch(/\nleasehold: .*No space left on device/);
-  rmSync(`${full}.image`);
+  rmSync(`${full}.backend`);
   member.start();
   await cluster.ready(60_000);
   const restarted = connectTo(member);

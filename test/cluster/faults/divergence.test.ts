@@ -46,7 +46,7 @@ test.each(['follower', 'leader'])(
   async (role) => {
     home = tempDir('leasehold-differs-');
     const trigger = join(home, 'put');
-    cluster = await ProcessCluster.start({ proxied: false, faultEnv: { STRANGE_PUT: trigger } });
+    cluster = await ProcessCluster.start({ proxied: false, faultEnv: { FAULT_CORRUPT_PUT: trigger } });
     await cluster.ready(60_000);
     const leader = await cluster.leader();
     const others = cluster.members.filter((member) => member !== leader);
@@ -58,7 +58,7 @@ test.each(['follower', 'leader'])(
 
     writeFileSync(`${trigger}.${faulty.name}`, '');
     await retry(() => healthyClient.put('k', 'right'));
-    await retry(async () => expect(await localValue(faultyClient)).toBe('strange'));
+    await retry(async () => expect(await localValue(faultyClient)).toBe('corrupt'));
     rmSync(`${trigger}.${faulty.name}`);
 
     expect(await watch.raw.status).toEqual(corrupt);

@@ -92,7 +92,7 @@ test('an unwritable log does not prevent an exit after SIGTERM or a disk failure
   const faultHook = new URL('../../../cluster/launcher/fault-injection.mjs', import.meta.url).href;
   const failing = await StandaloneMember.start({
     command: full,
-    env: { STRANGE_DISK: disk, NODE_OPTIONS: `--import=${faultHook}` },
+    env: { FAULT_WAL_HANG: disk, NODE_OPTIONS: `--import=${faultHook}` },
   });
   standalone.push(failing);
   await failing.ready();

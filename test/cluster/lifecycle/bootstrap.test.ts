@@ -85,7 +85,7 @@ test('members find each other by the SRV records of a domain', async () => {
   const records = [first, second].map((port) => ({ target: 'localhost', port }));
   const dnsServer = new DnsServer({ '_etcd-server._tcp.example.test': records });
   try {
-    const faultEnv = { STRANGE_DNS: await dnsServer.listen() };
+    const faultEnv = { FAULT_DNS_SERVER: await dnsServer.listen() };
     const members = ['a', 'b'].map((name, i) => member(name, ports.slice(2 * i), '--discovery-srv=example.test'));
     for (const one of members) one.start(faultEnv);
     await Promise.all(members.map(ready));

@@ -101,7 +101,7 @@ test('SIGTERM while the disk hangs during startup exits with 0, and the next sta
   await connectTo(member).put('kept');
   await member.stop('SIGKILL');
   const identity = readdirSync(join(member.dataDir, 'member')).filter((name) => name.startsWith('IDENTITY'));
-  member.start({ STRANGE_BOOT: '1' });
+  member.start({ FAULT_BOOT_HANG: '1' });
   const isTempFile = (name: string): boolean => name.startsWith('IDENTITY.new');
   await waitUntil(() => readdirSync(join(member.dataDir, 'member')).some(isTempFile), 'it increments its boot counter');
   expect(identity).toEqual(['IDENTITY']);
@@ -115,7 +115,7 @@ test('S4: a disk failure during shutdown exits with 1', async () => {
   const [cluster, member] = await startOne();
   await member.stop('SIGTERM');
   const disk = join(home, 'disk');
-  member.start({ STRANGE_DISK: disk });
+  member.start({ FAULT_WAL_HANG: disk });
   await cluster.ready(60_000);
   const client = connectTo(member);
   await retry(() => client.put('before'));
@@ -140,7 +140,7 @@ test.each(['hang', 'stuck'])(
     const [cluster, member] = await startOne();
     await member.stop('SIGTERM');
     const disk = join(home, `${how}-disk`);
-    member.start({ STRANGE_DISK: disk });
+    member.start({ FAULT_WAL_HANG: disk });
     await cluster.ready(60_000);
     const client = connectTo(member);
     await retry(() => client.put('before'));
@@ -211,7 +211,7 @@ test('leases expire on time with wall clocks that differ by decades and change a
   const startAt = async (round: number): Promise<void> => {
     await Promise.all(cluster.members.map((member) => member.stop('SIGKILL')));
     for (const [i, member] of cluster.members.entries())
-      member.start({ STRANGE_NOW_MS: years[(i + round) % 3] as string });
+      member.start({ FAULT_WALL_CLOCK_MS: years[(i + round) % 3] as string });
     await cluster.ready(60_000);
   };
   const kept: bigint[] = [];

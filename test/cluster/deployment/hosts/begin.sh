@@ -1,6 +1,6 @@
 #!/bin/bash
-# Runs a script next to the three hosts of cluster/launcher/namespaces.sh. Each host has its own /etc, /opt, /root and /var/lib under
-# $HOSTS. The caller creates mount and PID namespaces, so everything is cleaned up when this process exits.
+# Runs a script on a workstation that can reach the three hosts of cluster/launcher/namespaces.sh. Each host has its own /etc, /opt,
+# /root and /var/lib under $HOSTS. The caller creates mount and PID namespaces, so everything is cleaned up when this process exits.
 set -eu
 here=$(dirname "$(realpath "$0")")
 mkdir "$HOSTS"
@@ -9,4 +9,4 @@ for n in 1 2 3; do
   mkdir -p "$HOSTS/n$n"/{opt,root,var}
   cp -a /etc "$HOSTS/n$n/etc"
 done
-PATH=$here/desk:$PATH bash -e "$1" || { code=$?; tail -n 50 "$HOSTS"/n?/root/journal >&2; exit $code; }
+PATH=$here/workstation:$PATH bash -e "$1" || { code=$?; tail -n 50 "$HOSTS"/n?/root/journal >&2; exit $code; }
