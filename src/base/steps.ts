@@ -25,10 +25,10 @@ export function valueCost(bytes: number): number {
 }
 
 /**
- * A resumable computation. It yields true if the remaining steps still read the key-value store, and false if they only process what is
- * already collected. `OpenRead` (`state/mvcc/open-read.ts`) uses the yielded value to tell when compacted versions may be removed.
+ * A resumable computation, in which `yield` lets other work run. A read may yield `storeNotNeeded` once its remaining steps only process
+ * what it has collected, so that the removal of compacted versions need not wait for it (`state/mvcc/open-read.ts`).
  */
-export type Steps<T> = Generator<boolean, T, void>;
+export type Steps<T> = Generator<'storeNotNeeded' | undefined, T, void>;
 
 export function runToCompletion<T>(steps: Generator<unknown, T, void>): T {
   for (;;) {
@@ -78,7 +78,7 @@ export function* sortInSteps<T>(
     const part: T[] = [];
     for (let at = from; at < Math.min(from + run, length); at++) part.push(items.at(at) as T);
     for (const item of part.sort(compare)) sorted.push(item);
-    yield false;
+    yield 'storeNotNeeded';
   }
   const pauses = new PauseCounter(compares);
   let scratch = newList();
@@ -113,6 +113,6 @@ function* mergeRuns<T>(
       right++;
       b = right < end ? from.at(right) : undefined;
     }
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield 'storeNotNeeded';
   }
 }

@@ -98,7 +98,7 @@ export function* applyExpire(lessor: Lessor, kv: KvStore, { leases }: Expire, ob
     if (keys > kv.changesPerStep) yield* revokeLeaseInSteps(lessor, kv, slot, 'expired', observer);
     else revokeLease(lessor, kv, slot, 'expired', observer);
     touched += 1;
-    if (pauses.due(leaseWork + keys)) yield true;
+    if (pauses.due(leaseWork + keys)) yield;
   }
   return { type: 'done', touched };
 }
@@ -147,7 +147,7 @@ function* revokeLeaseInSteps(
   const id = lessor.idAt(slot);
   for (const key of yield* lessor.readKeysInSteps(slot)) {
     kv.delete(key, deleteCauses[cause], id);
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   finishRevoke(lessor, kv, slot, { cause, keyCount, revision }, observer);
   return { type: 'done', touched: 1 };

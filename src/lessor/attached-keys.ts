@@ -78,7 +78,7 @@ export class AttachedKeys {
     let found: KeyVersion[] | GrowingList<KeyVersion> = [];
     for (let key = this.#first.get(leaseSlot); key !== 0; key = this.#next.get(key - 1)) {
       found = appendToList(found, this.#keys.newest(key - 1), newVersionList);
-      if (pauses.due()) yield true;
+      if (pauses.due()) yield;
     }
     assert(found.length === this.countAt(leaseSlot), 'L9: the list of keys and its count agree');
     return found.length < 2 ? found : yield* sortInSteps(found, (a, b) => (a.key < b.key ? -1 : 1), newVersionList);

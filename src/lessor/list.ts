@@ -36,7 +36,7 @@ function* collectIds(lessor: Lessor): Steps<Sequence<LeaseId>> {
   let ids: LeaseId[] | GrowingList<LeaseId> = [];
   for (let slot = 0; slot < lessor.slotCount; slot++) {
     if (lessor.isLive(slot)) ids = appendToList(ids, lessor.idAt(slot));
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   return ids;
 }

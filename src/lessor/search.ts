@@ -55,7 +55,7 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
   const leases: FoundLease[] = [];
   let remainingBytes = keyBytesMax;
   for (const id of ids) {
-    if (pauses.due(1 + keysMax)) yield true;
+    if (pauses.due(1 + keysMax)) yield;
     const slot = lessor.slotOf(id);
     const found = keysByLease?.get(id) ?? lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
     const keyCount = slot === NO_SLOT ? 0 : lessor.keyCountAt(slot);
@@ -75,12 +75,12 @@ export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSear
 function* scanLeases(lessor: Lessor, withoutKeys: boolean, smallest: SmallestIds): Steps<void> {
   const pauses = new PauseCounter(slotsPerStep);
   for (let slot = 0; slot < lessor.slotCount; slot++) {
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
     if (!lessor.isLive(slot) || (withoutKeys && lessor.keyCountAt(slot) > 0)) continue;
     if (!smallest.mayInclude(lessor.idPrefixAt(slot))) continue;
     smallest.add(lessor.idAt(slot));
     if (smallest.isFull) yield* smallest.trim();
-    if (pauses.due(collectWork)) yield true;
+    if (pauses.due(collectWork)) yield;
   }
 }
 
@@ -90,7 +90,7 @@ function* scanKeys(index: KeyIndex, keys: Interval, smallest: SmallestIds): Step
       if (version.hasLease) smallest.add(version.lease);
       if (smallest.isFull) yield* smallest.trim();
     }
-    yield true;
+    yield;
   }
 }
 
@@ -108,7 +108,7 @@ function* listKeysByLease(
       const list = version.hasLease ? found.get(version.lease) : undefined;
       if (list !== undefined && list.length < keysMax) list.push(version);
     }
-    yield true;
+    yield;
   }
   return found;
 }
@@ -173,7 +173,7 @@ class SmallestIds {
     const pauses = new PauseCounter(slotsPerStep / 8);
     for (const id of found) {
       if (length === 0 || id !== found[length - 1]) found[length++] = id;
-      if (pauses.due()) yield true;
+      if (pauses.due()) yield;
     }
     this.#length = Math.min(length, this.#countMax);
     if (length <= this.#countMax) return;

@@ -59,7 +59,7 @@ export function* applyCommands(
     // `index.work` grows with each key read or written. Add one per command, so that commands without keys also lead to a pause.
     if (++index.work - pausedAt > changesPerStep) {
       pausedAt = index.work;
-      yield true;
+      yield;
     }
     const result = parts.authorizer.enabled
       ? applyWithAuth(parts, proposal, term, observer)

@@ -101,7 +101,7 @@ function* measureTxn(txn: Txn, valueBytes: (key: Uint8Array) => number, pauses: 
         added += growthBytes(op);
         rewritten += rewrittenBytes(op, valueBytes);
       }
-      if (pauses.due()) yield false;
+      if (pauses.due()) yield;
     }
     newBytes = Math.max(newBytes, added);
     rewrittenMax = Math.max(rewrittenMax, rewritten);

@@ -13,7 +13,7 @@ test.each([
 ])('if the host $host, a turn takes $steps steps', ({ longFrom, steps }) => {
   let stepCount = 0;
   const applier = new Applier(function* (): Steps<void> {
-    while (++stepCount < 100) yield true;
+    while (++stepCount < 100) yield;
   });
   applier.add([makeEntry(1, 1, [])]);
   applier.run(longFrom === undefined ? {} : { turnIsLong: () => stepCount >= longFrom });

@@ -41,7 +41,7 @@ test.each([
       utilization: turns <= busyTurns ? 0.9 : 0.1,
     }));
     vi.mocked(precompileCodecs).mockImplementation(function* () {
-      do yield false;
+      do yield;
       while (turnsOfSteps.push(turns) < 2);
     });
     await warmUpCodecs(new AbortController().signal);

@@ -76,7 +76,7 @@ function* checkOps(message: TxnRequest, opsMax: number, depth: number, pauses: P
     for (const op of branch) {
       if (op.request === 'requestTxn' && op.requestTxn) yield* checkOps(op.requestTxn, opsMax - ops, depth + 1, pauses);
       else checkLeaf(op);
-      if (pauses.due()) yield false;
+      if (pauses.due()) yield;
     }
   }
 }
@@ -133,12 +133,12 @@ function* checkDisjoint(
   const [smaller, larger] = keys.size < puts.size ? [keys, puts] : [puts, keys];
   for (const key of smaller) {
     if (larger.has(key)) throw rpcError('duplicateKey');
-    if (pauses.due(keyLookupCost)) yield false;
+    if (pauses.due(keyLookupCost)) yield;
   }
   if (deletes.size === 0) return;
   for (const key of keys) {
     if (deletes.has(key)) throw rpcError('duplicateKey');
-    if (pauses.due(keyLookupCost)) yield false;
+    if (pauses.due(keyLookupCost)) yield;
   }
 }
 
@@ -147,7 +147,7 @@ function* mergePuts(a: Set<ByteString>, b: Set<ByteString>, pauses: PauseCounter
   const [smaller, larger] = a.size < b.size ? [a, b] : [b, a];
   for (const key of smaller) {
     larger.add(key);
-    if (pauses.due(keyLookupCost)) yield false;
+    if (pauses.due(keyLookupCost)) yield;
   }
   return larger;
 }

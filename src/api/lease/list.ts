@@ -68,7 +68,7 @@ function* filterReadable(
     const denial =
       (yield* authorizer.checkLease(caller, lease.id, 'read')) ?? (yield* authorizer.checkKeys(caller, lease.keys));
     if (denial === undefined) readable.push(lease);
-    if (pauses.due(1 + lease.keys.length)) yield false;
+    if (pauses.due(1 + lease.keys.length)) yield;
   }
   return readable;
 }

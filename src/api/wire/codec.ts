@@ -52,16 +52,16 @@ function* loadTypes(): Steps<void> {
   protobuf.util.recursionLimit = messageDepthMax;
   // protobufjs defaults to a plain array instead of a `Uint8Array`, so an omitted bytes field would crash the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
-  yield false;
+  yield;
   const types = yield* buildTypes(loadProtos('types'));
-  yield false;
+  yield;
   defineFlatTxn(types);
   types.resolveAll();
   cacheOneofCase(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
   cacheOneofCase(types.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
   loadedRoot = types;
   for (const name of txnTypes) {
-    yield false;
+    yield;
     types.lookupType(`etcdserverpb.${name}`).setup();
   }
 }
@@ -114,7 +114,7 @@ function cacheOneofCase(type: protobuf.Type, oneof: string): void {
 export function* precompileCodecs(): Steps<void> {
   const namespaces: protobuf.Namespace[] = [root()];
   for (const namespace of namespaces) {
-    yield false;
+    yield;
     if (namespace instanceof protobuf.Type) namespace.setup();
     for (const each of namespace.nestedArray) if (each instanceof protobuf.Namespace) namespaces.push(each);
   }

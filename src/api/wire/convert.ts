@@ -94,7 +94,7 @@ function* convertOps(ops: readonly RequestOp[], pauses: PauseCounter): Steps<Txn
     const op = ops[index] as RequestOp;
     converted[index] =
       op.request === 'requestTxn' && op.requestTxn ? yield* convertTxn(op.requestTxn, pauses) : toLeafOp(op);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   return converted;
 }

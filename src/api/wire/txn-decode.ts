@@ -45,7 +45,7 @@ function* decodeOps(flat: readonly FlatRequestOp[], depth: number, pauses: Pause
   const ops = new Array<RequestOp>(flat.length);
   for (const [index, op] of flat.entries()) {
     // Yield before the operation, so that descending a deep chain of txns also yields.
-    if (pauses.due(isLeaf(op) ? 1 : decodeCost)) yield false;
+    if (pauses.due(isLeaf(op) ? 1 : decodeCost)) yield;
     if (isLeaf(op)) ops[index] = op;
     else {
       const inner = flatTxnRequest.decode(op.requestTxn ?? new Uint8Array(0));

@@ -19,7 +19,7 @@ export function* findNextToExpire(
   const found: { readonly id: LeaseId; readonly order: number }[] = [];
   let cutoff = Number.POSITIVE_INFINITY;
   for (let slot = 0; slot < table.slotCount; slot++) {
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
     if (!table.isLive(slot)) continue;
     const order =
       primary.deadlineMsOf(slot) || unknownDeadlineBase + (table.remainingMsAt(slot) || table.grantedMsAt(slot));

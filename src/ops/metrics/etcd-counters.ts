@@ -91,7 +91,7 @@ function* countTxn({ responses }: TxnResult, count: Counts, pauses: PauseCounter
   for (const response of responses) {
     if (response.type === 'txn') yield* countTxn(response, count, pauses);
     else countOne(response, count);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
 }
 

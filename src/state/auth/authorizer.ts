@@ -98,7 +98,7 @@ export class Authorizer {
     for (const id of ids) {
       const denied = yield* this.checkLease(caller, id, 'read');
       if (denied !== undefined) return denied;
-      if (pauses.due()) yield false;
+      if (pauses.due()) yield;
     }
     return undefined;
   }
@@ -137,7 +137,7 @@ export class Authorizer {
   }
 
   *#allowsOp(user: User, op: TxnOp, pauses: PauseCounter): Steps<boolean> {
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
     switch (op.type) {
       case 'range':
         return this.#mayRead(user, op);
@@ -195,7 +195,7 @@ function* coversAll(ranges: Ranges, keys: Iterable<Keyed>): Steps<boolean> {
   const pauses = new PauseCounter(keysPerStep);
   for (const { key } of keys) {
     if (!containsInterval(ranges, { from: key, to: `${key}\0` })) return false;
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   return true;
 }

@@ -48,7 +48,7 @@ export function* decodeForwarded(encoded: readonly Uint8Array[]): Steps<(Origina
   for (const bytes of encoded) {
     const command = yield* decodeInSteps(bytes, pauses);
     commands.push(command instanceof Error ? undefined : command);
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   return commands;
 }
@@ -116,7 +116,7 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
       return `D1: every command of an entry can be read: ${error instanceof Error ? error.message : String(error)}`;
     }
     at = end;
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   return commands;
 }

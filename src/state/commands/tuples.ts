@@ -319,7 +319,7 @@ export function* encodeTxnInSteps(txn: Txn, pauses: PauseCounter): Steps<Txn> {
     if (!pauses.due()) continue;
     // Joining all parts at the end would be one long step.
     joined.push(Buffer.concat(parts.splice(0)));
-    yield false;
+    yield;
   }
   return { ...txn, encoded: Buffer.concat(joined.concat(parts)) };
 }
@@ -353,7 +353,7 @@ function* readOpsInSteps(list: TupleReader, depth: number, pauses: PauseCounter)
     const kind = fields.count();
     ops.push(kind === KIND.txn ? yield* readTxnInSteps(fields, depth + 1, pauses) : readOp(fields, kind));
     fields.end();
-    if (pauses.due()) yield true;
+    if (pauses.due()) yield;
   }
   // Copy to drop the spare capacity that `push` allocates.
   return ops.slice();

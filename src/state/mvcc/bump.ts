@@ -57,6 +57,6 @@ function* compactAll({ compaction, revisions, changesPerStep }: KvStore, sweep: 
     const to = compaction.next(changesPerStep, Number.POSITIVE_INFINITY);
     if (to === undefined) return;
     yield* sweep(to);
-    yield true;
+    yield;
   }
 }

@@ -88,7 +88,7 @@ export class Compaction {
       const count = this.#countObsolete(slot, position);
       if (count > 0) this.#kv.removeOldest(slot, count);
       removed += count;
-      if (pauses.due(1 + count)) yield true;
+      if (pauses.due(1 + count)) yield;
     }
     this.#moveTo(position);
     yield* this.#kv.defragment();

@@ -43,7 +43,7 @@ export function* hashKv(kv: KvStore, revision: number): Steps<KvHash | Rejection
       writeVersionRecord(buffer, 0, version);
       sum.subtract(buffer.bytes, 0, end, buffer.view);
       if (!pauses.due(1 + end / bytesPerChange)) continue;
-      yield true;
+      yield;
       // A sweep may have removed versions that still need to be subtracted.
       if (at < kv.revisions.compacted) return rejectWith('compacted');
     }

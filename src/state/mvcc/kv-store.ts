@@ -153,7 +153,7 @@ export class KvStore {
       }
       deleted += page.versions.length;
       rest = page.rest;
-      if (rest !== undefined) yield true;
+      if (rest !== undefined) yield;
     }
     const found: VersionRefs = { versions: previous, withValues: true };
     if (isSmallResult(previous)) return { type: 'deleteRange', deleted, prevKvs: toKeyValues(found) };
@@ -204,7 +204,7 @@ export class KvStore {
         keys.onMoved(version.slot, from, to);
         this.history.onMoved(version, to);
         // Each KiB copied counts as one more version.
-        if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield true;
+        if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield;
       }
       keys.blocks.drop(block);
     }

@@ -29,7 +29,7 @@ export class OpenRead<T> {
 
   /** Runs the read until it no longer needs the store or is closed. */
   *drain(): Steps<void> {
-    while (this.#openReads.has(this) && this.step()) yield true;
+    while (this.#openReads.has(this) && this.step()) yield;
   }
 
   /** Ends the read, finished or not. */
@@ -47,7 +47,7 @@ export class OpenRead<T> {
       return false;
     }
     this.#openReads.add(this);
-    return step.value;
+    return step.value !== 'storeNotNeeded';
   }
 }
 

@@ -61,8 +61,8 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     return { versions: [], more: false, count: countLive };
   if (countLive !== undefined && countLive > shortQueueKeys && isQueueQuery(range) && isQueuePrefix(interval)) {
     if (index.queues.get(interval.from) === undefined && countLive <= index.queues.keysMax) {
-      // Sorting yields false, which means that the store is no longer needed. The code below may still read it, so yield true.
-      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true; ) yield true;
+      // Not `yield*`: sorting yields `storeNotNeeded`, but the code below may still read the store.
+      for (const steps = buildQueue(kv, range, interval, revision); steps.next().done !== true; ) yield;
     }
     // The cache reflects the current revision, which may have advanced during the previous steps.
     const queue = revisions.isLatest(revision) ? index.queues.get(interval.from) : undefined;
@@ -86,7 +86,7 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
     for (const version of page.versions) if (!hasFilters || passesFilters(range, version)) collector.add(version);
     rest = page.rest;
     if (knownCount !== undefined && collector.remaining <= 0) break;
-    if (rest !== undefined) yield true;
+    if (rest !== undefined) yield;
   }
   const count = knownCount ?? counted;
   if (range.countOnly) return { versions: [], more: false, count };
@@ -111,7 +111,7 @@ function* countAtRevision(kv: KvStore, interval: Interval, revision: number): St
       const change = history.changeAt(later, at);
       // Undo each deletion (version 0) and creation (version 1).
       if (change.version <= 1 && isInInterval(interval, change)) count += change.version === 0 ? 1 : -1;
-      if (pauses.due()) yield true;
+      if (pauses.due()) yield;
     }
   }
   return count;
@@ -130,7 +130,7 @@ function* buildQueue(kv: KvStore, range: Range, interval: Interval, revision: nu
   const pauses = new PauseCounter(versionsMovedPerStep);
   for (const version of versions) {
     queue.push(version);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   if (revisions.isLatest(revision)) index.queues.set(interval.from, queue);
 }
@@ -149,7 +149,7 @@ function* reverseInSteps(versions: Sequence<KeyVersion>): Steps<Sequence<KeyVers
   const reversed = newVersionList();
   for (let at = versions.length - 1; at >= 0; at--) {
     reversed.push(versions.at(at) as KeyVersion);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield 'storeNotNeeded';
   }
   return reversed;
 }

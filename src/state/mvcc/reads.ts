@@ -96,7 +96,7 @@ function* measureVersions({ keysPerStep }: KvStore, { versions, withValues }: Ve
   let bytes = 0;
   for (const version of versions) {
     bytes += responseSize(version, withValues);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield 'storeNotNeeded';
   }
   return bytes;
 }
@@ -109,7 +109,7 @@ function* measureDelete(kv: KvStore, request: DeleteRange): Steps<number> {
     const page: Page = kv.index.livePage(rest, kv.keysPerStep);
     bytes += page.versions.reduce((sum: number, version: KeyVersion) => sum + responseSize(version), 0);
     rest = page.rest;
-    if (rest !== undefined) yield true;
+    if (rest !== undefined) yield;
   }
   return bytes;
 }

@@ -68,9 +68,8 @@ export function* executeReadOnlyTxn(kv: KvStore, txn: Txn): Steps<TxnResult | Re
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    // Sorting a range yields false, which tells `OpenRead` (`open-read.ts`) that the store is no longer needed. Later ranges still read it,
-    // so yield true.
-    yield true;
+    // Not `yield*`: sorting a range yields `storeNotNeeded`, but later ranges still read the store.
+    yield;
   }
 }
 
@@ -125,7 +124,7 @@ class TxnExecutor {
     for (let at = 0; at < branch.length; at++) {
       const op = branch[at] as TxnOp;
       ops[at] = op.type === 'txn' ? yield* this.#chooseBranch(op) : op;
-      if (this.#pauses.due(checkWork)) yield true;
+      if (this.#pauses.due(checkWork)) yield;
     }
     return { type: 'chosen', succeeded, ops };
   }
@@ -146,7 +145,7 @@ class TxnExecutor {
       if (!page.versions.every((version) => satisfies(compare, version))) return false;
       hasKeys ||= page.versions.length > 0;
       rest = page.rest;
-      if (rest !== undefined) yield true;
+      if (rest !== undefined) yield;
     }
     return hasKeys || satisfies(compare, undefined);
   }
@@ -173,7 +172,7 @@ class TxnExecutor {
           : checkOp(this.#kv, op, deleted, this.#leases);
       if (reason !== undefined) return reason;
       if (op.type === 'range' || op.type === 'deleteRange') rangeOps.push(op);
-      if (this.#pauses.due(checkWork + deleted.length * workPerDeletedRange)) yield true;
+      if (this.#pauses.due(checkWork + deleted.length * workPerDeletedRange)) yield;
     }
     return undefined;
   }
@@ -186,7 +185,7 @@ class TxnExecutor {
       const workBefore = index.work;
       const response = this.#applyOp(op);
       responses[at] = 'type' in response ? response : yield* response;
-      if (this.#pauses.due(op.type === 'put' ? index.work - workBefore : 1)) yield true;
+      if (this.#pauses.due(op.type === 'put' ? index.work - workBefore : 1)) yield;
     }
     return { type: 'txn', succeeded, responses };
   }

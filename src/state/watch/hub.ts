@@ -166,7 +166,7 @@ export class WatchHub {
           if (watcher.firstMatch === revision) watcher.matchTo = at + 1;
           watcher.lastMatch = revision;
         });
-        if (pauses.due()) yield true;
+        if (pauses.due()) yield;
       }
     }
     // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
@@ -178,7 +178,7 @@ export class WatchHub {
     // Wake last, because the callbacks may cancel or add watchers.
     for (const watcher of woken) {
       if (!watcher.cancelled) watcher.wake(watcher);
-      if (pauses.due()) yield true;
+      if (pauses.due()) yield;
     }
     this.waking = false;
   }

@@ -36,7 +36,7 @@ export function* readLargeRevision(
       changes.push(change);
       if (prevKv) prevValues.push(history.prevValue(change));
     }
-    if (pauses.due(prevKv ? changeWithPrevKvCost : changeCost)) yield true;
+    if (pauses.due(prevKv ? changeWithPrevKvCost : changeCost)) yield;
   }
   return { changes, prevValues: prevKv ? prevValues : undefined };
 }

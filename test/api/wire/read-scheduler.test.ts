@@ -74,7 +74,7 @@ test.each([
   function* steps(): Steps<void> {
     for (; completed < 40; completed++) {
       nowMs += stepMs;
-      yield false;
+      yield;
     }
   }
   const work = new ReadScheduler().runSteps(steps(), 'a');
@@ -89,7 +89,7 @@ test('the last steps of many jobs are limited like other steps', async () => {
   const scheduler = new ReadScheduler();
   let ended = 0;
   function* job(): Steps<void> {
-    yield false;
+    yield;
     ended++;
   }
   for (let n = 0; n < 128; n++) void scheduler.runSteps(job(), `caller ${n}`);

@@ -25,8 +25,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       edit(
         hub,
-        '      if (!watcher.cancelled) watcher.wake(watcher);\n      if (pauses.due()) yield true;',
-        '      if (watcher.cancelled) watcher.wake(watcher);\n      if (pauses.due()) yield true;',
+        '      if (!watcher.cancelled) watcher.wake(watcher);\n      if (pauses.due()) yield;',
+        '      if (watcher.cancelled) watcher.wake(watcher);\n      if (pauses.due()) yield;',
       ),
     ],
     // V3 can fail too, because lock waiters use watchers.

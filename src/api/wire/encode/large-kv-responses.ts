@@ -76,7 +76,7 @@ function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): St
       if (each.type === 'txn') pieces[next++] = nested(3, [nested(opFields.txn, yield* buildTxn(innerHeader, each))]);
       else if (isPlainPut(each)) pieces[next++] = plainPutResponse;
       else pieces[next++] = nested(3, [nested(opFields[each.type], opPieces(innerHeader, each))]);
-      if (pauses.due()) yield false;
+      if (pauses.due()) yield;
     }
     return pieces;
   }

@@ -90,17 +90,17 @@ export class LargeResponse {
       else if ('pieces' in piece) {
         piece.size = yield* this.#measurePieces(piece.pieces, pauses);
         size += lengthFieldSize(piece.size);
-        if (pauses.due()) yield false;
+        if (pauses.due()) yield;
       } else if ('build' in piece) {
         for (let i = 0; i < piece.count; i++) {
           size += lengthFieldSize(piecesSize(piece.build(i)));
-          if (pauses.due()) yield false;
+          if (pauses.due()) yield;
         }
       } else {
         const { length } = piece.found.versions;
         for (let from = 0; from < length; from += versionsPerStep) {
           size += versionsSize(piece.found, from, Math.min(from + versionsPerStep, length));
-          yield false;
+          yield;
         }
       }
     }

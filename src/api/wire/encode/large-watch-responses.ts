@@ -45,7 +45,7 @@ export function* buildLargeWatchResponses(
     }
     fragmentBytes += bytes;
     allBytes += bytes;
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   if (allBytes < bytesMax) return [yield* buildResponse(frame, events, 0, count, false)];
   responses.push(yield* buildResponse(frame, events, from, count, false));

@@ -26,7 +26,7 @@ export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>)
   for (const id of ids) {
     const { hi, lo } = splitInt64(id);
     offset = putHalvesField(bytes, putLength(bytes, offset, 2, halvesFieldSize(hi, lo)), 1, hi, lo);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   return bytes.subarray(0, offset);
 }
@@ -59,7 +59,7 @@ export function* encodeListResponse(
       halvesFieldSize(hi, lo) + numberFieldSize(grantedMs) + numberFieldSize(leftMs) + numberFieldSize(keyCount);
     for (const { key } of keys) size += lengthFieldSize(key.length);
     sizes.push(size + numberFieldSize(Number(withItsKeys)));
-    if (pauses.due(1 + keys.length)) yield false;
+    if (pauses.due(1 + keys.length)) yield;
   }
   const end = splitInt64(next);
   const tailSize = halvesFieldSize(end.hi, end.lo);
@@ -76,7 +76,7 @@ export function* encodeListResponse(
       offset += bytes.write(key, offset, 'latin1');
     }
     offset = putNumberField(bytes, offset, 6, Number(withItsKeys));
-    if (pauses.due(1 + keys.length)) yield false;
+    if (pauses.due(1 + keys.length)) yield;
   }
   putHalvesField(bytes, offset, 3, end.hi, end.lo);
   return bytes;
@@ -89,13 +89,13 @@ export function* appendLeaseKeys(response: Uint8Array, keys: Sequence<KeyVersion
   let size = response.length;
   for (const { keyLength } of keys) {
     size += lengthFieldSize(keyLength);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   const bytes = Buffer.allocUnsafe(size);
   let offset = putCopy(bytes, 0, response);
   for (const version of keys) {
     offset = version.copyKey(bytes, putLength(bytes, offset, 5, version.keyLength));
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   return bytes;
 }

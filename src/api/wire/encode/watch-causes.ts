@@ -26,7 +26,7 @@ export function* encodeCauses(
     hasCause ||= deleteInfo !== undefined;
     const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
     leasesSize += halvesSize(hi, lo);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   if (!hasCause) return noCauses;
   const bytes = new Uint8Array(prefixBytes + count + leasesSize);
@@ -37,7 +37,7 @@ export function* encodeCauses(
     bytes[offset++] = deleteInfo?.cause ?? 0;
     const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
     leaseOffset = putHalves(bytes, leaseOffset, hi, lo);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   return bytes.subarray(0, leaseOffset);
 }

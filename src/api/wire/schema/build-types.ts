@@ -14,11 +14,11 @@ export function* buildTypes(json: protobuf.INamespace): Steps<protobuf.Root> {
   const added: unknown[] = [];
   for (const each of addTypes(root, json)) {
     added.push(each);
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   for (const each of added) {
     if (each instanceof protobuf.Namespace) each.resolveAll();
-    if (pauses.due()) yield false;
+    if (pauses.due()) yield;
   }
   root.resolveAll();
   return root;

@@ -39,7 +39,7 @@ const limits = fc.option(fc.oneof(fc.integer({ min: 50, max: 300 }), fc.integer(
 });
 
 function* ready(events: LargeRevisionEvents): Steps<LargeRevisionEvents> {
-  yield true;
+  yield;
   return events;
 }
 
