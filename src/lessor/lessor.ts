@@ -4,19 +4,20 @@
  * `Lessor`, in this file, is the replicated lease table: ids, TTLs, checkpoints and attached keys. It has no clock and changes only when a
  * committed command is applied (`apply.ts`), so it is the same on every member.
  *
- * `Primary`, in `primary/`, is active only on the leader. It keeps the deadlines in memory, so a renewal normally needs no log entry. It
- * never changes the table itself, but proposes `expire`, `checkpoint` and `clear` commands.
+ * `Primary`, in `primary/`, renews and expires leases while this member is the leader. It keeps the deadlines in memory, so a renewal
+ * normally needs no log entry. It never changes the table itself, but proposes commands: `expire` revokes leases that are due,
+ * `checkpoint` stores a remaining TTL for the next leader, and `clear` removes that checkpoint when the lease is renewed.
  *
  * Where to find etcd's operations:
  *
  * - Grant: `applyGrant`, `Lessor.grant`.
  * - Revoke: `applyRevoke` deletes the keys, then calls `Lessor.revoke`.
- * - Attach, Detach: `Lessor.attach`.
- * - Renew: `Primary.submit` queues the request, and `Primary.#renew` acknowledges it once a quorum has confirmed the leader.
+ * - Attach, Detach: `Lessor.attach`, `Lessor.detach`.
+ * - Renew: `Primary.renew`. The response waits until a quorum has confirmed the leader.
  * - Checkpoint: `CheckpointScheduler` (`primary/checkpoints.ts`) proposes it, and `Lessor.checkpoint` stores it.
  * - Promote, Demote: `Primary.promote`, `Primary.demote`.
- * - The expiry loop: in each Raft loop iteration, `Primary.decide` calls `Expiry.findExpiredLeases` (`primary/expiry.ts`), and
- *   `applyExpire` later revokes them.
+ * - The expiry loop: a timer wakes the Raft loop at the next deadline, `Primary.decide` calls `Expiry.findExpiredLeases`
+ *   (`primary/expiry.ts`), and `applyExpire` later revokes them.
  *
  * A *slot* is the row of a lease in typed-array columns, and is reused after a revoke. A million leases take about 32 MB, plus 20 MB with
  * keys and checkpoints, and add no garbage collection work.
@@ -196,19 +197,22 @@ export class Lessor {
     this.#update(slot, this.#lastStamp, 0);
   }
 
-  /** Attaches a key to the lease in `slot` and detaches it from any other; `NO_SLOT` only detaches (L9). */
+  /** Attaches a key to the live lease in `slot`, and detaches it from any other (L9). */
   attach(key: KeySlot, slot: number): void {
-    const previousSlot = this.#attached.leaseOf(key);
-    if (previousSlot === slot) return;
+    if (this.#attached.leaseOf(key) === slot) return;
+    this.detach(key);
+    assert(this.isLive(slot), 'L9: a key must be attached to a live lease');
     this.changeCount++;
-    if (previousSlot !== NO_SLOT) {
-      this.#attached.detach(key);
-      if (this.isKeyBoundAt(previousSlot) && this.keyCountAt(previousSlot) === 0)
-        this.#emptied.push(this.idAt(previousSlot));
-    }
-    if (slot === NO_SLOT) return;
-    assert(this.isLive(slot), 'L9: a key is attached to a live lease');
     this.#attached.attach(key, slot);
+  }
+
+  /** Detaches a key from its lease, if it has one. */
+  detach(key: KeySlot): void {
+    const slot = this.#attached.leaseOf(key);
+    if (slot === NO_SLOT) return;
+    this.changeCount++;
+    this.#attached.detach(key);
+    if (this.isKeyBoundAt(slot) && this.keyCountAt(slot) === 0) this.#emptied.push(this.idAt(slot));
   }
 
   /** Returns the key-bound leases that lost their last key since the previous call. They may have gained another since. */

@@ -1,8 +1,9 @@
 /**
  * The node is one cluster member without its I/O. It connects Raft, the state machine and the lessor, as `EtcdServer` does in etcd.
  *
- * It is deterministic. Every event enters as an `Input`, every effect leaves through `Ports`, and the host passes in the time. The server,
- * the simulator and the tests therefore run the same code.
+ * It is deterministic. Requests, messages and I/O completions enter as an `Input`, disk writes and messages leave through `Ports`, and the
+ * host passes in the time. The server, the simulator and the tests therefore run the same code. A client's response goes to the callback
+ * in its input, and reads use `machine` directly.
  *
  * The host calls `turn` whenever the node asks for it. These calls form the *Raft loop*, which is distinct from Node.js's event loop. A
  * *turn* is one synchronous iteration of the Raft loop:
@@ -20,7 +21,7 @@
  * Every write, such as a lease grant, passes through these methods:
  *
  * 1. `#admitCommand` queues it in `Proposals`, where it waits for its outcome.
- * 2. `#submit` has `Proposer` append it to the Raft log.
+ * 2. `#submit` has `Proposer` append it to the Raft log. A follower forwards it instead, and the leader receives it in `#handleDecoded`.
  * 3. `#processReady` sends the entry to the followers and to the WAL.
  * 4. `#applyEntry` runs the committed entry through the state machine, and responds to the client.
  * 5. `#finishTurn` has `BackendWriter` store the changes.

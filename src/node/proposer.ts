@@ -16,7 +16,7 @@ import type { NodeOptions } from './options.ts';
 import type { Ports } from './ports.ts';
 import type { ClientRequests } from './requests/client-requests.ts';
 import type { LeaseQueries } from './requests/lease-queries.ts';
-import type { Proposals, Waiter } from './requests/proposals.ts';
+import type { Proposal, Proposals } from './requests/proposals.ts';
 
 /** The limit per turn, applied separately to forwarded and local commands, because each byte is copied several times. */
 const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
@@ -104,10 +104,10 @@ export class Proposer {
     const envelope = { from: this.#member, to, term: this.#raft.term, boot: this.#boot };
     while (this.#proposals.unsent().length > 0) {
       const batch = this.#nextBatch(this.#proposals.unsent(), 0, entryPayloadBytesMax);
-      const commands = batch.map((waiter) => waiter.encoded);
+      const commands = batch.map(({ encoded }) => encoded);
       this.#ports.peers.send(to, { type: 'forwardCommands', ...envelope, batch: ++this.#batch, commands });
       this.#proposals.markSent(batch.length, envelope.term);
-      this.membershipChanges.onForwarded(batch[0] as Waiter, to);
+      this.membershipChanges.onForwarded(batch[0] as Proposal, to);
     }
     this.#forwardQueries(nowMs);
   }

@@ -17,7 +17,8 @@
  *
  * The main differences from etcd-io/raft:
  *
- * - The parts of a `Ready` can be processed concurrently, because a message is held back until the state it depends on is durable.
+ * - The parts of a `Ready` can be processed concurrently, because votes and acknowledgements are held back until they are durable. The
+ *   leader replicates an entry while it writes its own copy, and every member applies an entry only once it is on its own disk.
  * - PreVote and CheckQuorum are always enabled, and a broken connection to the leader starts a pre-vote immediately.
  * - A configuration takes effect when it is appended, not when it is applied. There is no joint consensus.
  * - Followers do not forward proposals here. The node does that.

@@ -53,7 +53,7 @@ export interface ReadState {
   readonly index: Index;
 }
 
-/** Pending work. All parts can be processed concurrently, because it contains only messages whose state is already durable. */
+/** Pending work. All parts can be processed concurrently, because none of the messages has to wait for `write`. */
 export interface Ready {
   /** Messages to send now, in this order. */
   readonly messages: readonly Message[];

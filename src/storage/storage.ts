@@ -5,14 +5,15 @@
  *
  * As in etcd, there are two parts:
  * - The write-ahead log (`wal/`) holds Raft's entries and hard state. A write is synced before it is acknowledged (S1).
- * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB, and key versions are
- *   in append-only files next to it. The node writes it in atomic batches (D3), and then trims the WAL.
+ * - The backend (`backend/`) holds the applied state as of some log index. Leases, users and metadata are in LevelDB. Key versions are in
+ *   append-only files next to it, or in LevelDB if an older release wrote them. The node writes the backend in atomic batches (D3), and
+ *   then trims the WAL.
  *
  * At startup, `bootMember` (`boot.ts`) loads the whole backend into memory, and the node replays the rest of the WAL. Everything is
- * checksummed (S2). A damaged backend is rebuilt from the WAL or from a peer. A damaged WAL stops the member from starting, because it may
- * have lost a vote or an acknowledged entry (R13).
+ * checksummed (S2). A damaged backend is rebuilt from a complete WAL or from a peer. A damaged WAL stops the member from starting, because
+ * it may have lost a vote or an acknowledged entry (R13). `Ownership` (`datadir/ownership.ts`) keeps two processes from writing.
  *
- * A WAL and its backend form a generation, the directory `gen-<n>`. The IDENTITY file (`datadir/`) names the current one. Installing a
+ * A WAL and its backend form a generation, `gen-<n>` in the data directory. The IDENTITY file names the current one. Installing a
  * snapshot (`snapshot/`) or repairing damage (`scrub/`, `repair.ts`) builds the next generation, and then commits it by atomically
  * replacing IDENTITY. After a crash, exactly one complete generation is therefore in effect (R11, S10).
  *

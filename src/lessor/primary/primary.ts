@@ -1,8 +1,9 @@
 /**
  * The primary lessor, which runs on the leader. It renews leases, expires those that are not renewed, and checkpoints remaining TTLs.
  *
- * It only reads the replicated lease table, and its own state is discarded at demotion. The node supplies the time, confirmed quorum rounds
- * and applied entries, and proposes the commands that `decide` returns.
+ * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains `remainingTtls`, from
+ * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
+ * `decide` returns.
  *
  * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query
  * delays no other lease), L19.
@@ -293,11 +294,19 @@ export class Primary<Key> {
 
   // ── renewals and time-to-live queries ──
 
-  /** Queues a query. A renewal extends the deadline immediately, which is always safe, so that the lease does not expire while it waits. */
-  submit(query: LeaseQuery<Key>): void {
+  /** Queues a time-to-live query. `takeResponses` returns the response once a quorum has confirmed the leader. */
+  timeToLive(query: LeaseQuery<Key>): void {
+    this.#queries.push(query);
+  }
+
+  /**
+   * Queues a renewal. `takeResponses` acknowledges it once a quorum has confirmed the leader. The deadline is extended immediately, which
+   * is always safe, so that the lease does not expire while the renewal waits.
+   */
+  renew(query: LeaseQuery<Key>): void {
     this.#queries.push(query);
     const leaderState = this.#leaderState;
-    if (leaderState === undefined || query.kind !== 'keepAlive') return;
+    if (leaderState === undefined) return;
     const slot = this.#table.slotOf(query.id);
     if (slot < 0) return;
     const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
@@ -349,14 +358,14 @@ export class Primary<Key> {
       this.#queries.block(slot, query);
       return undefined;
     }
-    return this.#renew(leaderState, slot, receiptMs, grantedMs);
+    return this.#acknowledge(leaderState, slot, receiptMs, grantedMs);
   }
 
   /**
-   * Renews a lease for which `#mayRenew` holds, and returns the acknowledgement. Neither this leader nor a later one expires the lease
-   * until its full TTL has passed since `receiptMs` (L1).
+   * Acknowledges a renewal for which `#mayRenew` holds. Neither this leader nor a later one expires the lease until its full TTL has passed
+   * since `receiptMs` (L1).
    */
-  #renew(leaderState: LeaderState, slot: number, receiptMs: number, grantedMs: number): LeaseResponse {
+  #acknowledge(leaderState: LeaderState, slot: number, receiptMs: number, grantedMs: number): LeaseResponse {
     this.#startTtl(leaderState, slot, receiptMs);
     if (this.#renewResponse.grantedMs !== grantedMs)
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };

@@ -244,7 +244,8 @@ export class LeaderTasks {
   assignTicket(ticket: number): void {
     for (const query of this.#inbox) {
       query.ticket = ticket;
-      this.primary.submit(query);
+      if (query.kind === 'keepAlive') this.primary.renew(query);
+      else this.primary.timeToLive(query);
     }
     this.#inbox = [];
   }

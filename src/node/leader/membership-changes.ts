@@ -27,7 +27,7 @@ import {
   membershipVersion,
 } from '../../storage/format/membership.ts';
 import type { PeersPort } from '../ports.ts';
-import type { Proposals, Waiter } from '../requests/proposals.ts';
+import type { Proposal, Proposals } from '../requests/proposals.ts';
 
 /** Requests beyond this number are rejected. */
 const queuedMax = 64;
@@ -73,7 +73,7 @@ export class MembershipChanges {
   }
 
   /** Fails the first command of a forwarded batch if `leader` is too old to decode it, because it would drop the command silently. */
-  onForwarded({ command, seq, sentTerm }: Waiter, leader: MemberId): void {
+  onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
     if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
   }
 

@@ -23,7 +23,7 @@ import type { ProposalResponse, RejectReason, UnavailableReason } from './respon
 const UNSENT: Term = 0;
 
 /** A command that waits for its outcome. */
-export interface Waiter {
+export interface Proposal {
   readonly seq: number;
   readonly command: Command;
   readonly encoded: Uint8Array;
@@ -40,9 +40,9 @@ export class Proposals {
   readonly #member: MemberId;
   readonly #boot: number;
   readonly #electionTimeoutMs: number;
-  readonly #waiting = new AscendingMap<Waiter>();
+  readonly #waiting = new AscendingMap<Proposal>();
   /** In the order of submission. */
-  #unsent: Waiter[] = [];
+  #unsent: Proposal[] = [];
   #waitingBytes = 0;
   #seq = 0;
 
@@ -77,7 +77,7 @@ export class Proposals {
     const seq = ++this.#seq;
     const origin: Origin = { member: this.#member, boot: this.#boot, seq };
     const encoded = encodeCommand({ origin, command, caller });
-    const waiter: Waiter = {
+    const proposal: Proposal = {
       seq,
       command,
       encoded,
@@ -87,13 +87,13 @@ export class Proposals {
       sentTerm: UNSENT,
       queuedAtMs: nowMs,
     };
-    this.#waiting.add(seq, waiter);
-    this.#waitingBytes += waiter.bytes;
-    this.#unsent.push(waiter);
+    this.#waiting.add(seq, proposal);
+    this.#waitingBytes += proposal.bytes;
+    this.#unsent.push(proposal);
   }
 
   /** Returns the unsent commands in order. They stay unsent until `markSent`. */
-  unsent(): readonly Waiter[] {
+  unsent(): readonly Proposal[] {
     return this.#unsent;
   }
 
@@ -103,7 +103,7 @@ export class Proposals {
       term > UNSENT && count <= this.#unsent.length,
       'K3: only unsent commands can be sent, and only in a valid term',
     );
-    for (let i = 0; i < count; i++) (this.#unsent[i] as Waiter).sentTerm = term;
+    for (let i = 0; i < count; i++) (this.#unsent[i] as Proposal).sentTerm = term;
     this.#unsent = count === this.#unsent.length ? [] : this.#unsent.slice(count);
   }
 
@@ -113,42 +113,42 @@ export class Proposals {
    */
   reject(seqs: readonly number[], term: Term, reason: ForwardRejection['reason']): void {
     for (const seq of seqs) {
-      const waiter = this.#waiting.get(seq);
-      if (waiter === undefined || waiter.sentTerm !== term) continue;
-      if (reason === 'overloaded' || reason === 'noSpace') this.#fail(waiter, reason);
-      else this.#complete(waiter, { type: 'outcome', outcome: { ok: false, revision: 0, reason } });
+      const proposal = this.#waiting.get(seq);
+      if (proposal === undefined || proposal.sentTerm !== term) continue;
+      if (reason === 'overloaded' || reason === 'noSpace') this.#fail(proposal, reason);
+      else this.#complete(proposal, { type: 'outcome', outcome: { ok: false, revision: 0, reason } });
     }
   }
 
   /** Responds to the client of an applied command, if it is local and still waiting. */
   resolve(origin: Origin, outcome: Outcome): void {
     if (!this.#isLocal(origin)) return;
-    const waiter = this.#waiting.get(origin.seq);
-    if (waiter === undefined) return;
-    assert(waiter.sentTerm !== UNSENT, 'K3: an unsent command was applied');
-    this.#complete(waiter, { type: 'outcome', outcome });
+    const proposal = this.#waiting.get(origin.seq);
+    if (proposal === undefined) return;
+    assert(proposal.sentTerm !== UNSENT, 'K3: an unsent command was applied');
+    this.#complete(proposal, { type: 'outcome', outcome });
   }
 
   /** Requeues the commands sent in terms before `term`. Now that an entry of `term` is applied, they can never commit. */
   onTermApplied(term: Term, nowMs: number): void {
-    for (const waiter of this.#waiting.values()) {
-      if (waiter.sentTerm === UNSENT || waiter.sentTerm >= term) continue;
-      waiter.sentTerm = UNSENT;
-      waiter.queuedAtMs = nowMs;
-      this.#unsent.push(waiter);
+    for (const proposal of this.#waiting.values()) {
+      if (proposal.sentTerm === UNSENT || proposal.sentTerm >= term) continue;
+      proposal.sentTerm = UNSENT;
+      proposal.queuedAtMs = nowMs;
+      this.#unsent.push(proposal);
     }
     this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
   /** Fails all sent commands with an unknown outcome, because the snapshot may include them. */
   onSnapshotInstalled(): void {
-    for (const waiter of this.#waiting.values()) if (waiter.sentTerm !== UNSENT) this.#fail(waiter, 'unknown');
+    for (const proposal of this.#waiting.values()) if (proposal.sentTerm !== UNSENT) this.#fail(proposal, 'unknown');
   }
 
   extendDeadlines(ms: number): void {
-    for (const waiter of this.#waiting.values()) {
-      waiter.deadlineMs += ms;
-      waiter.queuedAtMs += ms;
+    for (const proposal of this.#waiting.values()) {
+      proposal.deadlineMs += ms;
+      proposal.queuedAtMs += ms;
     }
   }
 
@@ -156,20 +156,20 @@ export class Proposals {
   expire(nowMs: number, hasLeader: boolean, applying: readonly OriginatedCommand[] = []): void {
     const exempt = new Set<number>();
     for (const { origin } of applying) if (this.#isLocal(origin)) exempt.add(origin.seq);
-    for (const waiter of this.#waiting.values()) {
-      if (exempt.has(waiter.seq)) continue;
-      const isUnsent = waiter.sentTerm === UNSENT;
-      if (isUnsent && nowMs - waiter.queuedAtMs >= this.#electionTimeoutMs)
-        this.#fail(waiter, hasLeader ? 'overloaded' : 'noLeader');
-      else if (nowMs >= waiter.deadlineMs) this.#fail(waiter, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
+    for (const proposal of this.#waiting.values()) {
+      if (exempt.has(proposal.seq)) continue;
+      const isUnsent = proposal.sentTerm === UNSENT;
+      if (isUnsent && nowMs - proposal.queuedAtMs >= this.#electionTimeoutMs)
+        this.#fail(proposal, hasLeader ? 'overloaded' : 'noLeader');
+      else if (nowMs >= proposal.deadlineMs) this.#fail(proposal, isUnsent && !hasLeader ? 'noLeader' : 'timedOut');
     }
-    this.#unsent = this.#unsent.filter((waiter) => this.#waiting.has(waiter.seq));
+    this.#unsent = this.#unsent.filter((proposal) => this.#waiting.has(proposal.seq));
   }
 
   /** Fails all commands, at shutdown or when the state is invalid. The outcome of those already sent is unknown. */
   failAll(reason: RejectReason): void {
-    for (const waiter of this.#waiting.values())
-      this.#fail(waiter, reason !== 'stopped' && waiter.sentTerm !== UNSENT ? 'unknown' : reason);
+    for (const proposal of this.#waiting.values())
+      this.#fail(proposal, reason !== 'stopped' && proposal.sentTerm !== UNSENT ? 'unknown' : reason);
     this.#unsent = [];
   }
 
@@ -177,13 +177,13 @@ export class Proposals {
     return member === this.#member && boot === this.#boot && seq !== 0;
   }
 
-  #fail(waiter: Waiter, reason: UnavailableReason): void {
-    this.#complete(waiter, { type: 'unavailable', reason });
+  #fail(proposal: Proposal, reason: UnavailableReason): void {
+    this.#complete(proposal, { type: 'unavailable', reason });
   }
 
-  #complete(waiter: Waiter, response: ProposalResponse): void {
-    this.#waiting.delete(waiter.seq);
-    this.#waitingBytes -= waiter.bytes;
-    waiter.reply(response);
+  #complete(proposal: Proposal, response: ProposalResponse): void {
+    this.#waiting.delete(proposal.seq);
+    this.#waitingBytes -= proposal.bytes;
+    proposal.reply(response);
   }
 }

@@ -133,7 +133,8 @@ export class KvStore {
       lease,
     };
     const version = this.#add(newest, content, hash);
-    this.#lessor.attach(version.slot, slot);
+    if (slot === NO_SLOT) this.#lessor.detach(version.slot);
+    else this.#lessor.attach(version.slot, slot);
     this.records.putVersion(version);
     if (!put.prevKv || previous === undefined) return { type: 'put', prevKv: undefined };
     if (isSmallResult([previous])) return { type: 'put', prevKv: toKeyValue(previous) };
@@ -172,7 +173,7 @@ export class KvStore {
       value: emptyBytes,
       lease: recordsCause ? lease : NO_LEASE,
     };
-    this.#lessor.attach(newest.slot, NO_SLOT);
+    this.#lessor.detach(newest.slot);
     this.records.putVersion(this.#add(newest, content));
   }
 

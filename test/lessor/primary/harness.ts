@@ -76,7 +76,13 @@ export class PrimaryHarness {
   }
 
   query(key: string, id: LeaseId, kind: 'keepAlive' | 'timeToLive' = 'keepAlive'): this {
-    this.primary.submit({ key, kind, id, ticket: ++this.ticket, receiptMs: this.nowMs });
+    this.primary[kind === 'keepAlive' ? 'renew' : kind]({
+      key,
+      kind,
+      id,
+      ticket: ++this.ticket,
+      receiptMs: this.nowMs,
+    });
     return this;
   }
 

@@ -170,8 +170,8 @@ test('a lease whose deadline has passed may be renewed while nothing is decided'
 
 test('a renewal with an older receipt time never shortens the deadline (M40)', () => {
   const harness = new PrimaryHarness().lead().grant(7n, 1_000);
-  harness.primary.submit({ key: 'new', kind: 'keepAlive', id: 7n, ticket: 1, receiptMs: harness.nowMs + 5_000 });
-  harness.primary.submit({ key: 'old', kind: 'keepAlive', id: 7n, ticket: 2, receiptMs: harness.nowMs });
+  harness.primary.renew({ key: 'new', kind: 'keepAlive', id: 7n, ticket: 1, receiptMs: harness.nowMs + 5_000 });
+  harness.primary.renew({ key: 'old', kind: 'keepAlive', id: 7n, ticket: 2, receiptMs: harness.nowMs });
   harness.ticket = 2;
   harness.nowMs += 5_000;
   harness.confirm();

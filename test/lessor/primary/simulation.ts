@@ -325,7 +325,13 @@ export class PrimarySimulation {
     const liveAtSend = slot >= 0 && (this.#grantedAt.get(incarnation) ?? 0) <= known ? incarnation : undefined;
     const key: SentQuery = { id, kind, sentMs: this.#nowMs, liveAtSend, revokedAtSend: this.#revoked.length };
     this.#queryCount++;
-    leader.primary.submit({ key, kind, id, ticket: ++leader.ticket, receiptMs: leader.clock.leaseMs });
+    leader.primary[kind === 'keepAlive' ? 'renew' : kind]({
+      key,
+      kind,
+      id,
+      ticket: ++leader.ticket,
+      receiptMs: leader.clock.leaseMs,
+    });
   }
   #round(leader: Member, follower: Member): void {
     const round = { term: leader.term, upTo: leader.ticket, index: leader.commit };
@@ -438,7 +444,7 @@ export class PrimarySimulation {
     for (const id of ids) {
       const query = { id, kind: 'keepAlive' as const, sentMs: this.#nowMs, liveAtSend: undefined, revokedAtSend: 0 };
       this.#queryCount++;
-      leader.primary.submit({
+      leader.primary.renew({
         key: query,
         kind: 'keepAlive',
         id,

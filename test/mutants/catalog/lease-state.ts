@@ -56,8 +56,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/mvcc/kv-store.ts',
-        '    this.#lessor.attach(version.slot, slot);\n    this.records.putVersion(version);',
-        '    if (previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);\n    this.records.putVersion(version);',
+        '    if (slot === NO_SLOT) this.#lessor.detach(version.slot);\n    else this.#lessor.attach(version.slot, slot);',
+        '    if (slot !== NO_SLOT && previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);',
       ),
     ],
     caughtBy: ['L9', 'L5', 'D1', 'K1'],
@@ -215,7 +215,7 @@ export const leaseStateMutants: readonly Mutant[] = [
   {
     id: 'M86',
     what: 'a key-bound lease is revoked in the middle of a command',
-    edits: [edit('src/lessor/lessor.ts', 'this.#emptied.push(this.idAt(previousSlot));', 'this.revoke(previousSlot);')],
+    edits: [edit('src/lessor/lessor.ts', 'this.#emptied.push(this.idAt(slot));', 'this.revoke(slot);')],
     caughtBy: ['L9', 'L18'],
     searches: ['scenario:leased-txns'],
   },
