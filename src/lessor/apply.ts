@@ -159,7 +159,7 @@ function finishRevoke(lessor: Lessor, kv: KvStore, slot: number, revocation: Rev
   const revision = revocation.revision === 0 ? kv.revisions.current : revocation.revision;
   lessor.revoke(slot);
   kv.revisions.commit();
-  assert(kv.revisions.current === revision, 'L5: one revoke is one revision, or none');
+  assert(kv.revisions.current === revision, 'L5: a revoke must create one revision, or none without keys');
 }
 
 /** Calls `update`, in order, for each lease whose stamp still matches (L8), and counts those that it changed. */

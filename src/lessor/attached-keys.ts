@@ -40,7 +40,7 @@ export class AttachedKeys {
 
   /** Attaches a key that is attached to no lease. */
   attach(key: KeySlot, leaseSlot: number): void {
-    assert(this.leaseOf(key) === NO_SLOT, 'L9: a key is attached to one lease');
+    assert(this.leaseOf(key) === NO_SLOT, 'L9: a key must be attached to at most one lease');
     const first = this.#first.get(leaseSlot);
     this.#lease.set(key, leaseSlot + 1);
     this.#next.set(key, first);
@@ -80,7 +80,7 @@ export class AttachedKeys {
       found = appendToList(found, this.#keys.newest(key - 1), newVersionList);
       if (pauses.due()) yield;
     }
-    assert(found.length === this.countAt(leaseSlot), 'L9: the list of keys and its count agree');
+    assert(found.length === this.countAt(leaseSlot), 'L9: the list of keys and its count must agree');
     return found.length < 2 ? found : yield* sortInSteps(found, (a, b) => (a.key < b.key ? -1 : 1), newVersionList);
   }
 }

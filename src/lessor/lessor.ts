@@ -174,8 +174,8 @@ export class Lessor {
 
   /** Removes a live lease and frees its slot. The caller must have deleted its keys (L5). */
   revoke(slot: number): void {
-    assert(this.isLive(slot), 'L2: only a live lease can be revoked');
-    assert(this.keyCountAt(slot) === 0, 'L5: a revoked lease still has keys');
+    assert(this.isLive(slot), 'L2: a lease must be live to be revoked');
+    assert(this.keyCountAt(slot) === 0, 'L5: a revoked lease must have no keys left');
     this.#pages.beforeChange(slot, -1);
     this.#subtractFromChecksum(slot);
     this.changeCount++;
@@ -186,13 +186,13 @@ export class Lessor {
 
   /** Stores the remaining TTL of a lease, from which the next primary continues. It must be between 1 and the granted TTL (L6). */
   checkpoint(slot: number, remainingMs: number): void {
-    assert(remainingMs >= 1 && remainingMs <= this.grantedMsAt(slot), 'L6: 1 <= remaining <= granted');
+    assert(remainingMs >= 1 && remainingMs <= this.grantedMsAt(slot), 'L6: 1 <= remaining <= granted must hold');
     this.#update(slot, this.stampAt(slot), remainingMs);
   }
 
   /** Removes the checkpoint, which must exist, and issues a new stamp (L8). */
   clearCheckpoint(slot: number): void {
-    assert(this.remainingMsAt(slot) > 0, 'L6: there is no checkpoint to clear');
+    assert(this.remainingMsAt(slot) > 0, 'L6: a checkpoint must exist to be cleared');
     this.#lastStamp += 1;
     this.#update(slot, this.#lastStamp, 0);
   }

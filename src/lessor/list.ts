@@ -65,6 +65,6 @@ export function allLeases(lessor: Lessor): LeaseId[] {
   const ids = new BigInt64Array(lessor.count);
   let count = 0;
   for (let slot = 0; slot < lessor.slotCount; slot++) if (lessor.isLive(slot)) ids[count++] = lessor.idAt(slot);
-  assert(count === ids.length, 'L10: every id has a live slot');
+  assert(count === ids.length, 'L10: every id must have a live slot');
   return [...ids.sort()];
 }

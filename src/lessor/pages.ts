@@ -118,7 +118,7 @@ export class LeasePages {
       offset += LEASE_BYTES;
     }
     const end = offset + CRC_BYTES;
-    assert(end === start + this.#pageBytes(page), 'D3: a page holds as many leases as were counted');
+    assert(end === start + this.#pageBytes(page), 'D3: a page must hold as many leases as were counted');
     writeLeasePageHeader(bytes, start, page, slots);
     return end;
   }

@@ -36,7 +36,7 @@ export class TxnLeases {
   /** Records that a put in the chosen branch refers to the lease. Returns the reason if it cannot be granted. */
   reference(id: LeaseId): RejectionReason | undefined {
     const lease = this.#find(id);
-    assert(lease !== undefined, 'L18: a txn can grant only the leases that it declares');
+    assert(lease !== undefined, 'L18: a txn must declare the leases that it grants');
     this.#referenced.add(lease);
     return validateGrant(this.#lessor, lease, this.#referenced.size);
   }

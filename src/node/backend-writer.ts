@@ -107,7 +107,7 @@ export class BackendWriter {
    * dropped too, because deletes, revokes and expiry need the space (S5).
    */
   onWritten(appliedIndex: Index, diskLow: boolean): void {
-    assert(this.#writing && appliedIndex >= this.#backendIndex, 'S1: backend writes complete in order, one at a time');
+    assert(this.#writing && appliedIndex >= this.#backendIndex, 'S1: backend writes must complete singly, in order');
     this.#writing = false;
     this.#backendIndex = appliedIndex;
     this.#notifyWaiters();

@@ -56,7 +56,7 @@ export class SnapshotInstaller {
 
   /** Starts loading a staged snapshot, one that has been received and saved but is not yet in use. */
   beginLoad(header: SnapshotHeader, records: RecordStream): void {
-    assert(this.#installing === undefined, 'R11: a snapshot was staged during an installation');
+    assert(this.#installing === undefined, 'R11: a snapshot must not be staged during an installation');
     this.#loaded = undefined;
     this.#loading = { header, steps: loadStateInSteps(records, this.#seed), isWaiting: false };
   }
@@ -100,7 +100,7 @@ export class SnapshotInstaller {
   /** Completes the installation once it is durable, and returns the new state. */
   finishInstall(): StateMachine {
     const done = this.#installing;
-    assert(done !== undefined, 'R11: no installation is in progress');
+    assert(done !== undefined, 'R11: an installation must be in progress');
     this.#installing = undefined;
     this.#raft.finishInstall();
     return done.machine;

@@ -158,7 +158,10 @@ export class Core {
   lastInvalidReason = '';
 
   constructor(options: RaftOptions, restored: RaftInitialState) {
-    assert(options.electionTicks > options.heartbeatTicks && options.heartbeatTicks >= 1, 'election > heartbeat >= 1');
+    assert(
+      options.electionTicks > options.heartbeatTicks && options.heartbeatTicks >= 1,
+      'the election timeout must exceed the heartbeat interval, which must be at least one tick',
+    );
     this.id = options.id;
     this.boot = options.boot;
     this.electionTicks = options.electionTicks;
@@ -173,9 +176,12 @@ export class Core {
     this.applying = restored.applied;
     this.#commitWritten = restored.hardState.commit;
     this.configurations = new Configurations(restored.configuration, restored.base.index, restored.entries);
-    assert(this.commit <= this.log.lastIndex, 'R13: the log ends below the commit index');
-    assert(this.log.lastTerm <= this.term, 'R13: the log is of a later term than the hard state');
-    assert(this.needsSnapshot || this.applying >= this.log.base.index, 'R13: the log begins above the applied index');
+    assert(this.commit <= this.log.lastIndex, 'R13: the restored log must reach the commit index');
+    assert(this.log.lastTerm <= this.term, 'R13: the restored log must not be of a later term than the hard state');
+    assert(
+      this.needsSnapshot || this.applying >= this.log.base.index,
+      'R13: the restored log must hold all unapplied entries',
+    );
     this.resetElectionTimer();
     // Halve the first timeout, so that members that start together elect a leader sooner. An existing leader is not disrupted: its
     // heartbeats arrive well before that, and pre-vote protects it.
@@ -263,7 +269,10 @@ export class Core {
 
   /** Enters `term`, voting for `vote`; both go to disk as one record. */
   enterTerm(term: Term, vote: MemberId): void {
-    assert(term > this.term || (term === this.term && this.vote === NO_MEMBER), 'R1: voted twice in one term');
+    assert(
+      term > this.term || (term === this.term && this.vote === NO_MEMBER),
+      'R1: a member must not vote twice in a term',
+    );
     this.term = term;
     this.vote = vote;
     this.#hardVersion++;
@@ -307,7 +316,7 @@ export class Core {
     if (first === undefined) return;
     if (first.index <= this.log.lastIndex) {
       assert(this.leadership === undefined, 'R2: a leader must not truncate its log');
-      assert(first.index > this.commit, 'R5: a committed entry would be overwritten');
+      assert(first.index > this.commit, 'R5: a committed entry must not be overwritten');
       this.log.truncateFrom(first.index);
       this.configurations.truncateFrom(first.index);
     }
@@ -318,7 +327,7 @@ export class Core {
   /** Raises the commit index; never lowers it. */
   commitTo(index: Index): void {
     if (index <= this.commit) return;
-    assert(index <= this.log.lastIndex, 'R7: commit beyond the log');
+    assert(index <= this.log.lastIndex, 'R7: the commit index must be within the log');
     if (this.leadership !== undefined)
       this.leadership.uncommittedBytes -= this.log.payloadBytes(this.commit + 1, index);
     this.commit = index;
@@ -344,7 +353,7 @@ export class Core {
 
   /** Records that the outstanding write has been synced. */
   finishWrite(): void {
-    assert(this.#writing !== undefined, 'persisted without a write');
+    assert(this.#writing !== undefined, 'a WAL write must be in flight when one is reported as persisted');
     this.#hardDurable = this.#writing.hardVersion;
     this.#writing = undefined;
     this.writeTicks = 0;
@@ -353,7 +362,7 @@ export class Core {
 
   /** Blocks WAL writes until `finishInstall`, and returns the hard state to store with the snapshot. */
   beginInstall(header: SnapshotHeader, commit: Index): HardState {
-    assert(!this.writeOutstanding, 'snapshot installation during a WAL write');
+    assert(!this.writeOutstanding, 'a snapshot installation must not begin during a write');
     this.installing = { header, hardVersion: this.#hardVersion, commit };
     return { term: this.term, vote: this.vote, commit };
   }
@@ -361,7 +370,7 @@ export class Core {
   /** Records that the snapshot's log and hard state are durable. The caller updates the log in memory. */
   finishInstall(): PendingInstall {
     const { installing } = this;
-    assert(installing !== undefined, 'no snapshot installation is in progress');
+    assert(installing !== undefined, 'a snapshot installation must be in progress');
     this.installing = undefined;
     this.#hardDurable = installing.hardVersion;
     this.#hardWritten = Math.max(this.#hardWritten, installing.hardVersion);

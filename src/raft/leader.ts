@@ -24,8 +24,8 @@ import type { ProposeResult } from './types.ts';
 
 /** Makes an elected candidate the leader. Appends an empty entry, so that entries of older terms can be committed. */
 export function becomeLeader(core: Core): void {
-  assert(core.role === 'candidate' && core.vote === core.id, 'R1: only an elected candidate leads');
-  assert(core.hardStateDurable, 'R6: elected with a vote that is not on disk');
+  assert(core.role === 'candidate' && core.vote === core.id, 'R1: a new leader must be an elected candidate');
+  assert(core.hardStateDurable, 'R6: a new leader must have its own vote on disk');
   const next = core.log.lastIndex + 1;
   core.role = 'leader';
   core.votes = undefined;
@@ -54,7 +54,7 @@ export function canChangeConfiguration(core: Core): boolean {
 
 /** Appends an entry, if this member leads and may accept it. It is sent with the next `takeReady`. */
 export function propose(core: Core, kind: EntryKind, payload: Uint8Array): ProposeResult {
-  assert(kind !== 'empty', 'R8: empty entries cannot be proposed');
+  assert(kind !== 'empty', 'R8: empty entries must not be proposed');
   const { leadership } = core;
   if (leadership === undefined) return { type: 'notLeader', leader: core.leader };
   if (leadership.leadTransferee !== NO_MEMBER || core.diskStuck) return { type: 'busy' };
@@ -75,7 +75,7 @@ export function propose(core: Core, kind: EntryKind, payload: Uint8Array): Propo
  */
 function switchToConfig(core: Core, leadership: Leadership, before: Configuration): void {
   const { configuration, log } = core;
-  assert(countVoterChanges(before, configuration) <= 1, 'R15: a change by more than one voter');
+  assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
   assert(isVoter(configuration, core.id), 'R15: a leader must transfer leadership before it is removed');
   const peerIds = core.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
@@ -299,7 +299,7 @@ function sendAppend(
 ): void {
   const prevIndex = progress.next - 1;
   const prevTerm = core.log.term(prevIndex);
-  assert(prevTerm !== undefined, 'R9: the entry before an append is not in the log');
+  assert(prevTerm !== undefined, 'R9: the entry before an append must be in the log');
   const { id: from, term, commit } = core;
   const round = leadership.newestRound;
   core.send({ type: 'append', from, to, term, prevIndex, prevTerm, entries, commit, round });

@@ -23,7 +23,7 @@ export class RaftLog {
     this.#entries = [...entries];
     this.#bytes = totalPayloadBytes(entries);
     entries.forEach((entry, i) => {
-      assert(entry.index === base.index + 1 + i, 'the restored log has a gap');
+      assert(entry.index === base.index + 1 + i, 'the restored log must have no gap');
     });
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
@@ -86,7 +86,7 @@ export class RaftLog {
 
   /** Entries `from` … `to`, up to `bytesMax` payload bytes but at least one if there is any. `from` is above the base. */
   slice(from: Index, to = this.lastIndex, bytesMax = Number.POSITIVE_INFINITY): Entry[] {
-    assert(from > this.#base.index, 'entries at or below the base are compacted');
+    assert(from > this.#base.index, 'a slice must begin above the compacted entries');
     const start = from - this.#base.index - 1;
     const end = Math.min(to - this.#base.index, this.#entries.length);
     let stop = start;
@@ -122,8 +122,8 @@ export class RaftLog {
   /** Adds entries at the end, without a gap. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      assert(entry.index === this.lastIndex + 1, 'an append leaves a gap');
-      assert(entry.term >= this.lastTerm, 'terms decrease along the log');
+      assert(entry.index === this.lastIndex + 1, 'an append must leave no gap');
+      assert(entry.term >= this.lastTerm, 'terms must not decrease along the log');
       this.#entries.push(entry);
       this.#bytes += entry.payload.length;
     }
@@ -131,7 +131,7 @@ export class RaftLog {
 
   /** Removes all entries from `index` on; replacements follow at once, so the next write overwrites them on disk too. */
   truncateFrom(index: Index): void {
-    assert(index > this.#base.index && index <= this.lastIndex, 'truncation outside the log');
+    assert(index > this.#base.index && index <= this.lastIndex, 'a truncation must begin within the log');
     this.#bytes -= totalPayloadBytes(this.#entries.splice(index - this.#base.index - 1));
     this.#written = Math.min(this.#written, index - 1);
     this.#persisted = Math.min(this.#persisted, index - 1);
@@ -149,14 +149,14 @@ export class RaftLog {
   /** Records that the write in flight has been synced. */
   finishWrite(): void {
     this.#persisted = Math.max(this.#persisted, this.#inFlightIndex);
-    assert(this.#persisted <= this.#written, 'R6: persisted runs ahead of what was written');
+    assert(this.#persisted <= this.#written, 'R6: persisted entries must have been written');
   }
 
   /** Drops the entries up to `to`, which the backend already reflects. */
   compact(to: LogBase): void {
     if (to.index <= this.#base.index) return;
-    assert(this.term(to.index) === to.term, 'R3: the backend and the log disagree on the term of an index');
-    assert(to.index <= this.#persisted, 'compaction of entries that are not on disk yet');
+    assert(this.term(to.index) === to.term, 'R3: the backend and the log must agree on the term of an index');
+    assert(to.index <= this.#persisted, 'compacted entries must be on disk');
     this.#bytes -= totalPayloadBytes(this.#entries.splice(0, to.index - this.#base.index));
     this.#base = to;
   }

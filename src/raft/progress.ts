@@ -97,8 +97,8 @@ export class Progress {
       this.paused = true;
       return;
     }
-    assert(this.#state === 'replicate', 'an append was sent in the snapshot state');
-    assert(lastIndex >= this.#next, 'R9: sent backwards');
+    assert(this.#state === 'replicate', 'an append must not be sent in the snapshot state');
+    assert(lastIndex >= this.#next, 'R9: an append must advance next');
     this.#next = lastIndex + 1;
     this.#inFlight.push({ index: lastIndex, bytes });
     this.#inFlightBytes += bytes;

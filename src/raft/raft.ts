@@ -216,9 +216,9 @@ export class Raft {
   compact(upTo: Index): void {
     const { log, configurations, applying } = this.#core;
     if (upTo <= log.base.index) return;
-    assert(upTo <= applying, 'S1: compaction beyond the applied index');
+    assert(upTo <= applying, 'S1: compaction must not go beyond the applied index');
     const term = log.term(upTo);
-    assert(term !== undefined, 'S1: compaction beyond the log');
+    assert(term !== undefined, 'S1: compaction must not go beyond the log');
     log.compact({ index: upTo, term });
     configurations.compact(upTo);
   }

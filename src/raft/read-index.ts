@@ -105,7 +105,7 @@ export function handleRoundReply(core: Core, message: RoundReply): void {
 
 function sendRoundRequest(core: Core): void {
   const { tickets, leader, id, term, boot } = core;
-  assert(leader !== NO_MEMBER && leader !== id, 'R12: a round request without a leader');
+  assert(leader !== NO_MEMBER && leader !== id, 'R12: a round request must go to another member that leads');
   tickets.context++;
   tickets.requestElapsed = 0;
   core.send({ type: 'roundRequest', from: id, to: leader, term, boot, context: tickets.context });
@@ -114,7 +114,7 @@ function sendRoundRequest(core: Core): void {
 /** Confirms all requests of the round if a quorum, including this member, has acknowledged it. */
 export function maybeCompleteRound(core: Core, round: RoundInFlight): void {
   const { leadership, tickets, id, term } = core;
-  assert(leadership?.round === round, 'R12: a round of another term');
+  assert(leadership?.round === round, 'R12: the round must be the one in flight');
   if (!hasQuorum(core.configuration, (voter) => voter === id || round.acks.has(voter))) return;
   leadership.round = undefined;
   for (const [member, progress] of leadership.followers) progress.missedRoundQuorum = !round.acks.has(member);

@@ -68,6 +68,6 @@ export function finishInstall(core: Core): void {
   core.commitTo(index);
   core.applying = index;
   core.needsSnapshot = false;
-  assert(core.commit <= core.log.lastIndex, 'R11: the new log ends below the commit index');
+  assert(core.commit <= core.log.lastIndex, 'R11: the new log must reach the commit index');
   if (core.term === header.term && core.leader === header.from) acceptAppend(core, header.from, core.commit, 0);
 }

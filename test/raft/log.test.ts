@@ -82,7 +82,7 @@ describe('RaftLog', () => {
 
   test('compaction keeps the term of the base and requires durable entries', () => {
     const log = createLog(1, 1, 2);
-    expect(() => log.compact({ index: 2, term: 1 })).toThrow('not on disk');
+    expect(() => log.compact({ index: 2, term: 1 })).toThrow('must be on disk');
     log.takeUnwritten(1e6);
     log.finishWrite();
     log.compact({ index: 2, term: 1 });

@@ -66,7 +66,7 @@ describe('Raft', () => {
     expect(() => {
       member.sync();
       member.sync();
-    }).toThrow('without a write');
+    }).toThrow('a WAL write must be in flight');
   });
 
   test('only applied entries can be compacted', () => {

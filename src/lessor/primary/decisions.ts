@@ -39,7 +39,10 @@ export class PendingDecisions {
   }
 
   add(slot: number, decision: Decision, stamp: number): void {
-    assert(decision === 'clear' ? this.mayClear(slot) : !this.has(slot), 'L7: two decisions about one lease at once');
+    assert(
+      decision === 'clear' ? this.mayClear(slot) : !this.has(slot),
+      'L7: decisions about a lease must not overlap',
+    );
     this.#codes.set(slot, this.#codes.get(slot) | CODES[decision]);
     this.#stamps.set(slot, stamp);
   }

@@ -107,12 +107,12 @@ export class Expiry {
 
   /** Records that the oldest command in flight was applied. */
   onCommandApplied(): void {
-    assert(this.#inFlight.shift() !== undefined, 'L13: an expire was applied that this leader did not decide');
+    assert(this.#inFlight.shift() !== undefined, 'L13: an applied expire must be one that this leader decided');
   }
 
   /** Records that the newest command in flight could not be proposed. */
   onProposalDropped(): void {
-    assert(this.#inFlight.pop() !== undefined, 'L13: an expire was dropped that this leader did not decide');
+    assert(this.#inFlight.pop() !== undefined, 'L13: a dropped expire must be one that this leader decided');
   }
 
   /** Tracks a lease again, with its old deadline, after its pending decision was removed. */
@@ -146,7 +146,7 @@ export class Expiry {
       keys += this.#table.keyCountAt(slot);
       if (slots.length > 0 && keys > limits.expireKeysPerCommandMax) break;
       const deadlineMs = this.#wheel.dueAt(slot);
-      assert(deadlineMs > 0 && deadlineMs <= nowMs, 'L1: a lease is chosen before its deadline');
+      assert(deadlineMs > 0 && deadlineMs <= nowMs, 'L1: a lease must not expire before its deadline');
       this.#wheel.take(slot);
       this.#decisions.add(slot, 'expire', this.#table.stampAt(slot));
       slots.push(slot);

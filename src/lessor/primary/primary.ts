@@ -119,7 +119,7 @@ export class Primary<Key> {
    * `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term, and `dueMs` is as in `decide`.
    */
   promote(term: Term, before: LogEnd, nowMs: number, dueMs = nowMs): void {
-    assert(this.#leaderState === undefined, 'L3: promoted twice without a demotion');
+    assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
     this.remainingTtls.validateTransfer(before);
     const decisions = new PendingDecisions();
     const expiry = new Expiry(this.#table, decisions, dueMs);
@@ -212,12 +212,12 @@ export class Primary<Key> {
   onCheckpointed(slot: number, nowMs: number): void {
     this.remainingTtls.onCheckpointed(slot, nowMs);
     const remainingMs = this.#table.remainingMsAt(slot);
-    assert(remainingMs > 0 && remainingMs <= this.#table.grantedMsAt(slot), 'L6: 0 < remaining <= granted');
+    assert(remainingMs > 0 && remainingMs <= this.#table.grantedMsAt(slot), 'L6: 0 < remaining <= granted must hold');
   }
 
   /** Checks that the checkpoint is gone. The deadline is unchanged, because a clear does not renew the lease. */
   onCleared(slot: number): void {
-    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');
+    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease must have no checkpoint');
   }
 
   /** Completes an applied command, whether or not it had an effect. Call it after `onRevoked` etc. Ignores commands of other terms. */
@@ -437,7 +437,7 @@ export class Primary<Key> {
 
   /** Takes back a command of the last `decide` that could not be proposed. Its leases are considered again later. */
   onProposalDropped(command: Command): void {
-    assert(isPrimaryCommand(command), 'L13: not a decision of the primary');
+    assert(isPrimaryCommand(command), 'L13: a dropped command must be one that the primary decides');
     const { expiry, clears, checkpoints } = this.#requirePromoted();
     if (command.type === 'expire') expiry.onProposalDropped();
     else if (command.type === 'clear') clears.onProposalDropped();
@@ -463,7 +463,7 @@ export class Primary<Key> {
   readonly #unblock = (slot: number): void => this.#queries.unblock(slot);
 
   #requirePromoted(): LeaderState {
-    assert(this.#leaderState !== undefined, 'L3: only a promoted leader decides');
+    assert(this.#leaderState !== undefined, 'L3: the primary must be promoted');
     return this.#leaderState;
   }
 }

@@ -99,10 +99,7 @@ export class Proposals {
 
   /** Marks the first `count` unsent commands as sent to the leader of `term`. */
   markSent(count: number, term: Term): void {
-    assert(
-      term > UNSENT && count <= this.#unsent.length,
-      'K3: only unsent commands can be sent, and only in a valid term',
-    );
+    assert(term > UNSENT && count <= this.#unsent.length, 'K3: the commands must be unsent and the term valid');
     for (let i = 0; i < count; i++) (this.#unsent[i] as Proposal).sentTerm = term;
     this.#unsent = count === this.#unsent.length ? [] : this.#unsent.slice(count);
   }
@@ -125,7 +122,7 @@ export class Proposals {
     if (!this.#isLocal(origin)) return;
     const proposal = this.#waiting.get(origin.seq);
     if (proposal === undefined) return;
-    assert(proposal.sentTerm !== UNSENT, 'K3: an unsent command was applied');
+    assert(proposal.sentTerm !== UNSENT, 'K3: an applied command must have been sent');
     this.#complete(proposal, { type: 'outcome', outcome });
   }
 

@@ -59,7 +59,7 @@ export function validateInitialMembers(members: readonly MemberDescriptor[]): st
 /** Computes the cluster id and entry 1 for a list accepted by `validateInitialMembers`. The order of `members` does not matter. */
 export function initialMembership(token: string, members: readonly MemberDescriptor[]): InitialMembership {
   const error = validateInitialMembers(members);
-  assert(error === undefined, `R10: ${error}`);
+  assert(error === undefined, `R10: the initial members must be valid, but ${error}`);
   const sorted = sortById(members.map((member) => ({ ...member, peerUrls: member.peerUrls.toSorted() })));
   const membership = { configuration: { voters: sorted.map(({ id }) => id), learners: [] }, members: sorted };
   const lines = sorted.flatMap(({ id, name, peerUrls }) => [id.toString(16), name, `${peerUrls.length}`, ...peerUrls]);

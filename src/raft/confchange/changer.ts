@@ -53,7 +53,7 @@ export function applyConfChange(
       break;
     case 'update': {
       const member = members.find((each) => each.id === id);
-      assert(member !== undefined, 'R15: an update of an unknown member');
+      assert(member !== undefined, 'R15: an updated member must exist');
       members = sortById([...others, { ...member, peerUrls }]);
       break;
     }

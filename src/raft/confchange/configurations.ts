@@ -46,7 +46,7 @@ export class Configurations {
     for (const entry of entries) {
       if (entry.kind !== 'configuration') continue;
       const membership = decodeMembership(entry.payload);
-      assert(membership !== undefined, 'R10: an unreadable configuration is in our log');
+      assert(membership !== undefined, 'R10: a configuration in the log must be readable');
       this.#history.push({ from: entry.index, configuration: membership.configuration, membership });
     }
   }
