@@ -246,7 +246,7 @@ export class MemberStorage {
   /** Updates MEMBERS in the background from the payload of the configuration entry that was just applied. */
   updateMembers(payload: Uint8Array): void {
     const membership = decodeMembership(payload);
-    assert(membership !== undefined, 'R10: an unreadable configuration was applied');
+    assert(membership !== undefined, 'R10: an applied configuration must be decodable');
     void this.#refreshMembers(membership);
   }
 
@@ -310,11 +310,8 @@ export class MemberStorage {
 
   async #install(header: SnapshotHeader, log: WriteGroup): Promise<void> {
     this.#assertNotInstalling();
-    assert(
-      this.#logWrites.isIdle && this.backendWrites.isIdle,
-      'R11: a snapshot is installed while no write is outstanding',
-    );
-    assert(log.hardState !== undefined, 'R11: the new log begins with the hard state');
+    assert(this.#logWrites.isIdle && this.backendWrites.isIdle, 'R11: writes must end before an install');
+    assert(log.hardState !== undefined, 'R11: the new log must begin with the hard state');
     this.#isInstalling = true;
     const staged = this.stage.takeStaged(header);
     await this.#identityWrites.catch(() => undefined);
@@ -344,7 +341,7 @@ export class MemberStorage {
     const old = this.#current;
     const { suffix } = old;
     const base = { index: header.meta.index, term: header.meta.term };
-    assert(base.index === suffix.base, 'S10: the new log begins where the new backend ends');
+    assert(base.index === suffix.base, 'S10: the new log must begin where the new backend ends');
     await scrubBackend(stage.staged.backend, this.#nextIdentity(), new ScrubReader(async () => check()));
     await this.backendWrites.close();
     suffix.beginCopy();
@@ -505,7 +502,7 @@ export class MemberStorage {
   }
 
   #assertNotInstalling(): void {
-    assert(!this.#isInstalling, 'R11: nothing is written while a snapshot is installed');
+    assert(!this.#isInstalling, 'R11: nothing must be written during an install');
   }
 }
 

@@ -20,7 +20,7 @@ export class WriteGate {
 
   /** Starts the write now, or when the gate opens. Call `finish` when it has completed. */
   start(write: () => void): void {
-    assert(this.isIdle, 'at most one write is outstanding');
+    assert(this.isIdle, 'writes must not overlap');
     this.#isWriting = !this.#isClosed;
     if (this.#isClosed) this.#delayedWrite = write;
     else write();

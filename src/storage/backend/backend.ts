@@ -78,7 +78,7 @@ export class DiskBackend implements Backend {
   }
 
   write(batch: BackendBatch, done: WriteCallback): void {
-    assert(!this.#isWriting, 'backend: at most one write outstanding');
+    assert(!this.#isWriting, 'backend: writes must not overlap');
     this.#isWriting = true;
     const finish = (error?: Error): void => {
       this.#isWriting = false;

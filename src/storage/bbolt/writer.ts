@@ -247,6 +247,6 @@ function encodePage(id: number, flags: number, items: readonly PageItem[], page:
     if (value !== undefined) page.set(value, offset + key.length);
     offset += key.length + (value?.length ?? 0);
   });
-  assert(offset <= page.length, 'etcd file: items fit the pages that were counted for them');
+  assert(offset <= page.length, 'etcd file: items must fit the pages that were counted for them');
   return page;
 }

@@ -72,7 +72,7 @@ export function encodeMembership(membership: Membership): Uint8Array {
     parts.push(uint(number, 6), encodeIds(autoPromote), u64(origin.member), uint(origin.boot, 6), uint(origin.seq, 6));
   }
   const bytes = Buffer.concat(parts);
-  assert(decodeMembership(bytes) !== undefined, 'R10: a membership that could not be read again');
+  assert(decodeMembership(bytes) !== undefined, 'R10: an encoded membership must be decodable');
   return bytes;
 }
 

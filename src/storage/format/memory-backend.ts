@@ -32,7 +32,7 @@ export class MemoryBackend implements Backend {
   }
 
   write(batch: BackendBatch, done: WriteCallback): void {
-    assert(this.#pending === undefined, 'backend: at most one write outstanding');
+    assert(this.#pending === undefined, 'backend: writes must not overlap');
     // Copied, as the caller may reuse its arrays. (`slice` of a Buffer would copy nothing.)
     const ops = Array.from(batch.ops, ({ key, value }) => ({
       key: new Uint8Array(key),
@@ -82,7 +82,7 @@ export class MemoryBackend implements Backend {
 
   #takePending(): PendingWrite {
     const pending = this.#pending;
-    assert(pending !== undefined, 'backend: no write in flight');
+    assert(pending !== undefined, 'backend: a write must be in flight');
     this.#pending = undefined;
     return pending;
   }

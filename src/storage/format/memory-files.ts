@@ -40,7 +40,7 @@ export class MemoryFiles {
 
   /** Removes a file. A crash before `syncDirectory` may bring it back. */
   remove(name: string): void {
-    assert(this.#find(name) !== undefined, 'the file to remove exists');
+    assert(this.#find(name) !== undefined, 'the file to remove must exist');
     this.#unsyncedNames.push({ name, file: undefined });
   }
 
@@ -53,13 +53,13 @@ export class MemoryFiles {
   /** Overwrites bytes within the file. */
   write(name: string, offset: number, bytes: Buffer): void {
     const file = this.#find(name);
-    assert(file !== undefined && offset + bytes.length <= file.synced.length, 'a write stays within its file');
+    assert(file !== undefined && offset + bytes.length <= file.synced.length, 'a write must stay within its file');
     file.unsynced.push({ offset, bytes });
   }
 
   sync(name: string): void {
     const file = this.#find(name);
-    assert(file !== undefined, 'the file to sync exists');
+    assert(file !== undefined, 'the file to sync must exist');
     for (const write of file.unsynced) write.bytes.copy(file.synced, write.offset);
     file.unsynced = [];
   }
@@ -81,7 +81,7 @@ export class MemoryFiles {
   /** The file's durable bytes; tests change them to damage the file. */
   bytes(name: string): Buffer {
     const file = this.#names.get(name);
-    assert(file !== undefined, 'the file to read exists');
+    assert(file !== undefined, 'the file to read must exist');
     return file.synced;
   }
 

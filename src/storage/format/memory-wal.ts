@@ -66,7 +66,7 @@ export class MemoryWal implements Wal {
 
   /** A new log that holds `initial`, synced. */
   static create(files: MemoryFiles, options: MemoryWalCreateOptions): MemoryWal {
-    assert(files.names().length === 0, 'a log is made in an empty directory');
+    assert(files.names().length === 0, 'a log must be created in an empty directory');
     const { identity, base, initial, salt = 1n, segmentBytes = memorySegmentBytes } = options;
     const tail = new WalTail(freshTail(identity, salt, base, segmentBytes));
     runSteps(files, tail.plan(initial));
@@ -100,8 +100,8 @@ export class MemoryWal implements Wal {
    * `completeSync` or `failSync` ends the write; after a crash it never ends. A log that failed once reports it at the next `completeSync`.
    */
   write(group: WriteGroup, done: WriteCallback): void {
-    assert(!this.#isClosed, 'nothing is written after a crash');
-    assert(this.#pending === undefined, 'one write is outstanding at most');
+    assert(!this.#isClosed, 'the log must be reopened after a crash');
+    assert(this.#pending === undefined, 'WAL writes must not overlap');
     this.#pending = { steps: this.#failure === undefined ? this.#tail.plan(group) : [], done };
   }
 
@@ -135,7 +135,7 @@ export class MemoryWal implements Wal {
 
   /** Opens the same files again, as a restarted process would. No write may be pending. */
   reopen(expected: Pick<WalExpectation, 'lastAtLeast'> = {}): OpenedMemoryWal | WalDamage {
-    assert(this.#pending === undefined, 'a log with a write outstanding crashes before it is reopened');
+    assert(this.#pending === undefined, 'a pending write must end or crash before the log is reopened');
     this.#isClosed = true;
     return MemoryWal.open(this.files, { ...this.#options, ...expected });
   }
@@ -146,7 +146,7 @@ export class MemoryWal implements Wal {
 
   #takePending(): PendingWrite {
     const pending = this.#pending;
-    assert(!this.#isClosed && pending !== undefined, 'only an outstanding write ends');
+    assert(!this.#isClosed && pending !== undefined, 'a write must be in flight');
     this.#pending = undefined;
     return pending;
   }

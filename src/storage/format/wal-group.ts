@@ -96,7 +96,7 @@ export interface EncodedWrite {
 /** Encodes a group, zero-padded to whole sectors. If `fields.filled` is set, fillers follow up to the end of the page. */
 export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buffer?: ScratchBuffer): EncodedWrite {
   const sizeBytes = groupSizeBytes(entries, fields.voteCopy);
-  assert(sizeBytes < 0x1_0000_0000, 'a group is below 4 GiB');
+  assert(sizeBytes < 0x1_0000_0000, 'a group must be below 4 GiB');
   const writeBytes = fields.filled ? roundUpToPage(fields.offset + sizeBytes) - fields.offset : sizeBytes;
   const bytes = buffer?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
   encodeHeader(bytes, 0, fields);

@@ -109,7 +109,7 @@ export class WalRecovery {
   /** Consumes the next segment file in name order, in steps. Entries may refer to `bytes`, so it must not change. Stop after any damage. */
   *feed(name: string, bytes: Uint8Array): Generator<undefined, WalDamage | undefined> {
     const number = parseSegmentName(name);
-    assert(number !== undefined && number > this.#lastSegment, 'segments are fed in order');
+    assert(number !== undefined && number > this.#lastSegment, 'segments must be fed in order');
     if (this.#lastSegment > 0 && number !== this.#lastSegment + 1) {
       return damageAt(segmentName(this.#lastSegment + 1), 0, `the segment is missing (${name} is there)`);
     }
@@ -237,7 +237,7 @@ export class WalRecovery {
   }
 
   #accept(header: GroupHeader, entries: readonly Entry[], info: SegmentInfo): string | undefined {
-    assert(this.#base !== undefined, 'the log has begun');
+    assert(this.#base !== undefined, 'the base of the log must be known');
     const first = entries[0];
     if (first !== undefined) {
       if (first.index > this.#last.index + 1) {

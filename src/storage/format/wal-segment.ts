@@ -92,7 +92,7 @@ export function roundUpToSector(bytes: number): number {
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   assert(
     header.sizeBytes % SECTOR_BYTES === 0 && header.sizeBytes >= 4 * SECTOR_BYTES,
-    'a segment is whole sectors, four at least',
+    'a segment must consist of at least four whole sectors',
   );
   const sector = Buffer.alloc(SECTOR_BYTES);
   HEADER_MAGIC.copy(sector);
@@ -159,7 +159,7 @@ export function segmentKey(header: Uint8Array): number {
 
 /** A safe integer as a little-endian uint64. */
 export function writeUint53(buffer: Buffer, value: number, offset: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, 'numbers on disk are safe integers');
+  assert(Number.isSafeInteger(value) && value >= 0, 'a stored number must be a non-negative safe integer');
   buffer.writeUInt32LE(value >>> 0, offset);
   buffer.writeUInt32LE(Math.floor(value / 0x1_0000_0000), offset + 4);
 }

@@ -137,15 +137,15 @@ export class WalTail {
     // A changed term or vote is stored twice, so that it survives damage to the group.
     const voteCopy = hardState.term !== state.hardState.term || hardState.vote !== state.hardState.vote;
     const last = this.#checkEntries(group);
-    assert(hardState.commit <= last.index, 'S1: the commit saved is within the log saved');
+    assert(hardState.commit <= last.index, 'S1: the saved commit index must be within the saved log');
 
     const sizeBytes = groupSizeBytes(group.entries, voteCopy);
     const steps = sizeBytes > this.freeBytes ? this.#rollOver(sizeBytes) : [];
-    assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: no write touches an older page');
+    assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: writes must not share a page');
     steps.push(this.#append(group.entries, hardState, voteCopy, false));
 
     const segment = state.segments.at(-1);
-    assert(segment !== undefined, 'a group is in a segment');
+    assert(segment !== undefined, 'a group must be in a segment');
     const first = group.entries[0];
     if (first !== undefined) segment.lowestIndex = Math.min(segment.lowestIndex, first.index);
     state.last = last;
@@ -160,7 +160,10 @@ export class WalTail {
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
     const current = state.segments.at(-1);
-    assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page ends at the end of the log');
+    assert(
+      current !== undefined && page.length === state.position % PAGE_BYTES,
+      'the page must end where the log ends',
+    );
     const offset = pageStart(state.position);
     if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) return this.#rollOver(0);
     const bytes = Buffer.concat([page], PAGE_BYTES);
@@ -202,11 +205,11 @@ export class WalTail {
     const base = state.segments[0]?.base ?? state.last;
     assert(
       first.index > base.index && first.index <= last.index + 1,
-      'R5: entries overwrite or follow what the log holds',
+      'R5: entries must overwrite or directly follow the log',
     );
     let index = first.index;
     for (const entry of group.entries) {
-      assert(entry.index === index, 'R5: the entries of a group have no gap');
+      assert(entry.index === index, 'R5: the entries of a group must be consecutive');
       index += 1;
       last = entry;
     }

@@ -190,16 +190,19 @@ export class SnapshotStage {
 
   /** The staged snapshot, which `discard` can still remove. */
   get staged(): StagedBackend {
-    assert(this.#staged !== undefined, 'R11: a snapshot is staged');
+    assert(this.#staged !== undefined, 'R11: a snapshot must be staged');
     return this.#staged;
   }
 
   /** Transfers ownership of the staged backend to the installer. */
   takeStaged(header: SnapshotHeader): StagedBackend {
     const staged = this.#staged;
-    assert(staged !== undefined, 'R11: only a staged snapshot is installed');
+    assert(staged !== undefined, 'R11: a snapshot must be staged before it is installed');
     const { index, term } = staged.header.meta;
-    assert(index === header.meta.index && term === header.meta.term, 'R11: the snapshot installed is the one staged');
+    assert(
+      index === header.meta.index && term === header.meta.term,
+      'R11: the snapshot to install must be the staged one',
+    );
     this.#staged = undefined;
     this.#isInstalling = true;
     return staged;
@@ -207,7 +210,7 @@ export class SnapshotStage {
 
   /** Ends the install, so that the next snapshot can be received for the following generation. */
   finishInstall(): void {
-    assert(this.#isInstalling, 'R11: an install is in progress');
+    assert(this.#isInstalling, 'R11: an install must be in progress');
     this.#isInstalling = false;
     this.#settle();
   }

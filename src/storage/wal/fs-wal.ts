@@ -121,9 +121,9 @@ export class FsWal implements Wal {
     const [create, write, ...others] = tail.plan(options.initial);
     assert(
       create?.type === 'create' && write?.type === 'write' && others.length === 0,
-      'a log begins with one file, one group',
+      'a new log must have one file and one group',
     );
-    assert(write.offset === SECTOR_BYTES, 'the first group follows the header');
+    assert(write.offset === SECTOR_BYTES, 'the first group must follow the header');
     const fd = await files.create(create, write.bytes);
     return new FsWal(files, tail, fd, undefined, options);
   }
@@ -162,8 +162,8 @@ export class FsWal implements Wal {
   }
 
   write(group: WriteGroup, done: WriteCallback): void {
-    assert(!this.#closed, 'nothing is written to a closed log');
-    assert(!this.#isWriting, 'one write is outstanding at most');
+    assert(!this.#closed, 'a closed log must not be written to');
+    assert(!this.#isWriting, 'WAL writes must not overlap');
     const error = this.#failure;
     const steps = error === undefined ? this.#tail.plan(group) : [];
     this.#isWriting = true;

@@ -58,7 +58,7 @@ export class LogSuffix {
   /** The next write of the copy. It replaces entries that the log has replaced since they were copied. */
   nextGroup(): WriteGroup {
     const from = this.#copied - this.#base;
-    assert(from >= 0, 'S10: no entry is dropped while the log is copied');
+    assert(from >= 0, 'S10: entries must not be dropped while the log is copied');
     const entries: Entry[] = [];
     let bytes = 0;
     for (const entry of this.#entries.slice(from, from + groupEntriesMax)) {

@@ -120,7 +120,7 @@ export class SegmentFiles {
    */
   async fence(name: string, bytes: Buffer): Promise<void> {
     const segment = parseSegmentName(name);
-    assert(segment !== undefined, 'a segment is fenced');
+    assert(segment !== undefined, 'the file to fence must be a segment');
     try {
       await this.close(await this.create({ type: 'create', segment, sizeBytes: bytes.length, header: bytes }));
     } catch (error) {

@@ -94,7 +94,7 @@ export function backendContract(name: string, make: () => Promise<BackendHarness
 
     test('a second concurrent write fails an assertion', () =>
       withHarness(async (harness) => {
-        expect(() => harness.writeTwiceAtOnce(batch(1, put('a', '1')))).toThrow('at most one write outstanding');
+        expect(() => harness.writeTwiceAtOnce(batch(1, put('a', '1')))).toThrow('writes must not overlap');
       }));
 
     test('after an error, every later write fails with it (S4)', () =>

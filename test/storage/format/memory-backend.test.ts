@@ -64,7 +64,7 @@ describe('MemoryBackend crashes and faults', () => {
       ];
       backend.write({ ops, appliedIndex: 2 }, () => expect.unreachable('a crashed write was acknowledged'));
       backend.crash(new Prng(seed));
-      expect(() => backend.completeWrite()).toThrow('no write in flight');
+      expect(() => backend.completeWrite()).toThrow('a write must be in flight');
       const isApplied = backend.copy().get('x') !== undefined;
       expect(backend.copy().get('y') !== undefined, `seed ${seed}`).toBe(isApplied);
       expect(backend.copy().get('k0') === undefined, `seed ${seed}`).toBe(isApplied);

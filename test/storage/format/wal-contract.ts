@@ -211,7 +211,7 @@ export function walContract(title: string, makeHarness: () => Promise<WalHarness
       await harness.create(start, first, 8192);
       const writing = harness.write({ hardState: undefined, entries: [entry(2, 1)] });
       expect(() => harness.wal.write({ hardState: undefined, entries: [entry(3, 1)] }, () => undefined)).toThrow(
-        /one write/,
+        /writes must not overlap/,
       );
       await writing;
     });

@@ -25,7 +25,7 @@ interface NativeMethods {
 }
 
 export function asNative(store: Database): NativeMethods {
-  assert('compactRange' in store && 'getProperty' in store, 'backend: the store is classic-level');
+  assert('compactRange' in store && 'getProperty' in store, 'backend: the store must be classic-level');
   return store as NativeMethods;
 }
 

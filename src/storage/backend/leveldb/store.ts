@@ -100,7 +100,7 @@ export class LevelStore {
 
   /** Writes and syncs a batch. Write nothing after one has failed. */
   async commit(batch: Batch): Promise<void> {
-    assert(this.#pendingWrite === undefined, 'backend: at most one write outstanding');
+    assert(this.#pendingWrite === undefined, 'backend: writes must not overlap');
     this.#isInTables = false;
     const written = this.#write(batch).finally(() => {
       this.#pendingWrite = undefined;

@@ -122,7 +122,7 @@ export class VersionFiles {
     }
     await this.#endRun();
     for (const [file, { positions }] of changes) {
-      assert(file.liveBytes >= 0, 'K6: a version is swept once');
+      assert(file.liveBytes >= 0, 'K6: a version must be swept only once');
       if (file.liveBytes === 0) continue;
       if (positions.length > 0) levelOps.push(encodeSweptRecord(file, file.sweptListCount++, positions));
       levelOps.push(encodeFileRecord(file));
@@ -183,7 +183,7 @@ export class VersionFiles {
 
   #openFile(key: Uint8Array): VersionFile {
     const last = this.#files.at(-1);
-    assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions ascend');
+    assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions must ascend');
     if (this.#appender === undefined) {
       this.#appender = new Appender(this.#level, () => ++this.#lastNumber, key);
       this.#files.push(this.#appender.file);
@@ -202,7 +202,7 @@ export class VersionFiles {
   #sweep({ key, freedBytes }: BackendOp, changes: Map<VersionFile, SweptList>): boolean {
     const file = findFile(this.#files, key);
     if (file === undefined) return false;
-    assert(freedBytes !== undefined, 'backend: the deletion of a version has its size');
+    assert(freedBytes !== undefined, 'backend: the deletion of a version must include its size');
     file.liveBytes -= freedBytes;
     markChanged(changes, file).add(key);
     return true;
