@@ -109,7 +109,10 @@ export class Channel {
 
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
   read(): Promise<Frame | undefined> {
-    assert(this.#reader === undefined && this.#consume === undefined, 'channel: one reader at a time');
+    assert(
+      this.#reader === undefined && this.#consume === undefined,
+      'channel: there must be only one reader at a time',
+    );
     if (this.#closeReason !== undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.#reader = resolve;
@@ -119,7 +122,10 @@ export class Channel {
 
   /** Passes all further frames except pings to `consume`, synchronously on arrival. */
   consume(consume: (frame: Frame) => void): void {
-    assert(this.#reader === undefined && this.#consume === undefined, 'channel: one reader at a time');
+    assert(
+      this.#reader === undefined && this.#consume === undefined,
+      'channel: there must be only one reader at a time',
+    );
     this.#consume = consume;
     this.#direct.readInto((chunk) => this.#onData(chunk));
     this.#deliverFrames();
@@ -127,7 +133,7 @@ export class Channel {
 
   write(type: FrameType, fill: (writer: ByteWriter) => void): void {
     const frame = this.#writer.frame(type, fill);
-    assert(frame !== undefined, `channel: ${type} fits a frame`);
+    assert(frame !== undefined, `channel: ${type} must fit into a frame`);
     this.send([frame]);
   }
 

@@ -131,7 +131,7 @@ export class Outbox {
       this.#messages -= batch.messages;
     }
     this.#bytes -= bytes;
-    assert(this.#bytes >= 0 && this.#messages >= 0, 'outbox: counters are not negative');
+    assert(this.#bytes >= 0 && this.#messages >= 0, 'outbox: counters must not be negative');
     return frames;
   }
 

@@ -155,13 +155,13 @@ export class Peers implements PeersPort {
    * first.
    */
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#dialer.local.boot === 0, 'S6: a member probes before its first start');
+    assert(this.#dialer.local.boot === 0, 'S6: a member must probe before its first start');
     return probeUntilDecided(this.#dialer, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
-    assert(boot > 0 && this.#dialer.local.boot === 0, 'S6: a member starts once, with a boot of its own');
+    assert(boot > 0 && this.#dialer.local.boot === 0, 'S6: a member must start once, with a boot above 0');
     Object.assign(this.#dialer.local, { boot, token, earlierTokens });
     this.#openLinks();
   }
@@ -170,7 +170,7 @@ export class Peers implements PeersPort {
   send(to: MemberId, message: PeerMessage): void {
     assert(
       message.from === this.#options.member && message.to === to,
-      'peers: a message has the correct sender and recipient',
+      'peers: a message must have the correct sender and recipient',
     );
     this.#links.get(to)?.send(message);
   }
@@ -222,7 +222,7 @@ export class Peers implements PeersPort {
 
   /** Streams a snapshot to `header.to`. Several streams may run at once. Never rejects. */
   sendSnapshot(header: SnapshotHeader, chunks: AsyncIterable<readonly RecordOrPack[]>): Promise<SnapshotSendResult> {
-    assert(header.from === this.#options.member, 'peers: a snapshot has the correct sender');
+    assert(header.from === this.#options.member, 'peers: a snapshot must have the correct sender');
     const peer = this.#endpoints.get(header.to);
     if (peer === undefined) return Promise.resolve({ ok: false, reason: 'not a member', bytes: 0 });
     return sendSnapshot(this.#dialer, peer, header, chunks, this.#stop.signal);

@@ -69,7 +69,7 @@ async function parseMaterial(sources: Sources, settings: TlsSettings, strict: bo
   const secureOptions = constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION;
   const shared = { ...trustOptions(cas?.pem), minVersion, maxVersion, ciphers, secureOptions };
   const server = loadOwnCertificate(sources, prefix, shared);
-  assert(server !== undefined, 'TLS settings name a certificate and a key');
+  assert(server !== undefined, 'TLS settings must name a certificate and a key');
   const client = loadOwnCertificate(sources, `${prefix}client-`, shared);
   const expiryTimesMs = new Map([[`${prefix}cert-file`, Math.min(...server.chain.map(expiryMs))]]);
   // During a rotation the file also holds the old CA, whose expiry is harmless, so the latest one counts.

@@ -139,7 +139,7 @@ export class ClientListener {
    */
   async listen(host: string, port: number): Promise<AddressInfo> {
     const address = (await this.#open({ host, port })).address();
-    if (address === null || typeof address === 'string') throw new Error('a TCP listener has an address');
+    if (address === null || typeof address === 'string') throw new Error('a TCP listener must have an address');
     return address;
   }
 

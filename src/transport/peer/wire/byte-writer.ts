@@ -53,7 +53,7 @@ export class ByteWriter {
 
   /** A safe integer of 0 or more: 1 byte below 128, 8 at most. */
   varint(value: number): void {
-    assert(Number.isSafeInteger(value) && value >= 0, 'peer wire: varint is a safe integer >= 0');
+    assert(Number.isSafeInteger(value) && value >= 0, 'peer wire: a varint must be a safe integer >= 0');
     this.#ensureCapacity(8);
     const slab = this.#slab;
     let rest = value;

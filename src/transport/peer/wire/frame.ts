@@ -97,7 +97,10 @@ export class FrameWriter {
     fill(this.#writer);
     const pieces = this.#writer.end();
     const header = pieces[0];
-    assert(header !== undefined && header.byteLength >= frameHeaderBytes, 'frame: the header lies in the first piece');
+    assert(
+      header !== undefined && header.byteLength >= frameHeaderBytes,
+      'frame: the header must be in the first piece',
+    );
     let bytes = 0;
     for (const piece of pieces) bytes += piece.byteLength;
     header.writeUInt32LE(bytes - frameHeaderBytes, 4);
