@@ -23,8 +23,8 @@ export class Expiry {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
   readonly #wheel: TimingWheel;
-  /** The earliest deadline and the number of leases of each command in flight, oldest first. */
-  readonly #inFlight: { readonly oldestMs: number; readonly leases: number }[] = [];
+  /** The number of leases in each command in flight, oldest first. */
+  readonly #inFlight: number[] = [];
   #isBehind = false;
   /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */
   #requeued: number[] = [];
@@ -57,18 +57,7 @@ export class Expiry {
 
   /** The number of leases that are due but not yet revoked, including those in flight. */
   get backlog(): number {
-    return this.#inFlight.reduce((sum, command) => sum + command.leases, this.#wheel.dueCount + this.#requeued.length);
-  }
-
-  /** How far the oldest unrevoked lease is past its deadline, or 0. */
-  oldestOverdueMs(nowMs: number): number {
-    const slot = this.#wheel.peekDue(nowMs);
-    let oldestMs = slot < 0 ? nowMs : this.#wheel.dueAt(slot);
-    for (const command of this.#inFlight) oldestMs = Math.min(oldestMs, command.oldestMs);
-    for (const requeued of this.#requeued) {
-      if (this.#table.isLive(requeued)) oldestMs = Math.min(oldestMs, this.#wheel.dueAt(requeued));
-    }
-    return nowMs - oldestMs;
+    return this.#inFlight.reduce((sum, leaseCount) => sum + leaseCount, this.#wheel.dueCount + this.#requeued.length);
   }
 
   /** Schedules the lease for expiry. Never shortens an existing deadline. */
@@ -97,8 +86,7 @@ export class Expiry {
     while (this.#inFlight.length < limits.expireCommandsInFlightMax) {
       const slots = this.#takeBatch(nowMs, limits);
       if (slots.length === 0) break;
-      const oldest = slots[0] as number;
-      this.#inFlight.push({ oldestMs: this.#wheel.dueAt(oldest), leases: slots.length });
+      this.#inFlight.push(slots.length);
       const leases = slots.map((slot) => ({ id: this.#table.idAt(slot), stamp: this.#table.stampAt(slot) }));
       commands.push({ type: 'expire', term, leases });
     }

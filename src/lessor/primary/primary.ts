@@ -42,8 +42,6 @@ export interface PrimaryStats {
   /** Commands of each kind decided and not yet applied. */
   readonly expiresInFlight: number;
   readonly clearsInFlight: number;
-  /** How far the oldest unrevoked lease is past its deadline, or 0. */
-  readonly oldestOverdueMs: number;
   /** Queries that wait for a round or for their read index. */
   readonly queriesWaiting: number;
   readonly blockedLeases: number;
@@ -94,8 +92,7 @@ export class Primary<Key> {
   readonly remainingTtls: RemainingTtls;
   #leaderState: LeaderState | undefined;
   #applied: Index = 0;
-  /** The latest readings of `leaseMs`, which timestamps renewals, and of `dueMs`, which decides expiry (see `clock.ts`). */
-  #nowMs = 0;
+  /** The time passed to the last `decide`. */
   #dueMs = 0;
   /** The response to the last renewal, reused for renewals with the same TTL. */
   #renewResponse: LeaseResponse & { readonly type: 'alive' } = { type: 'alive', grantedMs: 0, remainingMs: 0 };
@@ -133,7 +130,6 @@ export class Primary<Key> {
       unvisited: { start: 0, end: this.#table.slotCount },
     };
     this.#revokes.beginTerm(term);
-    this.#nowMs = nowMs;
   }
 
   /** Sets the deadlines of the next slice of leases. Returns true once all have one; only then may leases expire. */
@@ -269,7 +265,6 @@ export class Primary<Key> {
   appliedTo(index: Index, nowMs: number): void {
     this.#applied = index;
     this.#writes.appliedTo(index);
-    this.#nowMs = nowMs;
     for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, nowMs - deadlineMs));
     if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
   }
@@ -451,7 +446,6 @@ export class Primary<Key> {
       backlog: leaderState?.expiry.backlog ?? 0,
       expiresInFlight: leaderState?.expiry.commandsInFlight ?? 0,
       clearsInFlight: leaderState?.clears.commandsInFlight ?? 0,
-      oldestOverdueMs: leaderState?.expiry.oldestOverdueMs(Math.max(this.#nowMs, this.#dueMs)) ?? 0,
       queriesWaiting: this.#queries.waiting,
       blockedLeases: this.#queries.blockedLeases,
       promoting: this.#isPromoting(),

@@ -326,11 +326,10 @@ test('leases expire in deadline order, with a bounded number of batches in fligh
   expect(harness.log).toHaveLength(2);
   expect(harness.decide()).toEqual([]);
   expect(harness.primary.stats()).toMatchObject({ backlog: 9, expiresInFlight: 2 });
-  expect(harness.primary.stats().oldestOverdueMs).toBeCloseTo(5_000 - 1_013, 5);
   harness.commit();
   expect(expiredIds(harness.decide())).toEqual(byDeadline.slice(6));
   harness.commit();
-  expect(harness.primary.stats()).toMatchObject({ backlog: 0, expiresInFlight: 0, oldestOverdueMs: 0 });
+  expect(harness.primary.stats()).toMatchObject({ backlog: 0, expiresInFlight: 0 });
   expect(harness.lagsMs).toHaveLength(9);
   expect(Math.min(...harness.lagsMs)).toBeGreaterThan(3_000);
 });
