@@ -10,15 +10,16 @@ import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
-import { deleteKeys } from './lock/cleanup.ts';
-import type { Election, ElectionOptions } from './lock/election.ts';
+import { Cleanup, deleteKeys } from './lock/cleanup.ts';
+import { Election, type ElectionOptions } from './lock/election.ts';
+import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
-import { Locking } from './lock/locking.ts';
-import type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
-import type { Session, SessionOptions } from './lock/session.ts';
+import { type LockCallback, type LockOptions, Locks, type SemaphoreOptions } from './lock/locks.ts';
+import type { QueueContext } from './lock/queue.ts';
+import { type Session, type SessionOptions, Sessions } from './lock/session.ts';
 import { type ClientOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
-import { fixedKeySpec, type RegisterSettings, Registration } from './registry/registration.ts';
+import { type RegisterSettings, Registration } from './registry/registration.ts';
 import { Registry, type RegistryOptions } from './registry/registry.ts';
 import { Balancer } from './transport/balancer.ts';
 import { type CallSettings, Calls } from './transport/calls.ts';
@@ -26,7 +27,7 @@ import { preferLeader } from './transport/leader-hint.ts';
 import { discover, listMembers, type MemberInfo } from './transport/member-list.ts';
 import { Streams } from './transport/streams.ts';
 import { Tokens } from './transport/tokens.ts';
-import type { Codec, KeyLike, KeyRange, ValueLike } from './values.ts';
+import { type Codec, encodeValue, type KeyLike, type KeyRange, type ValueLike } from './values.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
@@ -87,7 +88,9 @@ const closeMsMax = 1_000;
 /** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
   readonly #kv: Kv;
-  readonly #locking: Locking;
+  readonly #queueContext: QueueContext;
+  readonly #sessions: Sessions;
+  readonly #locks: Locks;
   readonly #balancer: Balancer;
   readonly #closed: AbortController;
   /** Sends the requests that `close` itself makes. */
@@ -117,7 +120,10 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#closed = closed;
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
-    this.#locking = new Locking(this.leaseParts, this.lanes, (ttl, settings) => this.lease({ ttl, ...settings }));
+    const cleanup = new Cleanup(this.core);
+    this.#queueContext = { core: this.core, watchPool: this.lanes, cleanup };
+    this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions));
+    this.#locks = new Locks(this.#queueContext, this.#sessions, new TryLockFastPath(this.leaseParts, cleanup));
   }
 
   /** Reads one key. Returns undefined if it does not exist. */
@@ -188,8 +194,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /** Creates a session: one lease that locks, elections and registrations can share, kept alive until it is closed or lost. */
-  session(options?: SessionOptions): Promise<Session> {
-    return this.#locking.session(options);
+  session(options: SessionOptions = {}): Promise<Session> {
+    return this.#sessions.open(options);
   }
 
   /**
@@ -208,7 +214,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   lock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   lock(name: KeyLike, options?: LockOptions): Promise<Held>;
   lock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.acquire('lock', name, args);
+    return this.#locks.acquire('lock', name, args);
   }
 
   /** Like `lock`, but if the lock is not free, returns undefined without waiting or running the callback. */
@@ -216,7 +222,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   tryLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.tryAcquire('lock', name, args);
+    return this.#locks.tryAcquire('lock', name, args);
   }
 
   /**
@@ -227,7 +233,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   readLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T>;
   readLock(name: KeyLike, options?: LockOptions): Promise<Held>;
   readLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.acquire('read lock', name, args);
+    return this.#locks.acquire('read lock', name, args);
   }
 
   /** Like `readLock`, but returns undefined if a writer holds the lock or waits for it. */
@@ -235,7 +241,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   tryReadLock<T>(name: KeyLike, options: LockOptions, callback: LockCallback<T>): Promise<T | undefined>;
   tryReadLock(name: KeyLike, options?: LockOptions): Promise<Held | undefined>;
   tryReadLock(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.tryAcquire('read lock', name, args);
+    return this.#locks.tryAcquire('read lock', name, args);
   }
 
   /**
@@ -246,22 +252,22 @@ export class Client extends LeaseClient implements AsyncDisposable {
   semaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T>;
   semaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held>;
   semaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.acquire('semaphore', name, args);
+    return this.#locks.acquire('semaphore', name, args);
   }
 
   /** Like `semaphore`, but returns undefined if no slot is free. */
   trySemaphore<T>(name: KeyLike, options: SemaphoreOptions, callback: LockCallback<T>): Promise<T | undefined>;
   trySemaphore(name: KeyLike, options: SemaphoreOptions): Promise<Held | undefined>;
   trySemaphore(name: KeyLike, ...args: readonly unknown[]): Promise<unknown> {
-    return this.#locking.locks.tryAcquire('semaphore', name, args);
+    return this.#locks.tryAcquire('semaphore', name, args);
   }
 
   /**
    * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/` counts as a
    * candidate, so keep other keys elsewhere.
    */
-  election(name: KeyLike, options?: ElectionOptions): Election {
-    return this.#locking.election(name, options);
+  election(name: KeyLike, options: ElectionOptions = {}): Election {
+    return new Election(this.#queueContext, this.#sessions, name, options);
   }
 
   /**
@@ -275,7 +281,8 @@ export class Client extends LeaseClient implements AsyncDisposable {
     value: T,
     { codec, ...settings }: RegisterSettings & { codec?: Codec<T> } = {},
   ): Promise<Registration<T>> {
-    return Registration.open(this.#registrationContext(), fixedKeySpec(key, value, codec), settings);
+    const spec = { keyOf: () => key, encode: (next: T) => encodeValue(next, codec), value };
+    return Registration.open(this.#registrationContext(), spec, settings);
   }
 
   /** Returns a service registry, in which services register their instances and discover others. See `Registry`. */
@@ -297,7 +304,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    const keys = this.#locking.unheldKeys;
+    const keys = this.#queueContext.cleanup.tracked;
     this.#closed.abort();
     if (keys.length > 0) {
       const deleted = deleteKeys(this.#closingCalls, keys);

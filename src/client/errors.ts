@@ -84,7 +84,6 @@ export class CallFailure extends Error {
 
 /** The gRPC codes that the library distinguishes. */
 export const grpcCodes = {
-  ok: 0,
   cancelled: 1,
   unknown: 2,
   invalidArgument: 3,
@@ -93,12 +92,10 @@ export const grpcCodes = {
   permissionDenied: 7,
   resourceExhausted: 8,
   failedPrecondition: 9,
-  aborted: 10,
   outOfRange: 11,
   unimplemented: 12,
   internal: 13,
   unavailable: 14,
-  dataLoss: 15,
   unauthenticated: 16,
 } as const;
 

@@ -43,23 +43,8 @@ export interface ClientOptions {
 /** The default of `ClientOptions.ping`. */
 export const pingMsDefault = 6_000;
 
-/** Options with all defaults applied. */
-export interface ResolvedOptions {
-  readonly endpoints: readonly string[];
-  readonly namespace: Uint8Array;
-  readonly timeoutMs: number;
-  readonly connectMs: number;
-  readonly auth: Credentials | undefined;
-  readonly prefer: 'any' | 'leader';
-  readonly discover: boolean;
-  /** Whether endpoints without a scheme use TLS. */
-  readonly secure: boolean;
-  readonly clock: Clock;
-  readonly connect: Connect;
-}
-
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
-export function resolveOptions(options: ClientOptions): ResolvedOptions {
+export function resolveOptions(options: ClientOptions) {
   const { endpoints, tls, auth, prefer = 'any' } = options;
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');
@@ -77,6 +62,7 @@ export function resolveOptions(options: ClientOptions): ResolvedOptions {
     auth,
     prefer,
     discover: options.discover ?? false,
+    /** Whether endpoints without a scheme use TLS. */
     secure: tls !== undefined,
     clock: options.clock ?? systemClock,
     connect: options.connect ?? grpcConnect({ tls, pingMs, pingTimeoutMs }),

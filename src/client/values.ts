@@ -17,11 +17,16 @@ const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h
 
 /** Converts a duration to milliseconds. `name` is its name in errors. */
 export function durationMs(duration: Duration, name: string): number {
-  const [, digits = '', unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(String(duration)) ?? [];
-  const ms = typeof duration === 'number' ? duration : Number(digits) * (unitMs[unit] ?? Number.NaN);
-  if (Number.isFinite(ms) && ms >= 0 && (digits !== '') === (typeof duration === 'string')) return ms;
+  const ms = typeof duration === 'string' ? parseDurationMs(duration) : duration;
+  if (Number.isFinite(ms) && ms >= 0) return ms;
   const given = typeof duration === 'number' || typeof duration === 'bigint' ? duration : JSON.stringify(duration);
   throw invalidArgument(`${name} ${given} is not a duration; use milliseconds, or '500ms', '10s', '5m', '1h'`);
+}
+
+/** Returns NaN unless `text` is a number with a unit. */
+function parseDurationMs(text: string): number {
+  const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
+  return Number(amount) * (unitMs[unit] ?? Number.NaN);
 }
 
 /** etcd's protocol uses whole seconds. Fractions are rounded up, so that a lease is never shorter than requested. */
@@ -43,10 +48,9 @@ export function checkNonNegativeInt64(value: bigint, name: string): bigint {
 }
 
 export function parseLeaseId(id: LeaseIdLike): bigint {
-  const text = typeof id === 'string' ? id : undefined;
-  if (text !== undefined && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(text))
+  if (typeof id === 'string' && !/^-?\d+$|^0x[0-9a-fA-F]{1,16}$/.test(id))
     throw invalidArgument(`lease id ${JSON.stringify(id)} is neither decimal digits nor hexadecimal after 0x`);
-  if (text === undefined && typeof id !== 'bigint')
+  if (typeof id !== 'string' && typeof id !== 'bigint')
     throw invalidArgument(
       `lease id ${String(id)} is a ${typeof id}; ids exceed 2^53, so use a bigint (123n) or a string`,
     );

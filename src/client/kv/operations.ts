@@ -174,10 +174,9 @@ function readFields({ revision = 0n, serializable = false }: ReadOptions<unknown
 const bounds = ['minModRevision', 'maxModRevision', 'minCreateRevision', 'maxCreateRevision'] as const;
 
 function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest> {
-  const entries = bounds.flatMap((name) =>
-    options[name] === undefined ? [] : [[name, checkNonNegativeInt64(options[name], name)]],
-  );
-  return Object.fromEntries(entries);
+  const fields: Record<string, bigint> = {};
+  for (const name of bounds) if (options[name] !== undefined) fields[name] = checkNonNegativeInt64(options[name], name);
+  return fields;
 }
 
 function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {

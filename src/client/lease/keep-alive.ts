@@ -23,11 +23,10 @@ export function keepAlive(
   core: Core,
   renewer: Renewer,
   id: LeaseIdLike,
-  { signal, timeout }: CallSettings,
+  { signal, timeout = Math.max(firstResponseTimeoutMsMin, core.timeoutMs) }: CallSettings,
 ): AsyncIterable<Renewed> {
   const lease = parseLeaseId(id);
-  const timeoutMs =
-    timeout === undefined ? Math.max(firstResponseTimeoutMsMin, core.timeoutMs) : durationMs(timeout, 'timeout');
+  const timeoutMs = durationMs(timeout, 'timeout');
   return { [Symbol.asyncIterator]: () => new KeepAliveIterator(core, renewer, lease, timeoutMs, signal) };
 }
 
@@ -140,10 +139,10 @@ export async function keepAliveOnce(
   core: Core,
   renewer: Renewer,
   id: LeaseIdLike,
-  { signal, timeout }: CallSettings,
+  { signal, timeout = core.timeoutMs }: CallSettings,
 ): Promise<Renewed> {
   const lease = parseLeaseId(id);
-  const timeoutMs = timeout === undefined ? core.timeoutMs : durationMs(timeout, 'timeout');
+  const timeoutMs = durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
   if (core.closed.aborted) throw closedError('the client');
   const timeoutText = `${formatLeaseName(lease)} was not renewed in ${timeoutMs} ms`;

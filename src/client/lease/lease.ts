@@ -12,9 +12,9 @@ import type { CallSettings } from '../transport/calls.ts';
 import {
   type Codec,
   type Duration,
+  encodeValue,
   type KeyLike,
   type LeaseIdLike,
-  toBytes,
   type ValueLike,
   wireKey,
 } from '../values.ts';
@@ -154,7 +154,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     const { core } = this.#context;
     const request = {
       key: wireKey(key, core.namespace),
-      value: toBytes(hasCodec ? codecOrSettings.encode(value) : (value as ValueLike)),
+      value: encodeValue(value, hasCodec ? codecOrSettings : undefined),
       lease: this.id,
     };
     const plan = { kind: 'once', onAttempt: () => this.#assertHeld() } as const;

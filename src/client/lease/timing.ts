@@ -60,7 +60,7 @@ export function responseTimeoutMs(ttlMs: number): number {
 /** The backoff before reopening the stream after `failures` consecutive failures. */
 export function reconnectBackoffMs(failures: number, ttlMs: number, random: number): number {
   const ceilingMs = Math.min(2_000, ttlMs / 8);
-  return Math.min(ceilingMs, 50 * 2 ** Math.min(failures, 10)) * (0.5 + random);
+  return Math.min(ceilingMs, 50 * 2 ** failures) * (0.5 + random);
 }
 
 /** Returns the first time at or after `fromMs` that is a whole number of periods from `dueMs`. */

@@ -191,19 +191,18 @@ export class Candidate {
     const stripNamespace = (key: Uint8Array): Uint8Array => withoutNamespace(key, core.namespace);
     const own = stripNamespace(this.#queueKey.key);
     const ownId = keyId(own);
-    const blockers = new Set(keys.map(stripNamespace).map(keyId));
+    const blockerKeys = keys.map(stripNamespace);
+    const remainingIds = new Set(blockerKeys.map(keyId));
     const ranges: readonly KeyRange[] =
-      keys.length < keyWatchesMax
-        ? [own, ...keys.map(stripNamespace)]
-        : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
+      keys.length < keyWatchesMax ? [own, ...blockerKeys] : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
     const watches = ranges.map((range) => new Watch(watchPool, range, { from: revision + 1n, only: 'delete', signal }));
     const follow = async (watch: Watch): Promise<void> => {
       for await (const event of watch) {
         // Any other event is a resync: the history was compacted, so deletions may have been missed.
         if (event.type !== 'delete') return;
         const id = keyId(event.key);
-        blockers.delete(id);
-        if (id === ownId || keys.length - blockers.size >= count) return;
+        remainingIds.delete(id);
+        if (id === ownId || keys.length - remainingIds.size >= count) return;
       }
     };
     try {

@@ -4,12 +4,12 @@
  */
 import { unlessAborted } from '../abort.ts';
 import { invalidArgument } from '../errors.ts';
-import type { Lease } from '../lease/lease.ts';
+import type { Lease, LeaseOptions } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs } from '../values.ts';
 import { lostError } from './wait.ts';
 
-export type LeaseFactory = (ttl: Duration, settings: CallSettings) => Promise<Lease>;
+type LeaseFactory = (options: LeaseOptions) => Promise<Lease>;
 
 export interface SessionOptions extends CallSettings {
   /** How long the cluster waits for a process that stopped renewing, before others may take its locks and terms; 15 s by default. */
@@ -114,7 +114,7 @@ export class Sessions {
   }
 
   async open({ ttl = defaultSessionTtl, ...settings }: SessionOptions): Promise<Session> {
-    return new Session(await this.#createLease(ttl, settings));
+    return new Session(await this.#createLease({ ttl, ...settings }));
   }
 
   /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */
@@ -151,7 +151,7 @@ export class Sessions {
     if (found !== undefined && found.session?.held() !== false) return found;
     const entry: ImplicitSession = {
       ttlMs,
-      ready: this.#createLease(ttlMs, {}).then((lease) => {
+      ready: this.#createLease({ ttl: ttlMs }).then((lease) => {
         entry.session = new Session(lease);
         return entry.session;
       }),

@@ -162,9 +162,8 @@ export class Registrar {
       const write = await this.#options.desired.next(signal);
       if (write === undefined) return { reason: 'closed' };
       try {
-        const result = await putConditionally(this.#context.core, { key, value: write.value, lease, canWrite }, () => ({
-          signal,
-        }));
+        const put = { key, value: write.value, lease, canWrite };
+        const result = await putConditionally(this.#context.core, put, () => ({ signal }));
         if (!result.exists) return { reason: 'deleted' };
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();

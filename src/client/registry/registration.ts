@@ -3,7 +3,7 @@ import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
 import type { ListenOptions } from '../lease/lease.ts';
 import { defaultSessionTtl, type Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import { type Codec, type Duration, encodeValue, type KeyLike } from '../values.ts';
+import type { Duration, KeyLike } from '../values.ts';
 import { DesiredValue } from './desired-value.ts';
 import { RegisteredEvent, RegistrationLostEvent } from './events.ts';
 import { createLeaseSource, type LeaseSource } from './lease-source.ts';
@@ -23,11 +23,6 @@ export interface RegistrationSpec<T> {
   readonly keyOf: (lease: bigint) => KeyLike;
   readonly encode: (value: T) => Uint8Array;
   readonly value: T;
-}
-
-/** Describes the registration of a fixed key. Without a codec, values are written as they are. */
-export function fixedKeySpec<T>(key: KeyLike, value: T, codec: Codec<T> | undefined): RegistrationSpec<T> {
-  return { keyOf: () => key, encode: (next) => encodeValue(next, codec), value };
 }
 
 /**

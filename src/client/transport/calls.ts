@@ -96,12 +96,11 @@ export class Calls {
     name: N,
     request: RequestOf<N>,
     plan: CallPlan,
-    { signal, timeout }: CallSettings = {},
+    { signal, timeout = this.#timeoutMs }: CallSettings = {},
   ): Promise<ResponseOf<N>> {
     const wire = wireCall(name);
     const body = wire.encode(request);
-    const deadlineMs =
-      this.#clock.monotonicMs() + (timeout === undefined ? this.#timeoutMs : durationMs(timeout, 'timeout'));
+    const deadlineMs = this.#clock.monotonicMs() + durationMs(timeout, 'timeout');
     let mayHaveApplied = false;
     for (let attempt = 0; ; attempt++) {
       try {

@@ -9,7 +9,7 @@ import type { StatusResponse } from '../wire/messages.ts';
 import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel } from './channel.ts';
-import { Poller } from './poller.ts';
+import { startPolling } from './poller.ts';
 
 /** Maximum wait for a member's status. */
 const statusMsMax = 2_000;
@@ -23,7 +23,7 @@ interface MemberStatus {
 
 /** Starts with the first connection and stops with the client. */
 export function preferLeader(clock: Clock, balancer: Balancer, calls: Calls): void {
-  new Poller(clock, balancer, intervalMs, async () => {
+  startPolling(clock, balancer, intervalMs, async () => {
     const results = await Promise.all(balancer.channels.map((channel) => fetchStatus(channel, calls)));
     const statuses = results.filter((each) => each !== undefined);
     for (const { channel, status } of statuses)

@@ -3,7 +3,7 @@ import type { Clock } from '../clock.ts';
 import type { Balancer } from './balancer.ts';
 import type { CallSettings, Calls } from './calls.ts';
 import { parseEndpoint, parseHost, socketPath } from './endpoint.ts';
-import { Poller } from './poller.ts';
+import { startPolling } from './poller.ts';
 
 /** A member of the cluster. */
 export interface MemberInfo {
@@ -41,7 +41,7 @@ export function discover(
   configured: readonly string[],
   tls: boolean,
 ): void {
-  new Poller(clock, balancer, intervalMs, async () => {
+  startPolling(clock, balancer, intervalMs, async () => {
     try {
       const listed = await listMembers(calls);
       const urls = listed.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);

@@ -68,10 +68,8 @@ export class Tokens {
     const { user: name, password } = this.#credentials;
     const channel = await this.#balancer.choose({ timeoutMs: fetchMsMax });
     const { path, encode, decode } = wireCall('authenticate');
-    const request = encode({ name, password });
-    const options = { metadata: {}, timeoutMs: fetchMsMax };
     try {
-      const response = await channel.unary(path, request, options);
+      const response = await channel.unary(path, encode({ name, password }), { metadata: {}, timeoutMs: fetchMsMax });
       this.#cached = { token: decode(response).token };
     } catch (cause) {
       if (!(cause instanceof CallFailure)) throw cause;

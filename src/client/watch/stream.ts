@@ -112,7 +112,7 @@ export class WatchStream implements StreamSink {
       this.#forget(watchId);
       // Some servers keep the id in use until this is sent.
       if (response.compactRevision > 0n) this.#send({ cancelRequest: { watchId } });
-      notifyCancelled(subscriber, response, false);
+      notifyCancelled(subscriber, response);
     } else if (watchId === allWatches)
       for (const subscriber of this.#byId.values()) subscriber.onStreamProgress?.(response);
     else this.#byId.get(watchId)?.answered(response);
@@ -122,7 +122,7 @@ export class WatchStream implements StreamSink {
     const { watchId } = response;
     const subscriber = this.#creating.shift();
     if (response.canceled) {
-      if (subscriber !== undefined) notifyCancelled(subscriber, response, true);
+      if (subscriber !== undefined) notifyCancelled(subscriber, response);
     } else if (subscriber === undefined) this.#send({ cancelRequest: { watchId } });
     else {
       this.#byId.set(watchId, subscriber);
@@ -161,10 +161,10 @@ export class WatchStream implements StreamSink {
   }
 }
 
-function notifyCancelled(subscriber: Subscriber, response: WatchResponse, onCreate: boolean): void {
+function notifyCancelled(subscriber: Subscriber, response: WatchResponse): void {
   const reason = response.cancelReason === '' ? 'the server cancelled the watch' : response.cancelReason;
   const error = toLeaseError(new CallFailure(grpcCodes.unknown, reason, true), 'read');
-  const isRejected = onCreate && error.code === 'unknown';
+  const isRejected = response.created && error.code === 'unknown';
   if (response.compactRevision > 0n || error.code === 'compacted') subscriber.compacted(response);
-  else subscriber.cancelled(isRejected ? invalidArgument(reason) : error, onCreate, response);
+  else subscriber.cancelled(isRejected ? invalidArgument(reason) : error, response.created, response);
 }

@@ -6,7 +6,7 @@ import { Calls } from '../../../src/client/transport/calls.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
 import { preferLeader } from '../../../src/client/transport/leader-hint.ts';
-import { Poller } from '../../../src/client/transport/poller.ts';
+import { startPolling } from '../../../src/client/transport/poller.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
 import { until } from '../../api/wire-client.ts';
 import { afterRequest, respond, StubMember } from './stub-member.ts';
@@ -73,7 +73,7 @@ describe('leader preference', () => {
   });
 });
 
-describe('Poller', () => {
+describe('startPolling', () => {
   /** A manual clock that records the requested delays. */
   function manualClock(): { clock: Clock; delays: number[]; next(): Promise<void> } {
     const delays: number[] = [];
@@ -109,11 +109,10 @@ describe('Poller', () => {
     const balancer = new Balancer(['a'], connect, systemClock);
     let found = false;
     let polls = 0;
-    const rounds = new Poller(clock, balancer, 60_000, async () => {
+    startPolling(clock, balancer, 60_000, async () => {
       polls++;
       return found;
     });
-    expect(rounds).toBeDefined();
     expect(delays).toEqual([]);
     const channel = await balancer.choose({ timeoutMs: 1_000 });
     for (let rounds = 0; rounds < 10; rounds++) await next();
@@ -134,7 +133,7 @@ describe('Poller', () => {
     const balancer = new Balancer(['a'], connect, systemClock);
     let finish: ((found: boolean) => void) | undefined;
     const poll = () => new Promise<boolean>((resolve) => (finish = resolve));
-    expect(new Poller(clock, balancer, 60_000, poll)).toBeDefined();
+    startPolling(clock, balancer, 60_000, poll);
     const channel = await balancer.choose({ timeoutMs: 1_000 });
     await next();
     balancer.reportFailure(channel);
