@@ -25,27 +25,26 @@ export interface Child {
   readonly pid: number | undefined;
   /** Resolves to undefined if the program exits with 0. Never rejects. */
   readonly ended: Promise<ChildFailure | undefined>;
-  terminate(): void;
 }
 
-export function startChild([program = '', ...args]: readonly string[], env: NodeJS.ProcessEnv): Child {
+/** Aborting `stop` sends the program SIGTERM. */
+export function startChild(
+  [executable = '', ...args]: readonly string[],
+  env: NodeJS.ProcessEnv,
+  stop?: AbortSignal,
+): Child {
   try {
-    const child = spawn(program, args, { env, stdio: 'inherit' });
+    const child = spawn(executable, args, { env, stdio: 'inherit' });
     const ended = new Promise<ChildFailure | undefined>((resolve) => {
-      child.on('error', (error) => resolve(startFailure(program, error)));
+      child.on('error', (error) => resolve(startFailure(executable, error)));
       child.on('exit', (code, signal) => resolve(exitFailure(code, signal)));
     });
-    return { pid: child.pid, ended, terminate: () => void child.kill('SIGTERM') };
+    const unsubscribe = onAbort(stop, () => child.kill('SIGTERM'));
+    return { pid: child.pid, ended: ended.finally(unsubscribe) };
   } catch (error) {
     // Node throws some errors instead of emitting them, such as ENOTDIR.
-    return { pid: undefined, ended: Promise.resolve(startFailure(program, error as Error)), terminate: () => {} };
+    return { pid: undefined, ended: Promise.resolve(startFailure(executable, error as Error)) };
   }
-}
-
-/** Runs a program until it exits. `stop` sends it SIGTERM. */
-export function runChild(program: readonly string[], env: NodeJS.ProcessEnv, stop: AbortSignal): Child['ended'] {
-  const { ended, terminate } = startChild(program, env);
-  return ended.finally(onAbort(stop, terminate));
 }
 
 const startErrors: Readonly<Record<string, string>> = {
@@ -55,8 +54,8 @@ const startErrors: Readonly<Record<string, string>> = {
   EINVAL: 'not an executable file; run a batch file with "cmd /c"',
 };
 
-function startFailure(program: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
-  return { text: `exec: ${JSON.stringify(program)}: ${startErrors[code] ?? message}`, code: 1 };
+function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
+  return { text: `exec: ${JSON.stringify(executable)}: ${startErrors[code] ?? message}`, code: 1 };
 }
 
 export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {

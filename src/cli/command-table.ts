@@ -57,13 +57,13 @@ export function resolveCommand([first = '', second]: readonly string[]): Command
   const word = exactOnly.includes(first) ? first : matchPrefix(first, abbreviable);
   const family = allCommands.filter(({ name }) => name.split(' ')[0] === word);
   const [only] = family;
-  if (word === undefined || only === undefined) throw unknownCommandError(first, firstWords, first);
+  if (word === undefined || only === undefined) throw unknownCommandError(first, firstWords);
   if (!only.name.includes(' ')) return { command: only, words: 1 };
   if (second === undefined || second === 'help') return { family: word };
   const secondWords = family.map(({ name }) => name.split(' ')[1] ?? '');
   const found = matchPrefix(second, secondWords);
   const command = family.find(({ name }) => name === `${word} ${found}`);
-  if (command === undefined) throw unknownCommandError(second, secondWords, `${word} ${second}`);
+  if (command === undefined) throw unknownCommandError(second, secondWords, `${word} `);
   return { command, words: 2 };
 }
 
@@ -74,11 +74,11 @@ function matchPrefix(typed: string, words: readonly string[]): string | undefine
   return typed !== '' && matches.length === 1 ? matches[0] : undefined;
 }
 
-function unknownCommandError(word: string, words: readonly string[], typed: string): Exit {
+/** `before` is the part of the command's name that precedes the unknown `word`. */
+function unknownCommandError(word: string, words: readonly string[], before = ''): Exit {
   const matches = words.filter((each) => each.startsWith(word));
-  const near = nearestName(word, words);
-  const suggestion = near === undefined ? '' : `${typed.slice(0, typed.length - word.length)}${near}`;
-  const hint =
-    matches.length > 1 ? ` (${matches.join(' or ')}?)` : near === undefined ? '' : ` (did you mean "${suggestion}"?)`;
-  return generalError(`unknown command "${typed}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
+  const nearest = nearestName(word, words);
+  const suggestion = nearest === undefined ? '' : ` (did you mean "${before}${nearest}"?)`;
+  const hint = matches.length > 1 ? ` (${matches.join(' or ')}?)` : suggestion;
+  return generalError(`unknown command "${before}${word}" for "leasectl"${hint}\nRun 'leasectl --help' for usage.`);
 }

@@ -9,7 +9,7 @@ import type { Flag } from './flags.ts';
 import type { Environment, FlagValues } from './global-flags.ts';
 import { parseInt64 } from './output/go-format.ts';
 import type { Output, OutputKind, Sink } from './output/output.ts';
-import type { Style } from './output/style.ts';
+import type { ScreenSize, Style } from './output/style.ts';
 
 /** Everything that a command may use. `createContext` in leasectl.ts implements it. */
 export interface Context {
@@ -49,7 +49,7 @@ export interface Context {
   /** Whether stderr is a terminal. */
   readonly isTerminal: boolean;
   /** Returns the current size of the terminal. Undefined if stdout is not a terminal. */
-  readonly screenSize: (() => { readonly columns: number; readonly rows: number }) | undefined;
+  readonly screenSize: (() => ScreenSize) | undefined;
   /** Colours and line width of stdout. */
   readonly style: Style;
   readonly env: Environment;

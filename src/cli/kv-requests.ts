@@ -1,5 +1,6 @@
 /** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
-import type { WireRange } from '../client/values.ts';
+import { emptyBytes } from '../base/bytes.ts';
+import { type KeyRange, type WireRange, wireRange } from '../client/values.ts';
 import type { RequestOf } from '../client/wire/codec.ts';
 import { parseLeaseId } from './context.ts';
 import { badArgs, badFeature } from './exit.ts';
@@ -125,22 +126,11 @@ function parseRange(key: string, rangeEnd: string | undefined, values: FlagValue
   if (prefix && fromKey) throw badArgs('`--prefix` and `--from-key` cannot be set at the same time, choose one');
   if (rangeEnd !== undefined && (prefix || fromKey))
     throw badArgs('too many arguments, only accept one argument when `--prefix` or `--from-key` is set');
-  return prefix || fromKey
-    ? prefixOrFromKeyRange(key, prefix)
-    : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
+  if (prefix || fromKey) return toWireRange(prefix ? { prefix: key } : { from: key });
+  return { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
 }
 
-/** Returns the range of all keys with the prefix `key`, or of all keys from `key` onwards. */
-export function prefixOrFromKeyRange(key: string, prefix: boolean): WireRange {
-  const bytes = Buffer.from(key);
-  const zero = Buffer.of(0);
-  if (bytes.length === 0) return { key: zero, rangeEnd: zero };
-  return { key: bytes, rangeEnd: prefix ? prefixEnd(bytes) : zero };
-}
-
-/** The first key after those with `prefix`; a single zero byte, which means "no end", if there is none. */
-export function prefixEnd(prefix: Uint8Array): Uint8Array {
-  const last = prefix.findLastIndex((byte) => byte < 0xff);
-  if (last < 0) return Buffer.of(0);
-  return Buffer.concat([prefix.subarray(0, last), Buffer.of((prefix[last] ?? 0) + 1)]);
+/** Converts a range as the client library does, but without a namespace. */
+export function toWireRange(range: KeyRange): WireRange {
+  return wireRange(range, emptyBytes);
 }

@@ -106,20 +106,22 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     if (host.promptSecret !== undefined) return host.promptSecret(prompt);
     throw badArgs(`${prompt.trim()} cannot prompt without a terminal; pass it with a flag`);
   };
-  const getCredentials = (): Promise<Credentials | undefined> => {
-    const [user, password, token] = [values.text('user'), values.text('password'), values.text('auth-jwt-token')];
-    auth ??= resolveCredentials({ user, password, token }, promptSecret);
-    return auth;
-  };
   const resolveEndpoints = async (): Promise<readonly string[]> => {
     if (values.text('discovery-srv') === '') return parseEndpoints(values);
-    const found = await discoverEndpoints(values, host.resolveServers ?? resolveServers);
+    const found = await discoverEndpoints(
+      values,
+      host.resolveServers ?? (await import('node:dns/promises')).resolveSrv,
+    );
     return found.length === 0 ? parseEndpoints(values) : found;
   };
   const openClient = async (endpoints: readonly string[], security?: SecurityOptions): Promise<Client> => {
     // This getter throws for an unsupported output format, which must happen before any request is sent.
     void context.output;
-    security ??= { auth: await getCredentials(), tls: loadTlsOptions(values) };
+    if (security === undefined) {
+      const [user, password, token] = [values.text('user'), values.text('password'), values.text('auth-jwt-token')];
+      auth ??= resolveCredentials({ user, password, token }, promptSecret);
+      security = { auth: await auth, tls: loadTlsOptions(values) };
+    }
     const client = new Client(clientOptions(values, endpoints, security, sink));
     clients.push(client);
     return client;
@@ -165,11 +167,6 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     env,
   };
   return context;
-}
-
-async function resolveServers(name: string): ReturnType<ResolveServers> {
-  const { resolveSrv } = await import('node:dns/promises');
-  return await resolveSrv(name);
 }
 
 /** Yields complete lines. Text after the last newline is dropped. */

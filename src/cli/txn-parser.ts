@@ -1,13 +1,11 @@
 /** Parses etcdctl's txn language: one comparison per line, such as `mod("key") > "0"`, or one request, such as `put key "a value"`. */
-import type { RequestOf, Sparse } from '../client/wire/codec.ts';
-import type { RequestOp } from '../client/wire/messages.ts';
+import type { Sparse } from '../client/wire/codec.ts';
+import type { Compare, RequestOp } from '../client/wire/messages.ts';
 import { badInput, type Exit } from './exit.ts';
 import { type Flag, parseCommandLine } from './flags.ts';
 import { FlagValues } from './global-flags.ts';
 import { deleteFlags, deleteRequest, getFlags, getRequest, putFlags, putRequest } from './kv-requests.ts';
 import { parseInt64 } from './output/go-format.ts';
-
-type Compare = NonNullable<RequestOf<'txn'>['compare']>[number];
 
 /** Indexed by etcd's CompareResult enum. */
 const operators: readonly string[] = ['=', '>', '<', '!='];
@@ -24,7 +22,7 @@ const targets: ReadonlyMap<string, readonly [number, keyof Compare, 10 | 16]> = 
 ]);
 
 /** Parses a line such as `mod("key") > "0"`. Throws an `Exit`. */
-export function parseCompare(line: string): Compare {
+export function parseCompare(line: string): Sparse<Compare> {
   const malformed = (reason: string): Exit =>
     badInput(`malformed comparison: ${line} (${reason}); write it as mod("key") > "0"`);
   const [, target = '', key, operator = '', value] =

@@ -2,7 +2,7 @@
 import { type AddressInfo, createServer } from 'node:net';
 import { resolve as resolvePath } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { prefixEnd } from '../../src/cli/kv-requests.ts';
+import { toWireRange } from '../../src/cli/kv-requests.ts';
 import { leasectl } from '../../src/cli/leasectl.ts';
 import { formatTable } from '../../src/cli/output/table.ts';
 import { runLeasectl } from './run-leasectl.ts';
@@ -388,8 +388,8 @@ describe('requests', () => {
     expect(await sent(['get', 'a', '--from-key'])).toMatchObject({ key: Buffer.from('a'), range_end: Buffer.of(0) });
     expect(await sent(['del', 'a', 'c'])).toMatchObject({ key: Buffer.from('a'), range_end: Buffer.from('c') });
     expect(await sent(['compaction', '9', '--physical'])).toEqual({ revision: '9', physical: true });
-    expect(prefixEnd(Buffer.of(1, 0xff, 0xff))).toEqual(Buffer.of(2));
-    expect(prefixEnd(Buffer.of(0xff))).toEqual(Buffer.of(0));
+    expect(toWireRange({ prefix: Buffer.of(1, 0xff, 0xff) }).rangeEnd).toEqual(Uint8Array.of(2));
+    expect(toWireRange({ prefix: Buffer.of(0xff) }).rangeEnd).toEqual(Uint8Array.of(0));
   });
   it('options of get', async () => {
     const request = await sent(

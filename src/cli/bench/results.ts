@@ -8,12 +8,6 @@ export interface WorkloadResult {
   readonly report: LoadReport;
 }
 
-/** The overall result of a run. `says` holds the summary lines, and is also their key in JSON output. */
-export interface Verdict {
-  readonly ok: boolean;
-  readonly says: readonly string[];
-}
-
 /** The same limit as in `check perf`. A slower renewal puts short leases at risk. */
 const slowestSecondsMax = 0.5;
 /** Above this event loop utilization, leasectl itself is the bottleneck. */
@@ -34,13 +28,7 @@ export function formatResult({ name, report }: WorkloadResult): string {
 }
 
 /** Returns the statistics for machine-readable output. Latencies are in milliseconds. */
-export function summarize({ name, report }: WorkloadResult): {
-  readonly name: string;
-  readonly calls: number;
-  readonly perSecond: number;
-  readonly ms: Readonly<Record<'p50' | 'p90' | 'p99' | 'p99.9' | 'slowest', number>>;
-  readonly errors: Readonly<Record<string, number>>;
-} {
+export function summarize({ name, report }: WorkloadResult) {
   const { perSecond, latenciesS, errors } = report;
   const ms = (quantile: number): number => roundToThousandths((percentile(latenciesS, quantile) ?? 0) * 1_000);
   return {
@@ -52,8 +40,11 @@ export function summarize({ name, report }: WorkloadResult): {
   };
 }
 
-/** `utilization` is the fraction of the run during which this process was busy. */
-export function evaluate(results: readonly WorkloadResult[], utilization: number): Verdict {
+/** Returns whether the run passed, and its summary lines. `utilization` is the fraction of the run during which this process was busy. */
+export function evaluate(
+  results: readonly WorkloadResult[],
+  utilization: number,
+): { ok: boolean; says: readonly string[] } {
   const says = results.flatMap(({ name, report: { errors, latenciesS } }) => {
     const slowest = latenciesS.at(-1) ?? 0;
     const failed = [...errors].map(([text, count]) => `${name}: ${formatCount(count)} failed: ${text}`);

@@ -62,15 +62,15 @@ function issueCertificates(context: Context, folder: CertificateFolder): string 
     if (folder.isEmpty) throw badArgs(`${folder.path} has no certificates to renew; name their folder with --out`);
   }
   for (const names of [members.map(({ name }) => name), clients]) checkNames(folder, names);
-  const renewed = values.isOn('renew') ? renew(folder) : '';
+  const renewed = values.isOn('renew') ? renew(folder) : [];
   for (const { name, hosts } of members) folder.addMember(name, hosts, values.text('at'));
   for (const name of clients) folder.addClient(name);
-  return `${renewed}${formatNextSteps(context, folder, members, clients)}`;
+  return [...renewed, ...nextSteps(context, folder, members, clients)].map((line) => `${line}\n`).join('');
 }
 
-function renew(folder: CertificateFolder): string {
-  const lines = folder.renew().map((path) => `renewed ${path}\n`);
-  return lines.join('') || `nothing in ${folder.path} expires within ${renewBelowDays} days\n`;
+function renew(folder: CertificateFolder): readonly string[] {
+  const lines = folder.renew().map((path) => `renewed ${path}`);
+  return lines.length > 0 ? lines : [`nothing in ${folder.path} expires within ${renewBelowDays} days`];
 }
 
 function parseMember(text: string): MemberSpec {
@@ -105,12 +105,12 @@ function checkNames(folder: CertificateFolder, names: readonly string[]): void {
   }
 }
 
-function formatNextSteps(
+function nextSteps(
   { values }: Context,
   { path }: CertificateFolder,
   members: readonly MemberSpec[],
-  clients: readonly string[],
-): string {
+  [firstClient]: readonly string[],
+): readonly string[] {
   const lines: string[] = [];
   if (members.length > 0) {
     const installDir = values.text('at');
@@ -118,13 +118,12 @@ function formatNextSteps(
     lines.push(...members.map(({ name }) => `  ${join(path, name)}`));
     lines.push('Start it with the variables in tls.env, and with https:// in its URLs.');
   }
-  const [firstClient] = clients;
-  if (firstClient === undefined) return lines.map((line) => `${line}\n`).join('');
+  if (firstClient === undefined) return lines;
   const folder = join(path, firstClient);
   const [host = 'MEMBER_HOST'] = members[0]?.hosts ?? [];
   const files = `--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
   lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
   lines.push('To connect:');
   lines.push(`  leasectl --endpoints=https://${host.includes(':') ? `[${host}]` : host}:2379 ${files} member list`);
-  return lines.map((line) => `${line}\n`).join('');
+  return lines;
 }

@@ -2,6 +2,7 @@
  * `leasectl check perf` tests write throughput, and `check datascale` measures the memory that keys use. The loads and pass criteria are
  * the same as in etcdctl.
  */
+import { randomBytes } from 'node:crypto';
 import type { Client } from '../../client/client.ts';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import type { Command, Context } from '../context.ts';
@@ -114,8 +115,6 @@ async function measurePuts(
   const prefix = values.text('prefix');
   if ((await client.count({ prefix })) > 0)
     throw badInput(`prefix "${prefix}" has keys. Delete with 'leasectl del --prefix ${prefix}' first`);
-  // Imported lazily, because loading `node:crypto` takes longer than most commands.
-  const { randomBytes } = await import('node:crypto');
   const value = Buffer.alloc(valueBytes);
   const call = (): Promise<unknown> =>
     client.put(Buffer.concat([Buffer.from(prefix), randomBytes(keyBytes)]), value, { signal });

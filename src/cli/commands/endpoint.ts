@@ -11,7 +11,7 @@ import { messageJson, omitEmpty } from '../output/message.ts';
 import { tableView } from '../output/output.ts';
 import { formatTable } from '../output/table.ts';
 
-const cluster = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
+export const clusterFlag = switchFlag('cluster', 'Use all members of the cluster instead of --endpoints');
 
 const statusColumns = [
   'ENDPOINT',
@@ -48,7 +48,7 @@ const status: Command = {
   about: `The simple format prints these columns: ${statusColumns.join(', ').toLowerCase()}.
 The json and fields formats add the quota, the space in use and the storage version.`,
   examples: ['endpoint status --cluster -w table'],
-  flags: [cluster],
+  flags: [clusterFlag],
   prints: 'rows',
   async run(context) {
     const { responses, failed } = await callEachEndpoint(context, 'status', 'status', {});
@@ -88,7 +88,7 @@ The json and fields formats add the quota, the space in use and the storage vers
 const hashKv: Command = {
   name: 'endpoint hashkv',
   summary: 'Print a hash of the key history, to compare members',
-  flags: [cluster, valueFlag('rev', '0', 'Hash up to this revision; 0 for the latest', 'number')],
+  flags: [clusterFlag, valueFlag('rev', '0', 'Hash up to this revision; 0 for the latest', 'number')],
   prints: 'rows',
   async run(context) {
     const request = { revision: context.values.number('rev') };
@@ -128,7 +128,7 @@ const healthCheck: Command = {
   name: 'endpoint health',
   summary: 'Check that each endpoint serves linearizable reads and has no alarm',
   examples: ['endpoint health --cluster'],
-  flags: [cluster],
+  flags: [clusterFlag],
   prints: 'rows',
   async run(context) {
     const { output, sink } = context;
@@ -203,20 +203,18 @@ async function callEachEndpoint<N extends CallName>(
   // This getter throws for an unsupported output format.
   void context.output;
   const results = await Promise.all(
-    (await context.endpoints()).map(async (endpoint) => {
+    (await context.endpoints()).map(async (endpoint): Promise<EndpointResponse<N> | string> => {
       try {
         return { endpoint, response: await context.readFrom(endpoint, name, request) };
       } catch (error) {
         if (!(error instanceof LeaseError)) throw error;
-        return { endpoint, error };
+        return `Failed to get the ${subject} of endpoint ${endpoint} (${formatError(error)})\n`;
       }
     }),
   );
-  for (const one of results)
-    if ('error' in one)
-      context.sink.err(`Failed to get the ${subject} of endpoint ${one.endpoint} (${formatError(one.error)})\n`);
-  const responses = results.filter((one) => 'response' in one) as readonly EndpointResponse<N>[];
-  return { responses, failed: responses.length < results.length };
+  const failures = results.filter((result) => typeof result === 'string');
+  for (const failure of failures) context.sink.err(failure);
+  return { responses: results.filter((result) => typeof result !== 'string'), failed: failures.length > 0 };
 }
 
 export const endpointCommands: readonly Command[] = [status, healthCheck, hashKv];

@@ -84,25 +84,19 @@ const keepAlive: Command = {
   async run(context) {
     const id = parseLeaseId(requireOneArgument(context, 'lease keep-alive command needs lease ID as argument'));
     const client = await context.client();
+    const isOnce = context.values.isOn('once');
     try {
-      if (context.values.isOn('once')) await printRenewal(context, await client.keepAliveOnce(id));
-      else {
-        for await (const renewal of client.keepAlive(id, { signal: context.interrupted }))
-          await printRenewal(context, renewal);
-        printLeaseGone(context, id);
-      }
+      if (isOnce) return await printRenewal(context, await client.keepAliveOnce(id));
+      for await (const renewal of client.keepAlive(id, { signal: context.interrupted }))
+        await printRenewal(context, renewal);
     } catch (error) {
       if (!(error instanceof LeaseError)) throw error;
       if (error.code !== 'lease_not_found') throw new Exit(exitCodes.badConnection, formatError(error));
-      if (context.values.isOn('once')) throw new Exit(exitCodes.badConnection, 'etcdserver: requested lease not found');
-      printLeaseGone(context, id);
+      if (isOnce) throw new Exit(exitCodes.badConnection, 'etcdserver: requested lease not found');
     }
+    if (context.output.isSimple) context.sink.out(`lease ${hex16(id)} expired or revoked.\n`);
   },
 };
-
-function printLeaseGone({ output, sink }: Context, id: bigint): void {
-  if (output.isSimple) sink.out(`lease ${hex16(id)} expired or revoked.\n`);
-}
 
 /** The client library does not return the headers of keep-alive responses. Formats that print one get it from a TimeToLive request. */
 async function printRenewal(context: Context, { id, ttlMs }: Renewed): Promise<void> {

@@ -4,9 +4,6 @@ import { badArgs, badFeature, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { formatJson } from '../output/go-format.ts';
 
-/** Output is written in chunks of at least this many characters. */
-const chunkLength = 64 * 1024;
-
 export const log: Command = {
   name: 'log',
   usage: '<data-dir>',
@@ -33,17 +30,12 @@ Old entries are missing, because the log is truncated once the backend has store
     const end = to === 0 ? wal.last : Math.min(to, wal.last);
     if (first > end && from + to > 0) throw generalError(`${root}: ${describeRange(wal)}`);
     const hex = context.values.isOn('hex');
-    let lines = '';
     let unreadable = 0;
     await wal.read(first, end, (entry) => {
       const formatted = formatEntry(entry, hex);
       if (formatted.unreadable !== undefined) unreadable += 1;
-      lines += `${format === 'json' ? formatJson(formatted.json) : formatted.text}\n`;
-      if (lines.length < chunkLength) return;
-      context.sink.out(lines);
-      lines = '';
+      context.sink.out(`${format === 'json' ? formatJson(formatted.json) : formatted.text}\n`);
     });
-    if (lines !== '') context.sink.out(lines);
     if (wal.damage !== undefined) throw generalError(wal.damage.message);
     if (unreadable > 0) throw generalError(`${unreadable} of these entries cannot be read`);
   },

@@ -3,8 +3,9 @@ import { LeaseError } from '../../client/errors.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
 import { type Command, type Context, localRead, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
-import { switchFlag, valueFlag } from '../flags.ts';
+import { valueFlag } from '../flags.ts';
 import { formatDuration, parseInt64 } from '../output/go-format.ts';
+import { clusterFlag } from './endpoint.ts';
 
 /** Values of etcd's AlarmAction enum. */
 const [get, deactivate] = [0, 2];
@@ -56,10 +57,7 @@ const defrag: Command = {
   name: 'defrag',
   summary: 'Release the disk space of compacted history, one member at a time',
   examples: ['defrag --cluster --command-timeout=1m'],
-  flags: [
-    switchFlag('cluster', 'Use all members of the cluster instead of --endpoints'),
-    valueFlag('data-dir', '', "Not supported; use `etcdutl defrag` for etcd's files"),
-  ],
+  flags: [clusterFlag, valueFlag('data-dir', '', "Not supported; use `etcdutl defrag` for etcd's files")],
   prints: 'anything',
   async run(context) {
     if (context.values.text('data-dir') !== '')

@@ -3,14 +3,13 @@ import type { Client, WatchEvent } from '../../client/client.ts';
 import { listPages } from '../../client/kv/pages.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { Watch } from '../../client/watch/watch.ts';
-import type { RequestOf } from '../../client/wire/codec.ts';
+import type { Sparse } from '../../client/wire/codec.ts';
+import type { RequestOp } from '../../client/wire/messages.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { checkEndpoint, resolveCredentials } from '../endpoints.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
 import { loadTlsOptions } from '../tls.ts';
-
-type Operation = NonNullable<RequestOf<'txn'>['success']>[number];
 
 /** How often the number of written keys is printed. */
 const reportIntervalMs = 30_000;
@@ -94,7 +93,7 @@ class Mirror {
   /** Writes each source revision in one txn, so that it is atomic in the destination too, unless it exceeds `--max-txn-ops`. */
   async #apply(events: readonly WatchEvent[]): Promise<void> {
     let revision = 0n;
-    let pending: Operation[] = [];
+    let pending: Sparse<RequestOp>[] = [];
     for (const event of events) {
       if (event.type === 'progress') continue;
       if (event.type === 'resync') throw generalError('etcdserver: mvcc: required revision has been compacted');
@@ -112,7 +111,7 @@ class Mirror {
   }
 
   /** Safe to repeat, as the destination has no other writer. */
-  async #write(success: readonly Operation[]): Promise<void> {
+  async #write(success: readonly Sparse<RequestOp>[]): Promise<void> {
     await this.#destination.core.calls.call('txn', { success }, { kind: 'repeatable' }, { signal: this.#signal });
     this.written += success.length;
   }

@@ -2,9 +2,9 @@
 import type { ResponseOf } from '../../client/wire/codec.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
-import { prefixEnd, prefixOrFromKeyRange, rangeFlags } from '../kv-requests.ts';
+import { rangeFlags, toWireRange } from '../kv-requests.ts';
 import type { ResponseView } from '../output/output.ts';
-import { concatPieces, type Piece } from '../output/text.ts';
+import type { Piece } from '../output/text.ts';
 
 /** Indexed by etcd's enum values. */
 const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
@@ -12,12 +12,12 @@ const [read, write, readWrite] = [0, 1, 2];
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
-function rangeLine({ key, rangeEnd }: Permission): Piece {
-  if (rangeEnd.length === 0) return concatPieces(['\t', key, '\n']);
+function rangeLine({ key, rangeEnd }: Permission): readonly Piece[] {
+  if (rangeEnd.length === 0) return ['\t', key, '\n'];
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-  const isPrefix = key.length > 0 && Buffer.from(prefixEnd(key)).equals(rangeEnd);
+  const isPrefix = key.length > 0 && Buffer.from(toWireRange({ prefix: key }).rangeEnd).equals(rangeEnd);
   const prefix = isPrefix ? [' (prefix ', key, ')'] : [];
-  return concatPieces(['\t[', key, ', ', ...(isOpen ? ['<open ended>'] : [rangeEnd, ')']), ...prefix, '\n']);
+  return ['\t[', key, ', ', ...(isOpen ? ['<open ended>'] : [rangeEnd, ')']), ...prefix, '\n'];
 }
 
 /** Formats the permissions of a role. The root role has no permission list, because it may access every key. */
@@ -27,7 +27,7 @@ export function roleView(role: string, message: ResponseOf<'roleGet'>): Response
   const rangeLines = (kind: number): readonly Piece[] =>
     isRoot
       ? ['\t[, <open ended>\n']
-      : perm.filter(({ permType }) => permType === kind || permType === readWrite).map(rangeLine);
+      : perm.filter(({ permType }) => permType === kind || permType === readWrite).flatMap(rangeLine);
   return {
     type: 'AuthRoleGetResponse',
     message,
@@ -94,7 +94,7 @@ function permissionRange({ values }: Context, key: string, end: string | undefin
   if (prefix && fromKey) throw badArgs('--from-key and --prefix flags are mutually exclusive');
   if (end !== undefined && (prefix || fromKey))
     throw badArgs(`unexpected endkey argument with --${prefix ? 'prefix' : 'from-key'} flag`);
-  if (prefix || fromKey) return prefixOrFromKeyRange(key, prefix);
+  if (prefix || fromKey) return toWireRange(prefix ? { prefix: key } : { from: key });
   return { key: key === '' ? Buffer.of(0) : Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
 }
 

@@ -8,11 +8,12 @@ import { type Command, type Context, localRead } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { messageJson } from '../output/message.ts';
-import { type ClusterSample, renderScreen, type Size } from '../output/top-screen.ts';
+import type { ScreenSize } from '../output/style.ts';
+import { type ClusterSample, renderScreen } from '../output/top-screen.ts';
 
 const leasesMax = 100n;
 /** The screen size for output to a pipe or file. */
-const pageSize: Size = { columns: Number.POSITIVE_INFINITY, rows: 40 };
+const pageSize: ScreenSize = { columns: Number.POSITIVE_INFINITY, rows: 40 };
 
 const enterFullScreen = '\u001b[?1049h\u001b[?25l';
 const leaveFullScreen = '\u001b[?25h\u001b[?1049l';
@@ -60,7 +61,7 @@ async function printOnce(context: Context): Promise<void> {
   if (current.soonest === undefined) throw generalError('this member cannot list leases now; try another endpoint');
 }
 
-async function runLive(context: Context, getSize: () => Size): Promise<void> {
+async function runLive(context: Context, getSize: () => ScreenSize): Promise<void> {
   const { sink, values, style, interrupted } = context;
   let current = await pollCluster(context);
   let previous: ClusterSample | undefined;

@@ -3,14 +3,14 @@
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader } from '../../client/wire/codec.ts';
 import type { Event, WatchResponse } from '../../client/wire/messages.ts';
-import { runChild } from '../child.ts';
+import { startChild } from '../child.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, badInput, Exit, exitCodes, generalError } from '../exit.ts';
 import { type Flag, parseCommandLine, switchFlag, valueFlag } from '../flags.ts';
 import { FlagValues } from '../global-flags.ts';
-import { prefixOrFromKeyRange } from '../kv-requests.ts';
+import { toWireRange } from '../kv-requests.ts';
 import { quoteGo } from '../output/go-format.ts';
-import { watchView } from '../output/kv.ts';
+import { eventTypeName, watchView } from '../output/kv.ts';
 import { type CreateRequest, isProgress, RawWatcher } from '../raw-watcher.ts';
 import { splitWords } from '../txn-parser.ts';
 
@@ -57,7 +57,7 @@ function buildWatchRequest({ env }: Context, args: readonly string[], values: Fl
   const prefix = values.isOn('prefix');
   if (prefix && rangeEnd !== undefined) throw badArgs('`range_end` and `--prefix` are mutually exclusive');
   const range = prefix
-    ? prefixOrFromKeyRange(key, true)
+    ? toWireRange({ prefix: key })
     : { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd ?? '') };
   return {
     ...range,
@@ -78,7 +78,7 @@ async function follow(
   for await (const response of watcher.responses()) {
     if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
     if (isProgress(response)) sink.out(`progress notify: ${getHeader(response).revision}\n`);
-    output.show(watchView(response, withCause));
+    output.show(watchView(response, { withCause }));
     for (const event of response.events) if (program.length > 0) await runForEvent(context, program, response, event);
   }
   throw new Exit(exitCodes.interrupted, 'watch is canceled by the server');
@@ -93,15 +93,15 @@ async function runForEvent(
   context: Context,
   program: readonly string[],
   response: WatchResponse,
-  { type, kv }: Event,
+  event: Event,
 ): Promise<void> {
   const env = {
     ETCD_WATCH_REVISION: String(getHeader(response).revision),
-    ETCD_WATCH_EVENT_TYPE: JSON.stringify(type === 0 ? 'PUT' : 'DELETE'),
-    ETCD_WATCH_KEY: quoteGo(kv?.key ?? ''),
-    ETCD_WATCH_VALUE: quoteGo(kv?.value ?? ''),
+    ETCD_WATCH_EVENT_TYPE: JSON.stringify(eventTypeName(event)),
+    ETCD_WATCH_KEY: quoteGo(event.kv?.key ?? ''),
+    ETCD_WATCH_VALUE: quoteGo(event.kv?.value ?? ''),
   };
-  const failure = await runChild(program, { ...context.env, ...env }, context.interrupted);
+  const failure = await startChild(program, { ...context.env, ...env }, context.interrupted).ended;
   if (failure === undefined || context.interrupted.aborted) return;
   const words = program.map((word) => JSON.stringify(word)).join(' ');
   context.sink.err(`command [${words}] error (${failure.text})\n`);

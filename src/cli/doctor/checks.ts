@@ -40,6 +40,7 @@ const delaySecondsMax = 0.05;
 const usageMax = 0.8;
 const certificateDaysMin = 14;
 const secondsPerDay = 86_400;
+const guide = 'docs/operate/troubleshooting.md';
 
 /** Returns one finding for each check that the members supplied data for. */
 export function diagnose(
@@ -184,7 +185,7 @@ function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
   if (members.length === 0) return undefined;
   const raised = [...new Set(members.flatMap((member) => member.alarms))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
-  const page = isOutOfSpace ? 'docs/OPERATING.md#space' : 'docs/operate/troubleshooting.md';
+  const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
   const fix = `see that member's log and ${page}; then run leasectl alarm disarm`;
   return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
 }
@@ -235,7 +236,6 @@ function checkMetric(
 /** A member with its health report, which only leasehold provides. */
 type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
 
-const guide = 'docs/operate/troubleshooting.md';
 const remedies = {
   disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
   'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,

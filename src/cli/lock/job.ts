@@ -21,7 +21,7 @@ const shownPidsMax = 10;
 
 /** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
 export async function runJob(context: Context, holder: Holder, program: readonly string[]): Promise<void> {
-  const supervisor = new Supervisor(await startProcess([], 'ignore'));
+  const supervisor = new Supervisor(await startProcess('supervisor'));
   let launcher = directLauncher;
   try {
     // This is a POSIX session, not the lease session of the lock.

@@ -11,8 +11,6 @@ interface Command {
   readonly env: NodeJS.ProcessEnv;
 }
 
-type RunningCommand = Pick<Child, 'pid' | 'ended'>;
-
 /** A message from the session leader to leasectl. */
 type Report =
   | { readonly type: 'started'; readonly pid: number | undefined }
@@ -21,7 +19,7 @@ type Report =
 export interface Launcher {
   /** The PID of the session leader; undefined if the command runs in leasectl's session. */
   readonly leader: number | undefined;
-  start(command: Command): Promise<RunningCommand>;
+  start(command: Command): Promise<Child>;
   close(): void;
 }
 
@@ -32,7 +30,7 @@ export const directLauncher: Launcher = {
 };
 
 export async function sessionLauncher(): Promise<Launcher> {
-  const child = await startProcess(['session'], 'inherit');
+  const child = await startProcess('session');
   const ended = new Promise<ChildFailure | undefined>((resolve) => {
     child.on('message', (report: Report) => report.type === 'ended' && resolve(report.failure));
     child.on('close', (code, signal) => resolve(exitFailure(code, signal)));
@@ -43,7 +41,7 @@ export async function sessionLauncher(): Promise<Launcher> {
   });
   return {
     leader: child.pid,
-    async start(command: Command): Promise<RunningCommand> {
+    async start(command: Command): Promise<Child> {
       // A failed send is followed by the `close` event.
       child.send(command, () => {});
       return { pid: await pid, ended };

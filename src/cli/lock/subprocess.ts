@@ -5,9 +5,11 @@ import { packageUrl } from '../../platform/package-files.ts';
 import { generalError } from '../exit.ts';
 
 /** Resolves when the process is ready for messages. It runs in a new POSIX session. */
-export function startProcess(args: readonly string[], streams: 'ignore' | 'inherit'): Promise<ChildProcess> {
+export function startProcess(role: 'supervisor' | 'session'): Promise<ChildProcess> {
   const program = fileURLToPath(packageUrl('dist/programs/lock-supervisor.cjs'));
-  const child = spawn(process.execPath, [program, ...args], {
+  // The session leader passes the standard streams on to the command.
+  const streams = role === 'session' ? 'inherit' : 'ignore';
+  const child = spawn(process.execPath, role === 'session' ? [program, role] : [program], {
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
     stdio: [streams, streams, streams, 'ipc'],
     detached: true,

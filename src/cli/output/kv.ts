@@ -1,6 +1,8 @@
 /** Formats the responses of the KV and Watch services. */
 
+import { emptyBytes } from '../../base/bytes.ts';
 import type { EventWithCause } from '../../client/watch/causes.ts';
+import { decode } from '../../client/wire/codec.ts';
 import type {
   DeleteRangeResponse,
   Event,
@@ -15,15 +17,6 @@ import { escapeBytes } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
 import type { KeyStyle, ResponseView } from './output.ts';
 import { type FieldLines, formatId, type Piece } from './text.ts';
-
-const emptyKeyValue: KeyValue = {
-  key: new Uint8Array(),
-  createRevision: 0n,
-  modRevision: 0n,
-  version: 0n,
-  value: new Uint8Array(),
-  lease: 0n,
-};
 
 function keyLines({ key, value }: KeyValue, { hex, valueOnly }: KeyStyle): readonly Piece[] {
   const format = (bytes: Uint8Array): Piece => (hex ? escapeBytes(bytes) : bytes);
@@ -96,57 +89,55 @@ function operationView(operation: ResponseOp): OperationView | undefined {
 }
 
 /** `withCause` adds why each key was deleted, such as lease expiry. Only leasehold reports that. */
-export function watchView(message: WatchResponse, withCause = false): ResponseView<'WatchResponse'> {
+export function watchView(
+  message: WatchResponse,
+  { withCause }: { readonly withCause: boolean },
+): ResponseView<'WatchResponse'> {
   const { header, events, compactRevision, canceled, created } = message;
-  const shown = { header, events, compactRevision, canceled, created };
+  const deletionOf = (event: Event): Deletion => (withCause ? describeDeletion(event) : {});
   return {
     type: 'WatchResponse',
     message,
-    simple: (style) => events.flatMap((event) => eventLines(event, style, withCause)),
+    simple: (style) => events.flatMap((event) => eventLines(event, deletionOf(event), style)),
     fields: (lines) => {
-      for (const event of events) eventFields(lines, event, withCause);
+      for (const event of events) addEventFields(lines, event, deletionOf(event));
     },
     json: () => ({
       Header: header ? messageJson('ResponseHeader', header) : null,
-      Events: events.map((event) => ({ ...messageJson('Event', event), ...(withCause ? deletionFields(event) : {}) })),
+      Events: events.map((event) => ({ ...messageJson('Event', event), ...deletionOf(event) })),
       CompactRevision: compactRevision,
       Canceled: canceled,
       Created: created,
       CancelReason: message.cancelReason,
     }),
-    protobuf: () => messageBytes('WatchResponse', shown),
+    protobuf: () => messageBytes('WatchResponse', { header, events, compactRevision, canceled, created }),
   };
 }
 
-function typeName({ type }: Event): string {
+export function eventTypeName({ type }: Event): 'PUT' | 'DELETE' {
   return type === 0 ? 'PUT' : 'DELETE';
 }
 
-/** Why a key was deleted, and the lease whose end deleted it. Empty for a put. */
-function deletionFields({ type, cause, endedLease }: EventWithCause): {
-  cause?: string;
-  ended_lease?: bigint | undefined;
-} {
-  return type === 0 ? {} : { cause: cause ?? 'unknown', ended_lease: endedLease };
+/** Why a key was deleted, and the lease whose end deleted it, with the field names of the JSON format. Empty for a put. */
+type Deletion = { readonly cause?: string; readonly ended_lease?: bigint | undefined };
+
+function describeDeletion(event: EventWithCause): Deletion {
+  return eventTypeName(event) === 'PUT' ? {} : { cause: event.cause ?? 'unknown', ended_lease: event.endedLease };
 }
 
-function eventLines(event: Event, style: KeyStyle, withCause: boolean): readonly Piece[] {
-  const { kv, prevKv } = event;
-  const { cause, ended_lease: lease } = withCause ? deletionFields(event) : {};
-  const causeText =
-    cause === undefined ? '' : ` ${cause}${lease === undefined ? '' : ` with lease ${formatId(lease)}`}`;
-  return [
-    `${typeName(event)}${causeText}\n`,
-    ...(prevKv ? keyLines(prevKv, style) : []),
-    ...keyLines(kv ?? emptyKeyValue, style),
-  ];
+/** An event without a `kv` is printed with default values. */
+const keyValueOf = ({ kv }: Event): KeyValue => kv ?? decode('KeyValue', emptyBytes);
+
+function eventLines(event: Event, { cause, ended_lease: lease }: Deletion, style: KeyStyle): readonly Piece[] {
+  const leaseText = lease === undefined ? '' : ` with lease ${formatId(lease)}`;
+  const title = `${eventTypeName(event)}${cause === undefined ? '' : ` ${cause}${leaseText}`}\n`;
+  return [title, ...(event.prevKv ? keyLines(event.prevKv, style) : []), ...keyLines(keyValueOf(event), style)];
 }
 
-function eventFields(lines: FieldLines, event: Event, withCause: boolean): void {
-  lines.plain('Type', typeName(event));
-  const { cause, ended_lease: lease } = withCause ? deletionFields(event) : {};
+function addEventFields(lines: FieldLines, event: Event, { cause, ended_lease: lease }: Deletion): void {
+  lines.plain('Type', eventTypeName(event));
   if (cause !== undefined) lines.plain('Cause', cause);
   if (lease !== undefined) lines.plain('EndedLease', formatId(lease));
   if (event.prevKv) lines.keyValue('Prev', event.prevKv);
-  lines.keyValue('', event.kv ?? emptyKeyValue);
+  lines.keyValue('', keyValueOf(event));
 }

@@ -10,7 +10,7 @@ import { badArgs, badFeature } from '../exit.ts';
 import { formatJson, type JsonObject, type JsonValue } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
 import { formatTable } from './table.ts';
-import { concatPieces, FieldLines, type Piece } from './text.ts';
+import { FieldLines, type Piece } from './text.ts';
 
 export interface Sink {
   out(text: string | Uint8Array): void;
@@ -117,7 +117,7 @@ export class Output {
   }
 
   #write(pieces: readonly Piece[]): void {
-    const bytes = concatPieces(pieces);
+    const bytes = Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
     if (bytes.length > 0) this.#sink.out(bytes);
   }
 }

@@ -5,10 +5,6 @@ import { escapeControls, quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;
 
-export function concatPieces(pieces: readonly Piece[]): Uint8Array {
-  return Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
-}
-
 /** An id in the format of etcd's `types.ID`. */
 export function formatId(id: bigint): string {
   return id.toString(16);

@@ -2,7 +2,7 @@
 import type { Messages } from '../../client/wire/codec.ts';
 import { type DescribedClient, describeClients, describeProblems } from '../why/health.ts';
 import { escapeControls, formatBytes } from './go-format.ts';
-import type { Style } from './style.ts';
+import type { ScreenSize, Style } from './style.ts';
 import { alignColumns } from './table.ts';
 import { formatCount, formatKeyList, formatRemaining } from './text.ts';
 
@@ -12,12 +12,6 @@ export interface ClusterSample {
   readonly members: Messages['LookResponse']['members'];
   /** The leases that expire next. Undefined if they could not be listed, which requires a leader. */
   readonly soonest: Messages['SoonestResponse'] | undefined;
-}
-
-/** Size of the terminal. */
-export interface Size {
-  readonly columns: number;
-  readonly rows: number;
 }
 
 type Member = ClusterSample['members'][number];
@@ -31,7 +25,7 @@ const clientsShown = 5;
 export function renderScreen(
   current: ClusterSample,
   previous: ClusterSample | undefined,
-  size: Size,
+  size: ScreenSize,
   style: Style,
 ): readonly string[] {
   const truncate = (line: string): string => [...line].slice(0, size.columns).join('');
@@ -92,7 +86,7 @@ function memberCells(member: Member, current: ClusterSample, previous: ClusterSa
   const increase = (total: bigint, previousTotal: bigint | undefined): number | undefined =>
     previousTotal === undefined || previousTotal > total || seconds <= 0 ? undefined : Number(total - previousTotal);
   const rate = (count: number | undefined): string =>
-    count === undefined ? '-' : formatCount(BigInt(Math.round(count / seconds)));
+    count === undefined ? '-' : formatCount(Math.round(count / seconds));
   const expired = increase(report.expiries, previousReport?.expiries);
   const lagMs = increase(report.expiryLagMs, previousReport?.expiryLagMs);
   return [

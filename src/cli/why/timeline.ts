@@ -125,7 +125,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   // A long freeze moves `earliestAgoMs` far back. Limit the interval, because events well before the last renewal did not cause the expiry.
   const fromAgoMs = Math.min(earliestAgoMs, (renewal?.agoMs ?? earliestAgoMs) + survivalMsMax);
   const views = (end === undefined ? [] : received).map((each) => {
-    const leaderChanges = findLeaderChanges(each, memberName, fromAgoMs, toAgoMs);
+    const leaderChanges = findLeaderChanges(each.response, memberName, { fromAgoMs, toAgoMs });
     return {
       name: each.name,
       leaderChanges,
@@ -258,12 +258,11 @@ function mayHaveMissedEvents(
 
 /** Returns the leader changes that one member saw in the interval, preceded by the last change before it. */
 function findLeaderChanges(
-  { response }: SuccessfulReport,
+  { incidents }: ExplainResponse,
   memberName: (id: bigint) => string,
-  fromAgoMs: number,
-  toAgoMs: number,
+  { fromAgoMs, toAgoMs }: Interval,
 ): readonly LeaderChange[] {
-  const leaderChanges = response.incidents
+  const leaderChanges = incidents
     .filter(({ kind }) => kind === incidentKinds.leader)
     .map(({ member, agoMs }) => ({ leader: member === 0n ? undefined : memberName(member), agoMs: Number(agoMs) }));
   const initial = leaderChanges.findLast(({ agoMs }) => agoMs > fromAgoMs);
