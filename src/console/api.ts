@@ -13,6 +13,10 @@ export class ApiError extends Error {
     this.status = status;
   }
 
+  get isUnreachable(): boolean {
+    return this.status === 0;
+  }
+
   /** Whether the token is missing or no longer valid. */
   get needsSignIn(): boolean {
     return this.status === 401 || this.message.endsWith('user name is empty');
@@ -142,7 +146,8 @@ export function signOut(): void {
 
 export const isSignedIn = (): boolean => token !== undefined;
 /** `history` adds the counter samples of the last few minutes. */
-export const fetchStatus = (history: boolean): Promise<ClusterStatus> => callUnary('/v1/cluster/look', { history });
+export const fetchStatus = ({ history = false } = {}): Promise<ClusterStatus> =>
+  callUnary('/v1/cluster/look', { history });
 /** Whether the lease no longer exists. */
 export const hasEnded = async (ID: string): Promise<boolean> =>
   (await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID })).TTL === '-1';

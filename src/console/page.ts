@@ -53,7 +53,7 @@ const pendingMsMax = 3_000;
 async function poll(): Promise<void> {
   void failBack();
   try {
-    lastStatus = await fetchStatus(lastStatus === undefined);
+    lastStatus = await fetchStatus({ history: lastStatus === undefined });
     ownMemberId ??= lastStatus.header.member_id;
     lastPollTime = new Date().toLocaleTimeString('en-GB');
     showMembers(lastStatus);
@@ -78,7 +78,7 @@ async function poll(): Promise<void> {
     if (error instanceof ApiError && error.needsSignIn) showSignIn();
     else {
       showError(error);
-      if (error instanceof ApiError && error.status === 0) await failOver(otherMembers().map(({ url }) => url));
+      if (error instanceof ApiError && error.isUnreachable) await failOver(otherMembers().map(({ url }) => url));
     }
   }
 }
@@ -146,7 +146,7 @@ function showError(error: unknown): void {
     link.href = new URL('/console', url).href;
     return [' ', link];
   });
-  const isUnreachable = error instanceof ApiError && error.status === 0;
+  const isUnreachable = error instanceof ApiError && error.isUnreachable;
   errorBanner.replaceChildren(
     isUnreachable ? `${ownName()} is not responding.` : `${ownName()} returned an error: ${formatError(error)}.`,
     ...(links.length > 0 ? [' Try'] : []),

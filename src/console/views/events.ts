@@ -32,8 +32,7 @@ export function recordExpiries({ expired, lagMs }: Rates, listed: readonly Remov
   const text =
     keys === '' ? `No renewal of ${leases} ${period}` : `Deleted ${keys}. The lease was not renewed ${period}`;
   const details = keys === '' ? `expired ${late}` : `${leases}, expired ${late}`;
-  observed.unshift({ atMs: Date.now(), level: 'info', text, details, cause: 'expired' });
-  observed.length = Math.min(observed.length, observedMax);
+  record(observed, observedMax, { text, details, cause: 'expired' });
 }
 
 /** Records leases from the lease table that clients released. This is routine, so only the last few are kept. */
@@ -46,13 +45,17 @@ export function recordReleases(cause: 'revoked' | 'deleted', listed: readonly Re
       ? `A client deleted or replaced ${keys}`
       : `${keys === '' ? '' : `Deleted ${keys}. `}A client revoked the lease`;
   const details = listed.length === 1 ? `lease ${formatId(first.id)}` : `${listed.length} leases`;
-  releases.unshift({ atMs: Date.now(), level: 'info', text, details, cause });
-  releases.length = Math.min(releases.length, releasesMax);
+  record(releases, releasesMax, { text, details, cause });
 }
 
-/** The lease table shows `none` for a lease without keys. */
+/** Adds an event to the front of `events`, and drops the oldest beyond `eventsMax`. */
+function record(events: ClusterEvent[], eventsMax: number, event: Omit<ClusterEvent, 'atMs' | 'level'>): void {
+  events.unshift({ atMs: Date.now(), level: 'info', ...event });
+  events.splice(eventsMax);
+}
+
 function joinKeys(leases: readonly RemovedLease[]): string {
-  return leases.flatMap(({ keys }) => (keys === 'none' ? [] : [keys])).join(', ');
+  return leases.flatMap(({ keys }) => (keys === '' ? [] : [keys])).join(', ');
 }
 
 /** Call after each poll. Leader changes are shown even to a user who may not read the members' logs. */
@@ -61,12 +64,7 @@ export function showEvents(status: ClusterStatus): void {
   const currentLeader = findLeader(status);
   const leaderName = currentLeader === undefined ? 'none' : memberName(currentLeader);
   if (!hasLogLines && leader !== undefined && leader !== leaderName)
-    observed.unshift({
-      atMs: Date.now(),
-      level: 'info',
-      text: `Leader changed from ${leader} to ${leaderName}`,
-      details: '',
-    });
+    record(observed, observedMax, { text: `Leader changed from ${leader} to ${leaderName}`, details: '' });
   leader = leaderName;
   const events = mergeEvents(status, [...observed, ...releases]);
   const state = JSON.stringify(events);

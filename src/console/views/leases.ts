@@ -11,7 +11,7 @@ const note = byId('leases-note');
 /** A lease that was removed from the table. */
 export interface RemovedLease {
   readonly id: string;
-  /** `ttl` and `keys` are the texts of its table cells. */
+  /** `ttl` and `keys` are formatted for display. `keys` is empty if the lease had none. */
   readonly ttl: string;
   readonly keys: string;
   /** Whether its TTL had run out. */
@@ -26,6 +26,8 @@ interface Row {
   readonly row: HTMLTableRowElement;
   readonly remaining: HTMLElement;
   readonly bar: HTMLProgressElement;
+  readonly ttl: string;
+  keys: string;
   expiresAtMs: number;
 }
 
@@ -43,9 +45,8 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
   const nowMs = performance.now();
   const ids = new Set(leases.map(({ id }) => id));
   const removed: RemovedLease[] = [];
-  for (const [id, { row, expiresAtMs }] of rowsById) {
+  for (const [id, { row, ttl, keys, expiresAtMs }] of rowsById) {
     if (ids.has(id)) continue;
-    const [, , keys = '', ttl = ''] = Array.from(row.cells, (cell) => cell.textContent ?? '');
     removed.push({ id, isDue: expiresAtMs - nowMs < dueWithinMs, ttl, keys, removedAtMs: nowMs });
     row.remove();
     rowsById.delete(id);
@@ -55,7 +56,8 @@ export function showLeases({ leases = [], count: all = '0', exact = false }: Exp
     rowsById.set(lease.id, entry);
     entry.expiresAtMs = nowMs + Number(lease.ttl_ms ?? 0);
     entry.bar.max = Number(lease.granted_ttl_ms);
-    setText(entry.row.cells[2] as HTMLElement, formatKeys(lease));
+    entry.keys = formatKeys(lease);
+    setText(entry.row.querySelector('.keys') as HTMLElement, entry.keys || 'none');
     if (rows.children[index] !== entry.row) rows.insertBefore(entry.row, rows.children[index] ?? null);
   });
   countDown();
@@ -76,14 +78,15 @@ function newRow({ id, granted_ttl_ms }: ExpiringLease): Row {
   const remaining = element('span');
   const bar = element('progress');
   bar.setAttribute('aria-hidden', 'true');
+  const ttl = formatDuration(Number(granted_ttl_ms)).replace('.0', '');
   const row = element('tr');
-  row.append(element('td', 'left', remaining, bar), element('td', 'id', formatId(id)), element('td', 'keys'));
-  row.append(element('td', 'ttl', formatDuration(Number(granted_ttl_ms)).replace('.0', '')));
-  return { row, remaining, bar, expiresAtMs: 0 };
+  row.append(element('td', 'left', remaining, bar), element('td', 'id', formatId(id)));
+  row.append(element('td', 'keys'), element('td', 'ttl', ttl));
+  return { row, remaining, bar, ttl, keys: '', expiresAtMs: 0 };
 }
 
 function formatKeys({ keys = [], key_count = '0' }: ExpiringLease): string {
   const more = Number(key_count) - keys.length;
   const texts = keys.map(formatKey);
-  return texts.length === 0 ? 'none' : `${texts.join(', ')}${more > 0 ? ` and ${formatCount(more)} more` : ''}`;
+  return texts.length === 0 ? '' : `${texts.join(', ')}${more > 0 ? ` and ${formatCount(more)} more` : ''}`;
 }

@@ -24,7 +24,7 @@ export async function showWhy(): Promise<void> {
   if (name === '') return;
   setText(note, 'Querying all members …');
   try {
-    const rows = await fetchExplanation(name, await fetchStatus(false));
+    const rows = await fetchExplanation(name, await fetchStatus());
     if (search !== latestSearch) return;
     for (const [label, text] of rows)
       lines.append(element('dt', label.startsWith(' ') ? 'below' : '', label.trim()), element('dd', '', text));
