@@ -39,8 +39,6 @@ export class IdTable {
   #slotCount = 0;
   #freeHead = NO_SLOT;
   #size = 0;
-  /** Receives values that are read only to load them into the CPU cache. */
-  readonly #prefetchSink = new Int32Array(1);
   readonly #seed: number;
 
   /** `seed` is a uint32 that must be secret from clients, which could otherwise choose colliding ids. */
@@ -204,18 +202,12 @@ export class IdTable {
     const slotsPerId = Math.ceil((2 * this.#slotCount) / this.#cells.length - 0.5);
     const isFull = this.#size * 4 >= this.#cells.length * 3;
     const end = isFull ? this.#slotCount : Math.min(this.#slotCount, this.#rehashedSlots + rehashesPerAdd * slotsPerId);
-    for (let slot = this.#rehashedSlots; slot < end; slot++) this.#prefetch(this.#nextCells, this.#hashAt(slot));
     for (let slot = this.#rehashedSlots; slot < end; slot++) {
       const isOccupied = this.#freeHead === NO_SLOT || this.findHalves(this.hiAt(slot), this.loAt(slot)) === slot;
       if (isOccupied) insertCell(this.#nextCells, this.#hashAt(slot), slot);
     }
     this.#rehashedSlots = end < this.#slotCount ? end : 0;
     if (this.#rehashedSlots === 0) this.#cells = this.#nextCells;
-  }
-
-  /** Nothing depends on this read, so the CPU can overlap the cache misses of many calls. */
-  #prefetch(cells: Int32Array, hash: number): void {
-    this.#prefetchSink[0] = cells[hash & (cells.length - 1)] as number;
   }
 
   #hashAt(slot: number): number {

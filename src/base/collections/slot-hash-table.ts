@@ -45,8 +45,6 @@ export class SlotHashTable {
   readonly #hashes = new Int32Column();
   /** Memory for full-size segments. Nothing is released to the pool, so its arrays are always zeroed. */
   readonly #pool = new Int32ArrayPool(cellsMax);
-  /** Receives values that are read only to load them into the CPU cache. */
-  readonly #prefetchSink = new Int32Array(1);
   readonly #seed: number;
 
   /** `seed` is a uint32 that must be secret from clients, which could otherwise choose colliding keys. */
@@ -77,11 +75,6 @@ export class SlotHashTable {
     if (segment.size * 4 > segment.cells.length * 3) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
   }
 
-  addAll(slots: Int32Array, hashes: Int32Array, count: number): void {
-    for (let i = 0; i < count; i++) this.#prefetch(hashes[i] as number);
-    for (let i = 0; i < count; i++) this.add(slots[i] as number, hashes[i] as number);
-  }
-
   /** Preallocates an empty table for `count` slots, in steps. Nothing may be added until it finishes. */
   *reserve(count: number): Generator<void, void> {
     let stride = 1;
@@ -90,17 +83,11 @@ export class SlotHashTable {
     const directory: Segment[] = [];
     while (directory.length < stride) {
       const cells = this.#pool.acquire();
-      // Touch each page now, so that a single `addAll` does not take hundreds of page faults.
+      // Touch each page now, so that one step of filling the table does not take hundreds of page faults.
       for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
       if (directory.push({ cells, size: 0, stride }) % segmentsPerStep === 0) yield;
     }
     this.#directory = directory;
-  }
-
-  /** Nothing depends on this read, so the CPU can overlap the cache misses of many calls. */
-  #prefetch(hash: number): void {
-    const { cells } = this.#segmentFor(hash);
-    this.#prefetchSink[0] = cells[hash & (cells.length - 1)] as number;
   }
 
   /** Removes an existing slot. Shifts later cells back instead of leaving a tombstone, so churn does not slow lookups. */
@@ -141,9 +128,6 @@ export class SlotHashTable {
       segment.stride *= 2;
       this.#addToDirectory({ cells: this.#pool.acquire(), size: 0, stride: segment.stride }, first + stride);
     }
-    // Prefetch the hashes, which are scattered in memory.
-    for (let at = 0; at < cells.length; at++)
-      this.#prefetchSink[0] = this.#hashes.get(Math.max(0, ((cells[at] as number) & SLOT_MASK) - 1));
     for (let at = 0; at < cells.length; at++) {
       const cell = cells[at] as number;
       if (cell === 0) continue;

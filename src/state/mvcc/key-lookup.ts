@@ -22,7 +22,6 @@ export class KeyLookup {
   /** The hash table contains exactly the occupied slots below this one. `slotsMax` means that the table is complete. */
   #hashedTo = slotsMax;
   #reserveSteps: Generator<void, void> | undefined;
-  #batch = { slots: new Int32Array(0), hashes: new Int32Array(0) };
 
   /** `seed` is the hash seed (see `SlotHashTable`). */
   constructor(keys: KeyTable, live: SlotTree, dead: SlotTree, seed: number) {
@@ -57,7 +56,6 @@ export class KeyLookup {
   finishRestore(): void {
     this.#hashedTo = 0;
     this.#reserveSteps = this.#table.reserve(this.#keys.slotCount);
-    this.#batch = { slots: new Int32Array(keysPerStepMax), hashes: new Int32Array(keysPerStepMax) };
   }
 
   /** Adds up to `keysMax` loaded keys to the hash table. Returns whether more steps are needed. */
@@ -74,18 +72,13 @@ export class KeyLookup {
   /** Returns the first slot that was not processed. */
   #hashUpTo(end: KeySlot): KeySlot {
     const keys = this.#keys;
-    const { slots, hashes } = this.#batch;
     let slot = this.#hashedTo;
-    let count = 0;
-    keys.prefetch(slot, end);
-    for (let bytes = 0; slot < end && bytes < bytesPerStep; slot++) {
+    for (let keyBytes = 0; slot < end && keyBytes < bytesPerStep; slot++) {
       if (keys.isFree(slot)) continue;
       const { block, at, keyLength } = keys.newest(slot);
-      hashes[count] = this.#table.hashRange(block.bytes, keyStartAt(block, at), keyLength, block.view);
-      slots[count++] = slot;
-      bytes += keyLength;
+      this.#table.add(slot, this.#table.hashRange(block.bytes, keyStartAt(block, at), keyLength, block.view));
+      keyBytes += keyLength;
     }
-    this.#table.addAll(slots, hashes, count);
     return slot;
   }
 }

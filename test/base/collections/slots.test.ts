@@ -233,12 +233,7 @@ test.each([1, 5_000, 2 ** 20 + 5])(
     const steps = [...slots.reserve(count)].length;
     const reserved = acquire.mock.calls.length;
     expect(reserved).toBeLessThan(16 * (steps + 1));
-    const all = Int32Array.from({ length: count }, (_, slot) => slot);
-    slots.addAll(
-      all,
-      all.map((slot) => slots.hash(keyOf(slot))),
-      count,
-    );
+    for (let slot = 0; slot < count; slot++) slots.add(slot, slots.hash(keyOf(slot)));
     expect(acquire, 'no segment splits').toHaveBeenCalledTimes(reserved);
     acquire.mockRestore();
     let found = 0;
@@ -252,7 +247,7 @@ test('SlotHashTable handles the overflow of a reserved segment', () => {
   const hashes = Int32Array.from({ length: 5_000 }, (_, slot) => Math.imul(slot, 0x9e37_79b1) & ~0x3_0000);
   const slots = new SlotHashTable({ hasKey: () => true }, 7);
   runToCompletion(slots.reserve(hashes.length));
-  slots.addAll(Int32Array.from(hashes.keys()), hashes, hashes.length);
+  for (const [slot, hash] of hashes.entries()) slots.add(slot, hash);
   expect(Array.from(hashes, (hash) => slots.find(toBytes(''), hash))).toEqual([...hashes.keys()]);
 });
 

@@ -119,7 +119,11 @@ test.each([
   [16_384, 4],
 ])('a step hashes keys of %i bytes, %i at most', (length, max) => {
   const [, { machine }] = buildAndReload(sequentialPuts(300, length));
-  const addAll = vi.spyOn(SlotHashTable.prototype, 'addAll');
-  hashAll(machine);
-  expect(Math.max(...addAll.mock.calls.map(([, , count]) => count))).toBe(max);
+  const add = vi.spyOn(SlotHashTable.prototype, 'add');
+  const keysPerStep: number[] = [];
+  for (let hasMore = true; hasMore; add.mockClear()) {
+    hasMore = machine.hashMoreKeys();
+    keysPerStep.push(add.mock.calls.length);
+  }
+  expect(Math.max(...keysPerStep)).toBe(max);
 });

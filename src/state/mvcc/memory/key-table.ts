@@ -29,8 +29,6 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   #keyCount = 0;
   /** The space needed to write a tombstone for every key. */
   #deletionBytes = 0;
-  /** Receives values that are read only to load them into the CPU cache. */
-  readonly #prefetchSink = new Int32Array(1);
 
   /** Exclusive upper bound of all slots allocated so far. */
   get slotCount(): number {
@@ -58,14 +56,6 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   /** The slot must be occupied. */
   newest(slot: KeySlot): KeyVersion {
     return this.blocks.at(this.#newestAddress(slot));
-  }
-
-  /** Reads the newest versions of the slots in [from, to), so that their cache misses overlap. */
-  prefetch(from: KeySlot, to: KeySlot): void {
-    for (let slot = from; slot < to; slot++) {
-      const address = this.#newestAddress(slot);
-      if (address !== 0) this.#prefetchSink[0] = this.blocks.blockAt(address).words[wordOffset(address)] as number;
-    }
   }
 
   /** Number of a key's versions; 0 for a free slot. */
