@@ -10,7 +10,7 @@ export class AssertionFailure extends Error {
   override readonly name = 'AssertionFailure';
 }
 
-/** Throws if `condition` is false. `invariant` states what must hold, e.g. `'R9: next > match'`. */
+/** Throws if `condition` is false. `invariant` states the requirement with "must", e.g. `'R9: next must be above match'`. */
 export function assert(condition: boolean, invariant: string): asserts condition {
   if (!condition) throw new AssertionFailure(invariant);
 }

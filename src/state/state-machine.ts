@@ -178,7 +178,7 @@ export class StateMachine {
   }
 
   openTxn(txn: Txn): OpenRead<TxnResult | Rejection> {
-    assert(isReadOnly(txn), 'K4: a txn that bypasses the log is read-only');
+    assert(isReadOnly(txn), 'K4: a txn that bypasses the log must be read-only');
     return new OpenRead(this.#openReads, txn, this.revision, executeReadOnlyTxn(this.#kv, txn));
   }
 
@@ -228,7 +228,7 @@ export class StateMachine {
   /** Returns the changes since the last batch plus the meta record, or undefined if nothing was applied. Valid until the next call. */
   takeBackendBatch(): BackendBatch | undefined {
     if (this.#appliedIndex === this.#lastBatch.index) return undefined;
-    assert(this.isBetweenEntries, 'D3: a backend batch holds whole entries');
+    assert(this.isBetweenEntries, 'D3: a backend batch must hold whole entries');
     const { appliedIndex } = this;
     // A batch that exceeds one write names its first new key version, so that a partly written batch can be undone after a crash.
     const newFrom =
@@ -242,7 +242,7 @@ export class StateMachine {
 
   /** Returns a point-in-time snapshot without copying keys or leases. The caller must close it. */
   snapshot(): StateSnapshot {
-    assert(this.isBetweenEntries, 'D3: a snapshot holds whole entries');
+    assert(this.isBetweenEntries, 'D3: a snapshot must hold whole entries');
     const others = this.#smallStores.flatMap((store) => store.allRecords()).map(sealRecord);
     return new StateSnapshot(this.#metaRecord(), this.lessor.snapshot(), this.lessor.keys.blocks, others);
   }
@@ -288,9 +288,9 @@ export class StateMachine {
     observer?: LeaseObserver,
     commands?: readonly OriginatedCommand[],
   ): Steps<readonly AppliedCommand[]> {
-    assert(this.isBetweenEntries, 'D1: an entry is fully applied before the next one');
-    assert(entry.index === this.#appliedIndex + 1, 'D1: entries are applied in order, each once');
-    assert(entry.term >= this.#appliedTerm, 'R2: entry terms never decrease');
+    assert(this.isBetweenEntries, 'D1: an entry must be fully applied before the next one');
+    assert(entry.index === this.#appliedIndex + 1, 'D1: entries must be applied in order, each once');
+    assert(entry.term >= this.#appliedTerm, 'R2: entry terms must not decrease');
     let applied: readonly AppliedCommand[] = [];
     if (entry.kind === 'configuration') this.#configuration = applyConfiguration(this.#parts, entry.payload);
     else if (entry.kind === 'commands') {

@@ -25,7 +25,7 @@ export class AscendingMap<T extends object> {
 
   /** `key` must be greater than all keys added before. */
   add(key: number, value: T): void {
-    assert(this.#end === 0 || (this.#keys[this.#end - 1] as number) < key, 'ascending-map: keys ascend');
+    assert(this.#end === 0 || (this.#keys[this.#end - 1] as number) < key, 'ascending-map: keys must ascend');
     this.#keys[this.#end] = key;
     this.#values[this.#end++] = value;
     this.#size++;

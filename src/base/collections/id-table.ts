@@ -74,7 +74,7 @@ export class IdTable {
     this.#growIfNeeded();
     const hash = hashId(hi, lo, this.#seed);
     const cell = this.#findCell(hi, lo, hash);
-    assert(this.#cells[cell] === 0, 'id-table: an id is added once');
+    assert(this.#cells[cell] === 0, 'id-table: an id must be added only once');
     const slot = this.#allocateSlot();
     this.#put(cell, hash, slot, hi, lo);
     return slot;
@@ -85,7 +85,7 @@ export class IdTable {
    * if the id exists.
    */
   restoreHalves(slot: number, hi: number, lo: number): boolean {
-    assert(slot >= this.#slotCount, 'id-table: slots are restored in ascending order');
+    assert(slot >= this.#slotCount, 'id-table: slots must be restored in ascending order');
     this.#growIfNeeded();
     const hash = hashId(hi, lo, this.#seed);
     const cell = this.#findCell(hi, lo, hash);
@@ -114,7 +114,7 @@ export class IdTable {
     const target = encodeCell(hash, slot);
     let hole = hash & mask;
     while (cells[hole] !== target) {
-      assert(cells[hole] !== 0, 'id-table: only a taken slot is removed');
+      assert(cells[hole] !== 0, 'id-table: a removed slot must be occupied');
       hole = (hole + 1) & mask;
     }
     // Shift later cells back. A cell may fill the hole unless its probe sequence starts after the hole.
@@ -224,7 +224,7 @@ function insertCell(cells: Int32Array, hash: number, slot: number): void {
 
 /** The assertion can fail only with 2^28 ids, which would not fit in memory. */
 function encodeCell(hash: number, slot: number): number {
-  assert(slot < SLOT_MASK, 'id-table: slots fit in a cell');
+  assert(slot < SLOT_MASK, 'id-table: a slot must fit in a cell');
   return (hash & ~SLOT_MASK) | (slot + 1);
 }
 

@@ -109,7 +109,7 @@ export class NumberLists {
   /** Removes the first `count` numbers. Returns the list's handle, which may have changed. */
   dropFirst(list: number, count: number): number {
     const remaining = this.length(list) - count;
-    assert(remaining >= 0, 'number-lists: count does not exceed the length');
+    assert(remaining >= 0, 'number-lists: count must not exceed the length');
     if (count === 0) return list;
     const from = this.#classOf(list);
     if (remaining <= from.capacity >>> 2) return this.#reallocate(list, count, remaining);
@@ -147,7 +147,7 @@ export class NumberLists {
     while (this.#classes[sizeClass]?.isFull(this.#listsMax) === true) sizeClass += 1;
     while (this.#classes.length <= sizeClass) this.#classes.push(new SizeClass(this.#classes.length));
     const at = (this.#classes[sizeClass] as SizeClass).allocate();
-    assert(at < this.#listsMax, 'number-lists: a handle fits in 31 bits');
+    assert(at < this.#listsMax, 'number-lists: a handle must fit in 31 bits');
     return at * (CLASS_MASK + 1) + sizeClass + 1;
   }
 

@@ -68,7 +68,7 @@ export class SlotHashTable {
 
   /** Adds a slot. Its key must not be in the table. */
   add(slot: number, hash: number): void {
-    assert(slot < slotsMax, 'S5: a member holds fewer than 2^28 keys');
+    assert(slot < slotsMax, 'S5: a member must hold fewer than 2^28 keys');
     this.#hashes.set(slot, hash);
     const segment = this.#segmentFor(hash);
     put(segment, hash, slot);

@@ -109,7 +109,7 @@ export class SlotTree {
     if (node instanceof Leaf) {
       if (key === undefined) return this.#newLeaf(slot);
       const at = ~node.searchForInsert(this.#keys, key);
-      assert(at >= 0, 'slot-tree: a key has one slot');
+      assert(at >= 0, 'slot-tree: a key must have only one slot');
       if (node.size < LEAF_MAX) {
         node.insert(at, slot);
         return undefined;
@@ -253,7 +253,7 @@ function tryMerge(branch: Branch, at: number, pool: Int32ArrayPool): boolean {
     left.separators = [...left.separators, branch.separators[at] as ByteString, ...right.separators];
     left.children = left.children.concat(right.children);
     left.size += right.size;
-  } else assert(false, 'slot-tree: neighbours are of one height');
+  } else assert(false, 'slot-tree: siblings must have the same height');
   branch.separators.splice(at, 1);
   branch.children.splice(at + 1, 1);
   return true;

@@ -75,7 +75,7 @@ export class TimingWheel {
 
   /** Returns a taken slot to the head of the due list, which keeps earlier slots first. */
   putBack(slot: number): void {
-    assert(!this.has(slot), 'wheel: puts back a slot that is in it');
+    assert(!this.has(slot), 'wheel: a slot that is put back must not be in the wheel');
     this.#link(slot, DUE, DUE_HEAD, this.#next.get(DUE_HEAD));
   }
 
@@ -147,7 +147,7 @@ export class TimingWheel {
 
   /** Removes a slot from the wheel but keeps its due time. */
   take(slot: number): void {
-    assert(this.has(slot), 'wheel: takes a slot that is not in it');
+    assert(this.has(slot), 'wheel: a slot that is taken must be in the wheel');
     this.#unlink(slot);
   }
 

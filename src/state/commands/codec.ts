@@ -99,21 +99,21 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
   const bytes = asBuffer(payload);
   const format = bytes[0];
   if (format === undefined || format < entryFormats.plain || format > entryFormats.withBump)
-    return 'D4: a commands entry has a known format';
+    return 'D4: a commands entry must have a known format';
   const commands: OriginatedCommand[] = [];
   const cursor = new Cursor(bytes);
   const pauses = new PauseCounter(opsPerStep);
   for (let at = 1; at < bytes.length; ) {
-    if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry is complete';
+    if (at + LENGTH_BYTES > bytes.length) return 'D1: a commands entry must be complete';
     const end = at + LENGTH_BYTES + bytes.readUInt32BE(at);
-    if (end > bytes.length) return 'D1: a commands entry is complete';
+    if (end > bytes.length) return 'D1: a commands entry must be complete';
     cursor.at = at + LENGTH_BYTES;
     cursor.end = end;
     try {
       const decoded = readCommand(cursor, pauses);
       commands.push('origin' in decoded ? decoded : yield* decoded);
     } catch (error) {
-      return `D1: every command of an entry can be read: ${error instanceof Error ? error.message : String(error)}`;
+      return `D1: every command of an entry must be readable: ${error instanceof Error ? error.message : String(error)}`;
     }
     at = end;
     if (pauses.due()) yield;

@@ -129,7 +129,7 @@ export class KeyLoader {
       bytes += added;
     }
     const batch = this.#batch;
-    assert(batch.count <= keysPerStepMax, 'K2: the index gets every key of a step');
+    assert(batch.count <= keysPerStepMax, 'K2: the keys of a step must fit in one batch');
     if (this.#remaining === 0) batch.endKey();
     this.#index.restore(batch, this.#remaining === 0 ? batch.count : batch.count - 1);
     if (!this.#attach(batch.leased)) return undefined;

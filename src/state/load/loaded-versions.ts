@@ -93,7 +93,7 @@ export class LoadedVersions {
     const [first = 0] = blockNumbers;
     assert(
       blockNumbers.every((number, i) => number === first + i),
-      'D3: no block is released during a load',
+      'D3: adopted blocks must get consecutive numbers',
     );
     for (const run of runs) {
       this.#runs.push(createRun(run, makeAddress(first, 0)));

@@ -81,7 +81,7 @@ export class StateLoader {
     if (!machine.lessor.finishRestore(meta.stamps, sums.lease))
       return new BackendCorruption('a lease has a stamp that was never issued');
     if (!(yield* machine.restoreKeys(this.#versions, sums.version))) return inconsistentKeys;
-    assert(machine.digest() === meta.digest, 'D3: a restored state matches the stored digest');
+    assert(machine.digest() === meta.digest, 'D3: a restored state must match the stored digest');
     return machine;
   }
 

@@ -75,9 +75,9 @@ export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Arra
 /** `revision` is the store revision after the txn. */
 export function parseJoinResult(prefix: Uint8Array, lease: LeaseId, result: TxnResult, revision: number): JoinResult {
   const [ownResponse, oldest] = result.responses;
-  assert(oldest?.type === 'range', 'F3: the join txn reads the oldest key');
+  assert(oldest?.type === 'range', 'F3: the join txn must read the oldest key');
   const own = ownResponse?.type === 'range' ? ownResponse.kvs[0] : undefined;
-  assert(own !== undefined || result.succeeded, 'F3: the key was created or already existed');
+  assert(own !== undefined || result.succeeded, 'F3: the join txn must create the key or find it');
   const createRevision = own?.createRevision ?? revision;
   return {
     candidate: { prefix, key: candidateKey(prefix, lease), createRevision },
@@ -158,7 +158,7 @@ export class QueueWaiter {
       this.close();
       this.#wake();
     });
-    assert(!('type' in watcher), 'a single-key watch from the next revision is always valid');
+    assert(!('type' in watcher), 'a single-key watch from the next revision must be valid');
     this.#watchers.push(watcher);
   }
 }
@@ -187,7 +187,7 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
 
 function readFirst(state: QueueState, range: Range): KeyValue | undefined {
   const result = state.range(range);
-  assert(result.type === 'range', 'F3: the current revision is readable');
+  assert(result.type === 'range', 'F3: the current revision must be readable');
   return result.kvs[0];
 }
 

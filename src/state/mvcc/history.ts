@@ -46,7 +46,7 @@ export class History {
 
   /** Sets the start of an empty history, before loading or after a `bump` command has skipped revisions. */
   restart(start: Position): void {
-    assert(this.#revisionStarts.end === this.#revisionStarts.start, 'D3: only an empty history restarts');
+    assert(this.#revisionStarts.end === this.#revisionStarts.start, 'D3: the history must be empty when it restarts');
     this.#baseRevision = start.revision - this.#revisionStarts.end;
     this.#firstRevision = start.revision;
     this.#firstSub = start.sub;
@@ -80,7 +80,7 @@ export class History {
 
   /** Adds the next change, in order of (revision, sub). */
   append(change: Change, address: VersionAddress): void {
-    assert(this.isNext(change), 'W1, W3: changes come in order, without a gap');
+    assert(this.isNext(change), 'W1, W3: changes must be appended in order, without a gap');
     if (change.modRevision > this.#lastRevision()) this.#revisionStarts.push(this.#addresses.end);
     this.#addresses.push(address);
   }

@@ -106,7 +106,7 @@ export class KeyIndex {
     this.work += valueCost(content.value.length);
     assert(
       isValidSuccessor(previous, content, compacted),
-      'K2: the versions of a key are consecutive, and only a live key is deleted',
+      'K2: a version must be a valid successor of the previous one',
     );
     const isLive = content.version > 0;
     const wasLive = previous !== undefined && previous.version > 0;
@@ -150,7 +150,7 @@ export class KeyIndex {
   removeOldest(slot: KeySlot, count: number): void {
     const newest = this.keys.newest(slot);
     const removesKey = count === this.keys.count(slot);
-    assert(!removesKey || newest.version === 0, 'K6: a live key keeps its newest version');
+    assert(!removesKey || newest.version === 0, 'K6: a live key must keep its newest version');
     if (removesKey) {
       this.#dead.delete(newest.key, slot);
       this.#lookup.delete(slot);

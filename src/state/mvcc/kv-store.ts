@@ -118,10 +118,10 @@ export class KvStore {
   /** Applies a validated put: its lease must exist, and so must its key if required. */
   put(put: Put, { newest, hash } = this.index.seek(put.key)): PutResult {
     const previous = newest !== undefined && newest.version > 0 ? newest : undefined;
-    assert(previous !== undefined || !this.needsKey(put), 'K6: ignore_value and ignore_lease need an existing key');
+    assert(previous !== undefined || !this.needsKey(put), 'K6: the key must exist for ignore_value or ignore_lease');
     const lease = put.ignoreLease && previous !== undefined ? previous.lease : put.lease;
     const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
-    assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: a key is attached only to a live lease');
+    assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: the lease of a put must exist');
     const modRevision = this.revisions.pending;
     const content: VersionContent = {
       key: put.key,

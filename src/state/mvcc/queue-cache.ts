@@ -69,7 +69,7 @@ export class Queue {
   onDeleted(key: ByteString, createRevision: number): void {
     const [chunk, at] = this.#lowerBound(createRevision, key);
     const entries = this.#chunks[chunk];
-    assert(entries?.[at]?.createRevision === createRevision, 'K6: a queue has all its live keys');
+    assert(entries?.[at]?.createRevision === createRevision, 'K6: a queue must contain all its live keys');
     entries.splice(at, 1);
     if (entries.length === 0) this.#chunks.splice(chunk, 1);
     this.#count -= 1;

@@ -65,19 +65,22 @@ export class Revisions {
   }
 
   skipTo(revision: number): void {
-    assert(revision > this.#current && !this.hasPendingChanges, 'K2: a bump raises the revision between commands');
+    assert(revision > this.#current && !this.hasPendingChanges, 'K2: a bump must raise the revision, between commands');
     this.#current = revision;
   }
 
   compact(revision: number): void {
-    assert(revision > this.#compacted && revision <= this.#current, 'K6: compacted < revision <= current');
+    assert(
+      revision > this.#compacted && revision <= this.#current,
+      'K6: a compaction must be above the last one and not in the future',
+    );
     this.#compacted = revision;
   }
 
   restore(current: number, compacted: number): void {
     assert(
       current >= 1 && compacted >= -1 && compacted <= current && !this.hasPendingChanges,
-      'K2: revisions start at 1',
+      'K2: restored revisions must be in range, with no change pending',
     );
     this.#current = toSmi(current);
     this.#compacted = compacted;

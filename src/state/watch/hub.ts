@@ -136,7 +136,7 @@ export class WatchHub {
   *advanceInSteps(): Steps<void> {
     const from = this.#revision + 1;
     const to = this.#history.revision;
-    assert(to >= this.#revision, 'W2: the revision decreased');
+    assert(to >= this.#revision, 'W2: the revision must not decrease');
     if (this.#watchers.size === 0) {
       this.#revision = to;
       return;
@@ -188,7 +188,7 @@ export class WatchHub {
    * that one long history does not delay other watchers.
    */
   pull(watcher: Watcher, bytesMax: number): PullResult {
-    assert(!watcher.cancelled, 'W10: pulls a cancelled watcher');
+    assert(!watcher.cancelled, 'W10: a cancelled watcher must not be pulled');
     if (!watcher.isUnsynced) return { type: 'events', revision: this.#revision, events: [] };
     const { compactRevision } = this.#history;
     if (watcher.nextRevision < compactRevision) return { type: 'compacted', compacted: compactRevision };
@@ -274,7 +274,7 @@ export class WatchHub {
    */
   replaceHistory(history: History, wasCorrupt = false): void {
     if (wasCorrupt) this.#revision = Math.min(this.#revision, history.revision);
-    assert(history.revision >= this.#revision, 'W2: a snapshot older than the state was installed');
+    assert(history.revision >= this.#revision, 'W2: an installed snapshot must not be older than the state');
     const from = this.#revision + 1;
     this.#history = history;
     this.#lastRead = undefined;

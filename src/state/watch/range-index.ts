@@ -40,12 +40,12 @@ export class RangeIndex<T> {
   remove(range: Interval, watcher: T): void {
     if (isExact(range)) {
       const watchers = this.#exact.get(range.from);
-      assert(watchers?.delete(watcher) === true, 'W7: removes a watcher that was never added');
+      assert(watchers?.delete(watcher) === true, 'W7: a removed watcher must be in the index');
       if (watchers.size === 0) this.#exact.delete(range.from);
       return;
     }
     const node = find(this.#root, range);
-    assert(node?.watchers.delete(watcher) === true, 'W7: removes a watcher that was never added');
+    assert(node?.watchers.delete(watcher) === true, 'W7: a removed watcher must be in the index');
     if (node.watchers.size === 0) this.#root = remove(this.#root, range);
   }
 
@@ -109,7 +109,7 @@ function insert<T>(node: RangeNode<T> | undefined, range: Interval, watcher: T):
 }
 
 function remove<T>(node: RangeNode<T> | undefined, range: Interval): RangeNode<T> | undefined {
-  assert(node !== undefined, 'W7: removes a range that is not in the tree');
+  assert(node !== undefined, 'W7: a removed range must be in the tree');
   const order = compareRanges(range, node);
   if (order < 0) node.left = remove(node.left, range);
   else if (order > 0) node.right = remove(node.right, range);
@@ -144,7 +144,7 @@ function balance<T>(node: RangeNode<T>): RangeNode<T> {
 
 function rotateLeft<T>(node: RangeNode<T>): RangeNode<T> {
   const top = node.right;
-  assert(top !== undefined, 'W7: rotates left without a right child');
+  assert(top !== undefined, 'W7: a left rotation must have a right child');
   node.right = top.left;
   top.left = node;
   refresh(node);
@@ -154,7 +154,7 @@ function rotateLeft<T>(node: RangeNode<T>): RangeNode<T> {
 
 function rotateRight<T>(node: RangeNode<T>): RangeNode<T> {
   const top = node.left;
-  assert(top !== undefined, 'W7: rotates right without a left child');
+  assert(top !== undefined, 'W7: a right rotation must have a left child');
   node.left = top.right;
   top.right = node;
   refresh(node);

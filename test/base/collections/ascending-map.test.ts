@@ -25,5 +25,5 @@ test('behaves like a Map under random insertions and deletions', () => {
 test('asserts that keys ascend', () => {
   const map = new AscendingMap<object>();
   map.add(2, {});
-  expect(() => map.add(2, {})).toThrow('keys ascend');
+  expect(() => map.add(2, {})).toThrow('keys must ascend');
 });

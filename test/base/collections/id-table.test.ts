@@ -30,7 +30,7 @@ describe('IdTable', () => {
     });
     expect(table.find(2n)).toBe(NO_SLOT);
     expect(table.findHalves(-1, -1)).toBe(table.find(-1n));
-    expect(() => table.add(MIN)).toThrow('added once');
+    expect(() => table.add(MIN)).toThrow('added only once');
   });
 
   it.each([1, 2, 3, 4])('behaves like a Map under churn, seed %i', (seed) => {
@@ -83,7 +83,7 @@ describe('IdTable', () => {
     const table = new IdTable();
     const slot = table.add(5n);
     table.remove(slot);
-    expect(() => table.remove(slot)).toThrow('only a taken slot');
+    expect(() => table.remove(slot)).toThrow('must be occupied');
   });
 });
 

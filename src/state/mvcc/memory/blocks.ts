@@ -87,7 +87,7 @@ export class Blocks {
   /** Registers a block, which may already contain versions, and returns its number. */
   adopt(block: Block): number {
     const number = this.#freeNumbers.pop() ?? this.#blocks.length;
-    assert(number < blocksMax, 'S5: a member holds at most 32 GiB of keys and small values');
+    assert(number < blocksMax, 'S5: a member must hold at most 32 GiB of keys and small values');
     this.#blocks[number] = block;
     this.#bytes += block.bytes.length;
     return number;
@@ -101,7 +101,7 @@ export class Blocks {
     const flags = flagsAt(block.words, at);
     const largeBytes = (flags & FLAG.largeValue) === 0 ? 0 : valueLengthAt(block.words, at);
     const size = wordsAt(block, at) * 4 + largeBytes;
-    assert((flags & FLAG.freed) === 0, 'K6: a version is freed once');
+    assert((flags & FLAG.freed) === 0, 'K6: a version must be freed only once');
     for (const snapshot of this.snapshots) snapshot.onFreed(block, at);
     block.words[at + 2] = (((flags | FLAG.freed) << 24) | ((block.words[at + 2] as number) & 0xff_ffff)) >>> 0;
     block.usedBytes -= size;
@@ -151,7 +151,7 @@ export class Blocks {
   /** Releases a block whose versions are all freed. Readers may still hold it. */
   drop(number: number): void {
     const block = this.#blocks[number] as Block;
-    assert(block.usedBytes === 0 && number !== this.#openNumber, 'K6: only an empty block is dropped');
+    assert(block.usedBytes === 0 && number !== this.#openNumber, 'K6: a dropped block must be empty and closed');
     this.#bytes -= block.bytes.length;
     this.releasedBytes += block.bytes.length;
     this.#blocks[number] = undefined;

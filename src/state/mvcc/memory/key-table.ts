@@ -110,8 +110,8 @@ export class KeyTable implements SlotKeys, KeyMatcher {
 
   /** Adds `count` loaded keys, starting at slot `first`. The caller must also call `reserveDeletionBytes` for them. */
   restore(first: KeySlot, newest: Int32Array, count: number): void {
-    assert(first === this.#slotCount, 'D3: loaded slots are consecutive');
-    assert(first + count <= slotsMax, 'S5: a member holds fewer than 2^28 keys');
+    assert(first === this.#slotCount, 'D3: loaded slots must be consecutive');
+    assert(first + count <= slotsMax, 'S5: a member must hold fewer than 2^28 keys');
     this.#newest.setAll(first, newest, count);
     this.#slotCount += count;
     this.#keyCount += count;
@@ -133,7 +133,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     const olderCount = Math.min(count, this.#lists.length(older));
     if (olderCount > 0) this.#older.set(slot, this.#lists.dropFirst(older, olderCount));
     if (olderCount === count) return;
-    assert(olderCount === count - 1, 'K6: count does not exceed the number of versions');
+    assert(olderCount === count - 1, 'K6: count must not exceed the number of versions');
     this.#countKey(this.newest(slot).keyLength, -1);
     this.#newest.set(slot, 0);
     this.#older.set(slot, this.#freeHead);
