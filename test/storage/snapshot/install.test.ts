@@ -149,10 +149,10 @@ describe('installing a snapshot', () => {
     await stream(booted, recordsAt(index));
     await booted.storage.stage.end();
     const write = writeLog(booted.storage, { hardState: undefined, entries: [entryAt(oldIndex + 1)] });
-    await expect(booted.storage.install(header, log)).rejects.toThrow('no write is outstanding');
+    await expect(booted.storage.install(header, log)).rejects.toThrow('writes must end');
     await write;
     const installing = booted.storage.install(header, log);
-    expect(() => booted.storage.writeLog(log, () => undefined)).toThrow('nothing is written while');
+    expect(() => booted.storage.writeLog(log, () => undefined)).toThrow('nothing must be written');
     expect(() => booted.storage.writeBackend({ ops: [], appliedIndex: 1 }, () => undefined)).toThrow();
     expect(() => booted.storage.dropLogUpTo(1)).toThrow();
     await expect(booted.storage.stage.begin(header)).rejects.toThrow(SnapshotRejectedError);
@@ -176,14 +176,14 @@ describe('installing a snapshot', () => {
 
   test('requires the staged snapshot and a hard state', async () => {
     const { booted } = await bootFollower();
-    await expect(booted.storage.install(header, log)).rejects.toThrow('only a staged snapshot');
+    await expect(booted.storage.install(header, log)).rejects.toThrow('must be staged before');
     await booted.storage.close();
     const second = (await bootFollower()).booted;
     await stream(second, recordsAt(index));
     await second.storage.stage.end();
     await expect(second.storage.install(header, { ...log, hardState: undefined })).rejects.toThrow('hard state');
     const other = { ...header, meta: { ...header.meta, index: index + 1 } };
-    await expect(second.storage.install(other, log)).rejects.toThrow('the one staged');
+    await expect(second.storage.install(other, log)).rejects.toThrow('the staged one');
     await second.storage.close();
   });
 
