@@ -101,14 +101,13 @@ interface Field {
 function decodeFields(bytes: Buffer): readonly Field[] | undefined {
   const fields: Field[] = [];
   let offset = 0;
+  /** A truncated varint leaves `offset` beyond the end, which the bounds check below rejects. */
   const varint = (): number => {
-    let value = 0;
-    for (let scale = 1; offset < bytes.length; scale *= 128) {
-      const byte = bytes[offset++] as number;
-      value += (byte & 127) * scale;
-      if (byte < 128) break;
+    for (let value = 0, multiplier = 1; ; multiplier *= 128) {
+      const byte = bytes[offset++] ?? 0;
+      value += (byte & 127) * multiplier;
+      if (byte < 128) return value;
     }
-    return value;
   };
   while (offset < bytes.length) {
     const tag = varint();

@@ -39,3 +39,11 @@ test('a cluster without users has no records, and damage is detected', () => {
   const cut = items.authRoles.map(([key, value]) => [key, value.subarray(0, -1)] as const);
   expect(readAuth(fakeFile({ ...items, authRoles: cut }))).toBeUndefined();
 });
+
+test.each([
+  ['after a tag', [0x12]],
+  ['within a varint', [0x12, 0x80]],
+])('a user that is cut off %s is rejected', (_, rest) => {
+  const user = [Buffer.from('a'), Buffer.of(0x0a, 1, 0x61, ...rest)] as const;
+  expect(readAuth(fakeFile({ auth: [], authRoles: [], authUsers: [user] }))).toBeUndefined();
+});
