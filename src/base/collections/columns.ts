@@ -44,20 +44,6 @@ export class Int32Column {
     }
     chunk[slot & CHUNK_MASK] = value;
   }
-
-  /** Sets `count` values, starting at slot `first`. */
-  setAll(first: number, values: Int32Array, count: number): void {
-    const bytes = new Uint8Array(values.buffer, values.byteOffset, 4 * count);
-    for (let done = 0; done < count; ) {
-      this.set(first + done, 0);
-      const chunk = this.#chunks[(first + done) >>> CHUNK_BITS] as Int32Array;
-      const at = (first + done) & CHUNK_MASK;
-      const end = Math.min(count, done + CHUNK_SLOTS - at);
-      // `fill` is faster than `set`, which copies shared memory byte by byte.
-      Buffer.from(chunk.buffer, 4 * at, 4 * (end - done)).fill(bytes.subarray(4 * done, 4 * end));
-      done = end;
-    }
-  }
 }
 
 export class Uint8Column {

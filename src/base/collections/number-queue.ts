@@ -46,41 +46,21 @@ export class NumberQueue {
     this.#end += 1;
   }
 
-  /** Pushes `numbers[from, to)`, adding `addend` to each. */
-  pushAll(numbers: Uint32Array, from: number, to: number, addend: number): void {
-    for (let next = from; next < to; ) {
-      const startsChunk = (this.#end & CHUNK_MASK) === 0;
-      this.push((numbers[next] as number) + addend);
-      // If that push opened a chunk, pack whole chunks of the input and insert them before it. The pushed value is overwritten below.
-      for (; startsChunk && next + CHUNK_LENGTH < to; next += CHUNK_LENGTH) {
-        const packed = this.#tryPack(numbers, next, addend);
-        if (packed === undefined) break;
-        this.#chunks.splice(-1, 0, packed);
-        this.#end += CHUNK_LENGTH;
-      }
-      const chunk = this.#chunks.at(-1) as Uint32Array;
-      const start = (this.#end - 1) & CHUNK_MASK;
-      const end = Math.min(CHUNK_LENGTH, start + to - next);
-      for (let at = start; at < end; at++) chunk[at] = ((numbers[next++] as number) + (addend | 0)) | 0;
-      this.#end += end - start - 1;
-    }
-  }
-
   /**
    * The last chunk is never packed. Its memory is reused after packing, because discarded memory from `allocStateMemory` triggers no
    * garbage collection and would linger.
    */
   #addChunk(): void {
     const full = this.#chunks.at(-1) as Uint32Array | undefined;
-    const packed = full === undefined || this.#shared.has(full) ? undefined : this.#tryPack(full, 0, 0);
+    const packed = full === undefined || this.#shared.has(full) ? undefined : this.#tryPack(full);
     if (packed === undefined) this.#chunks.push(newChunk());
     else this.#chunks.splice(-1, 0, packed);
   }
 
-  /** Packs one chunk of values starting at `from`, adding `addend` to each. Returns undefined if the deltas do not fit. */
-  #tryPack(numbers: Uint32Array, from: number, addend: number): Uint16Array | undefined {
+  /** Returns a packed copy of a full chunk, or undefined if the deltas do not fit. */
+  #tryPack(numbers: Uint32Array): Uint16Array | undefined {
     const chunk = this.#spare ?? new Uint16Array(allocStateMemory(2 * baseIndex(CHUNK_LENGTH)));
-    const fits = fillPacked(numbers, from, addend | 0, chunk);
+    const fits = fillPacked(numbers, chunk);
     this.#spare = fits ? undefined : chunk;
     return fits ? chunk : undefined;
   }
@@ -152,18 +132,18 @@ function readNumber(chunks: readonly Chunk[], at: number): number {
 }
 
 /** Fills a packed chunk. Returns false if a delta is negative or exceeds 16 bits. */
-function fillPacked(numbers: Uint32Array, from: number, addend: number, chunk: Uint16Array): boolean {
+function fillPacked(numbers: Uint32Array, chunk: Uint16Array): boolean {
   for (let first = 0; first < CHUNK_LENGTH; first += GROUP_LENGTH) {
-    const base = (numbers[from + first] as number) | 0;
+    const base = (numbers[first] as number) | 0;
     let deltas = 0;
     for (let i = first; i < first + GROUP_LENGTH; i++) {
-      const delta = ((numbers[(from + i) | 0] as number) - base) | 0;
+      const delta = ((numbers[i] as number) - base) | 0;
       chunk[i] = delta;
       deltas |= delta;
     }
     if (deltas >>> 16 !== 0) return false;
-    chunk[baseIndex(first)] = (base + addend) >>> 16;
-    chunk[baseIndex(first) + 1] = base + addend;
+    chunk[baseIndex(first)] = base >>> 16;
+    chunk[baseIndex(first) + 1] = base;
   }
   return true;
 }

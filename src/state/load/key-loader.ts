@@ -26,7 +26,7 @@ import { runBytes, type VersionRun } from './version-run.ts';
 const workPerStep = 100;
 const keyBytesPerWorkUnit = 512;
 const versionsPerWorkUnit = 2;
-/** Versions added to the history that count as one item of `visitInSteps`. It is high because the history appends them in bulk. */
+/** Versions added to the history that count as one item of `visitInSteps`. It is high because each only appends two numbers. */
 const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;

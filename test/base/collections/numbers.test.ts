@@ -100,15 +100,11 @@ test.each([1, 2_114, 2_115, -1, 2 ** 31])(
   },
 );
 
-test.each([1, 1_000, 4_096, 4_097, 9_000, 30_000])('pushAll keeps the order with batches of %i', (count) => {
+test('NumberQueue keeps the order when only some chunks can be packed', () => {
   const numbers = Uint32Array.from({ length: 30_000 }, (_, i) => (i < 14_000 || i > 18_000 ? 5 * i : i * 7_919_000));
   const queue = new NumberQueue();
-  for (let from = 0; from < numbers.length; from += count) {
-    queue.pushAll(numbers, from, Math.min(numbers.length, from + count), -70_000);
-    queue.dropBelow(Math.min(from, 5_000));
-  }
-  expect(queue.end).toBe(numbers.length);
-  expect(numbers.findIndex((each, i) => i >= queue.start && queue.at(i) !== (each - 70_000) >>> 0)).toBe(-1);
+  for (const number of numbers) queue.push(number);
+  expect(numbers.findIndex((number, i) => queue.at(i) !== number)).toBe(-1);
 });
 
 test('slowly ascending values use little more than two bytes each', () => {

@@ -112,7 +112,7 @@ export class KeyTable implements SlotKeys, KeyMatcher {
   restore(first: KeySlot, newest: Int32Array, count: number): void {
     assert(first === this.#slotCount, 'D3: loaded slots must be consecutive');
     assert(first + count <= slotsMax, 'S5: a member must hold fewer than 2^28 keys');
-    this.#newest.setAll(first, newest, count);
+    for (let i = 0; i < count; i++) this.#newest.set(first + i, newest[i] as number);
     this.#slotCount += count;
     this.#keyCount += count;
   }
