@@ -30,7 +30,7 @@ import { applyBump } from './mvcc/bump.ts';
 import { type KvStore, type Rejection, rejectWith } from './mvcc/kv-store.ts';
 import type { OpenRead } from './mvcc/open-read.ts';
 import { checkResponseSize } from './mvcc/reads.ts';
-import type { Position } from './mvcc/revision.ts';
+import { LATEST_REVISION, type Position } from './mvcc/revision.ts';
 import { applyTxn } from './mvcc/txn.ts';
 import type { Scalars } from './scalars.ts';
 
@@ -159,7 +159,7 @@ function* applySweep(kv: KvStore, to: Position, openReads: ReadonlySet<OpenRead<
 }
 
 function* applyDeleteRange(kv: KvStore, command: DeleteRange): Steps<Result | Rejection> {
-  const reason = yield* checkResponseSize(kv, [command], 0);
+  const reason = yield* checkResponseSize(kv, [command], LATEST_REVISION);
   return reason === undefined ? yield* kv.deleteRange(command) : rejectWith(reason);
 }
 

@@ -5,12 +5,10 @@
 import { visitInSteps } from '../../base/load-steps.ts';
 import { allocBlockMemory } from '../mvcc/memory/block.ts';
 import type { Blocks, VersionAddress } from '../mvcc/memory/blocks.ts';
-import type { VersionContent } from '../mvcc/memory/key-version.ts';
+import type { Change } from '../mvcc/memory/key-version.ts';
 import type { SortedAddresses } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
 import { NaturalMergeSort } from './natural-merge-sort.ts';
-
-type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
 
 /** Plain data in shared memory, so passing it to another thread does not copy it. */
 export interface VersionRun extends SortedAddresses {
@@ -27,19 +25,15 @@ const capacityMin = 64;
 const growthFactor = 16;
 
 export class RunBuilder {
+  count = 0;
   #addresses = new Uint32Array(0) as Uint32Array;
   #startsRevision = new Uint8Array(0) as Uint8Array;
-  #count = 0;
   #contiguousFrom = 0;
   #revision = 0;
   #sub = 0;
 
-  get count(): number {
-    return this.#count;
-  }
-
   add(address: VersionAddress, change: Change): void {
-    const at = this.#count++;
+    const at = this.count++;
     if (at === this.#addresses.length) this.#grow();
     this.#addresses[at] = address;
     this.#startsRevision[at] = change.sub === 0 ? 1 : 0;
@@ -54,7 +48,7 @@ export class RunBuilder {
 
   /** Sorts and returns the run. `scratch` is passed to `KeySort`. Yields each step's cost. */
   *build(blocks: Blocks, scratch: SharedArrayBuffer): Generator<number, VersionRun> {
-    const count = this.#count;
+    const { count } = this;
     const addresses = this.#addresses.subarray(0, count);
     const startsRevision = this.#startsRevision.subarray(0, count);
     const sorted = new Uint32Array(allocBlockMemory(4 * count), 0, count);

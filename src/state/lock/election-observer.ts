@@ -129,7 +129,7 @@ export class ElectionObserver {
   /** Returns the watch for the leader's key, or for the whole prefix if there is no leader. */
   #nextWatchSpec(leader: KeyValue | undefined, start: number): WatchSpec {
     return leader === undefined
-      ? queueWatchSpec(this.#prefix, prefixEnd(this.#prefix), start, false)
-      : queueWatchSpec(leader.key, emptyBytes, start, false);
+      ? queueWatchSpec(this.#prefix, prefixEnd(this.#prefix), start, 'puts')
+      : queueWatchSpec(leader.key, emptyBytes, start, 'all');
   }
 }

@@ -153,7 +153,7 @@ export class QueueWaiter {
 
   /** Watches from the next revision on. `check` has just examined the current one. */
   #watch(key: Uint8Array): void {
-    const watcher = this.#hub.watch(queueWatchSpec(key, emptyBytes, 0, true), () => {
+    const watcher = this.#hub.watch(queueWatchSpec(key, emptyBytes, 0, 'deletes'), () => {
       if (this.#watchers.length === 0) return;
       this.close();
       this.#wake();
@@ -163,21 +163,14 @@ export class QueueWaiter {
   }
 }
 
-/** Builds a watch on one key, or on a whole queue if `rangeEnd` is set. */
+/** Builds a watch on one key, or on a whole queue if `rangeEnd` is set. A `startRevision` of 0 means the next revision. */
 export function queueWatchSpec(
   key: Uint8Array,
   rangeEnd: Uint8Array,
   startRevision: number,
-  deletesOnly: boolean,
+  events: 'puts' | 'deletes' | 'all',
 ): WatchSpec {
-  return {
-    key,
-    rangeEnd,
-    startRevision,
-    noPut: deletesOnly,
-    noDelete: !deletesOnly && rangeEnd.length > 0,
-    prevKv: false,
-  };
+  return { key, rangeEnd, startRevision, noPut: events === 'deletes', noDelete: events === 'puts', prevKv: false };
 }
 
 /** The first key after all keys that begin with `<name>/`. */

@@ -16,10 +16,7 @@ import { versionRecordBytes } from '../schema/records.ts';
 import type { History } from './history.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot, KeyVersion } from './memory/key-version.ts';
-import { isBefore, type Position, type Revisions } from './revision.ts';
-
-/** The first revision with a change. */
-const FIRST_REVISION = 2;
+import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
 
 /** Implemented by `KvStore` (`kv-store.ts`). */
 export interface CompactableStore {
@@ -137,9 +134,7 @@ export class Compaction {
       const count = history.changeCount(revision);
       const first = history.firstSubAt(revision);
       const end = revision < to.revision ? count : Math.min(count, to.sub - first);
-      for (let i = sub - first; i < end; i++) {
-        visit(history.changeAt(revision, i).slot);
-      }
+      for (let i = sub - first; i < end; i++) visit(history.changeAt(revision, i).slot);
       if (end < count) return { revision, sub: first + end };
       revision += 1;
       sub = 0;
@@ -153,7 +148,7 @@ export class Compaction {
     const visited = history.keys.firstAfter(slot, position.revision, position.sub - 1);
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
-    const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1, Number.MAX_SAFE_INTEGER);
+    const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
     return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
   }
 

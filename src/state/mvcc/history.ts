@@ -7,12 +7,12 @@ import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import type { VersionRun } from '../load/version-run.ts';
-import { KvEvent, prevValue } from './events.ts';
+import { KvEvent } from './events.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
-import type { KeyVersion, VersionContent } from './memory/key-version.ts';
-import { VersionList, VersionSlice } from './memory/version-list.ts';
-import { isBefore, type Position, type Revisions } from './revision.ts';
+import type { Change, KeyVersion } from './memory/key-version.ts';
+import { VersionSlice } from './memory/version-list.ts';
+import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
 
 const EVENT_CACHE_BYTES_MAX = 4 * 1024 * 1024;
 /** Overhead charged per cached event, which limits the cache to about 2,000 events. */
@@ -21,8 +21,6 @@ const eventWeightBytes = 2_048;
 /** Up to this many changes are returned as a plain array. */
 const arrayChangesMax = 64;
 
-type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
-
 export class History {
   readonly keys: KeyTable;
   readonly revisions: Revisions;
@@ -30,9 +28,9 @@ export class History {
   readonly #addresses = new NumberQueue();
   /** For each revision from `#baseRevision` on, the index of its first change, modulo 2^32. */
   readonly #revisionStarts = new NumberQueue();
-  #baseRevision = 2;
+  #baseRevision = FIRST_REVISION;
   /** The oldest retained revision. */
-  #firstRevision = 2;
+  #firstRevision = FIRST_REVISION;
   /** The `sub` of the first retained change of `#firstRevision`. It is nonzero if the state was loaded in the middle of a sweep. */
   #firstSub = 0;
   /** Recently created events: many watchers read the same revisions at about the same time. */
@@ -157,20 +155,6 @@ export class History {
   clearEventCache(): void {
     if (this.#eventCache.size > 0) this.#eventCache = new Map();
     this.#eventCacheBytes = 0;
-  }
-
-  toEvent(change: KeyVersion): KvEvent {
-    return new KvEvent(change, this);
-  }
-
-  /** The key's value before the change, if it had one that is not compacted. */
-  prevValue(change: KeyVersion): KeyVersion | undefined {
-    return prevValue(this, change);
-  }
-
-  /** Creates an empty list that stores versions compactly. */
-  newList(): VersionList<KeyVersion | undefined> {
-    return new VersionList();
   }
 
   /** All events of a revision, in order of sub (W4). Empty for a future, unfinished or compacted one (W9). */

@@ -47,7 +47,7 @@ export class MemoryCheck {
       if (page.length === 0) return this.#expected.hex() === this.#actual.hex();
       for (const { key, slot } of page) {
         if (key !== this.#key) this.#seek(key, 0, 0);
-        const end = keys.firstAfter(slot, this.#upTo, Number.MAX_SAFE_INTEGER);
+        const end = keys.firstAfter(slot, this.#upTo);
         let last: KeyVersion | undefined;
         for (let i = keys.firstAfter(slot, this.#revision, this.#sub); i < end && budget > 0; i++) {
           last = keys.versionAt(slot, i);

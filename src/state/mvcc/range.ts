@@ -50,8 +50,8 @@ const valueBytesPerCompare = 512;
 const topLimitMax = 16;
 
 /**
- * Selects the range at `revision`, which must be neither compacted nor in the future. 0 means the latest state, including the changes of
- * the command being applied. Any other revision is stable between steps until compaction removes its versions.
+ * Selects the range at `revision`, which must be neither compacted nor in the future. Except for `LATEST_REVISION`, a revision is
+ * stable between steps until compaction removes its versions.
  */
 export function* selectRange(kv: KvStore, range: Range, revision: number): Steps<Selection> {
   const { index, revisions, keysPerStep } = kv;

@@ -13,6 +13,7 @@ import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 import { type Selection, selectKey, selectRange } from './range.ts';
 import { isSmallResult, toKeyValues, withLazyKvs } from './results.ts';
+import { LATEST_REVISION } from './revision.ts';
 
 /** Returns an error if the requested revision is not readable (K6). */
 function checkRange({ revisions }: KvStore, range: Range): RejectionReason | undefined {
@@ -51,7 +52,7 @@ export function* readRangeInSteps(kv: KvStore, range: Range): Steps<RangeResult 
   return (yield* measureVersions(kv, result.found)) <= readBytesMax ? result : rejectWith('responseTooLarge');
 }
 
-/** Executes a validated range. `defaultRevision` applies if the request has none; 0 includes the changes of the current command. */
+/** Executes a validated range. `defaultRevision` applies if the request has no revision. */
 export function readChecked(kv: KvStore, range: Range, defaultRevision: number): RangeResult | Steps<RangeResult> {
   if (range.rangeEnd.length > 0) return readKeys(kv, range, defaultRevision);
   return toRangeResult(range, selectKey(kv, range, range.revision > 0 ? range.revision : defaultRevision));
@@ -73,9 +74,9 @@ export function* checkResponseSize(
   ops: readonly (Range | DeleteRange)[],
   defaultRevision: number,
 ): Steps<RejectionReason | undefined> {
-  // `defaultRevision` is 0 when applying a command. That limit must not change, or members that run different releases would reject
-  // different commands and diverge.
-  const bytesMax = defaultRevision === 0 ? responseBytesMax : readBytesMax;
+  // Only a command that is being applied reads at `LATEST_REVISION`. Its limit must not change, or members that run different releases
+  // would reject different commands and diverge.
+  const bytesMax = defaultRevision === LATEST_REVISION ? responseBytesMax : readBytesMax;
   // Fast path: no operation can return more than the whole store.
   if (ops.length * kv.responseBytes <= bytesMax) return undefined;
   let bytes = 0;

@@ -5,6 +5,11 @@
  */
 import { assert } from '../../base/assert.ts';
 
+/** The first revision with a change. */
+export const FIRST_REVISION = 2;
+/** As the revision of a read: the latest state, including the changes of the command being applied. */
+export const LATEST_REVISION = 0;
+
 /** Position of one change in history. */
 export interface Position {
   readonly revision: number;
@@ -42,9 +47,9 @@ export class Revisions {
     return this.#sub > 0;
   }
 
-  /** Whether a read at `revision` sees the newest version of every key. 0 or less always means the latest state. */
+  /** Whether a read at `revision` sees the newest version of every key. A negative one counts as `LATEST_REVISION`. */
   isLatest(revision: number): boolean {
-    return revision <= 0 || (revision === this.#current && !this.hasPendingChanges);
+    return revision <= LATEST_REVISION || (revision === this.#current && !this.hasPendingChanges);
   }
 
   /** The revision being written. */

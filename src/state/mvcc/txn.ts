@@ -23,6 +23,7 @@ import { covers, type Interval, type Page, requestInterval } from './key-index.t
 import { type KvStore, type Rejection, rejectWith } from './kv-store.ts';
 import type { KeyVersion } from './memory/key-version.ts';
 import { checkResponseSize, checkTxnRange, readChecked } from './reads.ts';
+import { LATEST_REVISION } from './revision.ts';
 
 /** A txn reduced to its chosen branch. */
 interface ChosenBranch {
@@ -42,7 +43,7 @@ export function applyTxn(
   txn: Txn,
   leases?: TxnLeases,
 ): TxnResult | Rejection | Steps<TxnResult | Rejection> {
-  return trySinglePut(kv, txn, leases) ?? new TxnExecutor(kv, 0, leases).run(txn);
+  return trySinglePut(kv, txn, leases) ?? new TxnExecutor(kv, LATEST_REVISION, leases).run(txn);
 }
 
 /** The fast path for one put guarded by at most one successful single-key compare. Otherwise does nothing and returns undefined. */
@@ -90,7 +91,7 @@ const workPerDeletedRange = 1 / 512;
 
 class TxnExecutor {
   readonly #kv: KvStore;
-  /** 0 means the latest state, including the txn's own changes. */
+  /** A txn that is being applied reads at `LATEST_REVISION`, and so sees its own changes. */
   readonly #readRevision: number;
   readonly #pauses: PauseCounter;
   readonly #leases: TxnLeases | undefined;
@@ -141,7 +142,8 @@ class TxnExecutor {
     let hasKeys = false;
     let rest: Interval | undefined = requestInterval(compare);
     while (rest !== undefined) {
-      const page: Page = readRevision === 0 ? index.livePage(rest, keysMax) : index.pageAt(rest, readRevision, keysMax);
+      const page: Page =
+        readRevision === LATEST_REVISION ? index.livePage(rest, keysMax) : index.pageAt(rest, readRevision, keysMax);
       if (!page.versions.every((version) => satisfies(compare, version))) return false;
       hasKeys ||= page.versions.length > 0;
       rest = page.rest;
@@ -153,7 +155,10 @@ class TxnExecutor {
   #compareKey(compare: Compare): boolean {
     const { index } = this.#kv;
     const { key } = compare;
-    return satisfies(compare, this.#readRevision === 0 ? index.live(key) : index.valueAt(key, this.#readRevision));
+    return satisfies(
+      compare,
+      this.#readRevision === LATEST_REVISION ? index.live(key) : index.valueAt(key, this.#readRevision),
+    );
   }
 
   /**

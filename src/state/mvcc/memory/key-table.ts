@@ -72,8 +72,8 @@ export class KeyTable implements SlotKeys, KeyMatcher {
     return this.blocks.at(this.#addressAt(slot, index));
   }
 
-  /** Index of a key's first version after (revision, sub). */
-  firstAfter(slot: KeySlot, revision: number, sub: number): number {
+  /** Index of a key's first version after (revision, sub), or after the whole revision if `sub` is omitted. */
+  firstAfter(slot: KeySlot, revision: number, sub = Number.MAX_SAFE_INTEGER): number {
     let low = 0;
     let high = this.count(slot);
     while (low < high) {
@@ -87,11 +87,13 @@ export class KeyTable implements SlotKeys, KeyMatcher {
 
   /** The value a key had at the end of `revision`, if any. */
   valueAt(slot: KeySlot, revision: number): KeyVersion | undefined {
-    const newest = this.newest(slot);
-    const isNewest = newest.modRevision <= revision;
-    const after = isNewest ? 0 : this.firstAfter(slot, revision, Number.MAX_SAFE_INTEGER);
-    const version = isNewest ? newest : after === 0 ? undefined : this.versionAt(slot, after - 1);
-    return version === undefined || version.version === 0 ? undefined : version;
+    let version = this.newest(slot);
+    if (version.modRevision > revision) {
+      const after = this.firstAfter(slot, revision);
+      if (after === 0) return undefined;
+      version = this.versionAt(slot, after - 1);
+    }
+    return version.version === 0 ? undefined : version;
   }
 
   /** Adds the newest version of a key. */

@@ -43,6 +43,8 @@ export interface VersionContent {
   readonly lease: LeaseId;
 }
 
+export type Change = Pick<VersionContent, 'modRevision' | 'sub'>;
+
 const TWO_POW_32 = 2 ** 32;
 
 /** Immutable, and remains readable after the store has removed it. A tombstone has `version` 0. */
