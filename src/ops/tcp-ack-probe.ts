@@ -93,20 +93,15 @@ async function* readTcpTables(): AsyncIterable<string> {
 async function* readRows(path: string): AsyncIterable<string> {
   const file = await open(path).catch(() => undefined);
   if (file === undefined) return;
-  try {
-    const buffer = Buffer.allocUnsafe(64 * 1024);
-    let rest = '';
-    for (let read = 0; ; ) {
-      const { bytesRead } = await file.read(buffer);
-      if (bytesRead === 0) return;
-      read += bytesRead;
-      if (read > tableBytesMax) throw new Error(`${path} is too long`);
-      const text = rest + buffer.toString('latin1', 0, bytesRead);
-      const end = text.lastIndexOf('\n') + 1;
-      rest = text.slice(end);
-      yield text.slice(0, end);
-    }
-  } finally {
-    await file.close();
+  let rest = '';
+  let readBytes = 0;
+  // The stream closes the file, also after an error.
+  for await (const chunk of file.createReadStream({ encoding: 'latin1' }) as AsyncIterable<string>) {
+    readBytes += chunk.length;
+    if (readBytes > tableBytesMax) throw new Error(`${path} is too long`);
+    const text = rest + chunk;
+    const end = text.lastIndexOf('\n') + 1;
+    rest = text.slice(end);
+    yield text.slice(0, end);
   }
 }

@@ -31,26 +31,21 @@ export class MembershipTracker {
     this.#storage.updateMembers(payload);
     const membership = decodeMembership(payload);
     if (membership === undefined || membershipVersion(membership) <= membershipVersion(this.#latest)) return;
-    for (const { text, member } of diffMemberships(this.#latest, membership))
-      this.#log.info(text, { member: member.id, urls: member.peerUrls.join(',') });
+    this.#logChanges(this.#latest, membership);
     this.#latest = membership;
   }
-}
 
-interface MemberChange {
-  readonly text: string;
-  readonly member: MemberDescriptor;
-}
-
-function* diffMemberships(before: Membership, after: Membership): Generator<MemberChange> {
-  for (const member of after.members) {
-    const known = before.members.find(({ id }) => id === member.id);
-    const votes = isVoter(after.configuration, member.id);
-    if (known === undefined) yield { text: 'added a member', member };
-    else if (votes && !isVoter(before.configuration, member.id))
-      yield { text: 'a member was promoted to voter', member };
-    else if (known.peerUrls.join() !== member.peerUrls.join()) yield { text: 'a member has new peer URLs', member };
+  #logChanges(before: Membership, after: Membership): void {
+    const log = (text: string, { id, peerUrls }: MemberDescriptor): void =>
+      this.#log.info(text, { member: id, urls: peerUrls.join(',') });
+    for (const member of after.members) {
+      const known = before.members.find(({ id }) => id === member.id);
+      const isPromoted = isVoter(after.configuration, member.id) && !isVoter(before.configuration, member.id);
+      if (known === undefined) log('added a member', member);
+      else if (isPromoted) log('a member was promoted to voter', member);
+      else if (known.peerUrls.join() !== member.peerUrls.join()) log('a member has new peer URLs', member);
+    }
+    for (const member of before.members)
+      if (after.members.every(({ id }) => id !== member.id)) log('removed a member', member);
   }
-  for (const member of before.members)
-    if (after.members.every(({ id }) => id !== member.id)) yield { text: 'removed a member', member };
 }

@@ -27,6 +27,7 @@ import type { BootResources, BootState } from '../storage/boot.ts';
 import { type Entry, NO_MEMBER } from '../storage/format/entry.ts';
 import { decodeMembership, membershipVersion } from '../storage/format/membership.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
+import { publishedNames } from './bootstrap/membership.ts';
 import { publish } from './bootstrap/publish.ts';
 import { bumpRevision } from './bootstrap/revision-bump.ts';
 import { CatchUpThrottle } from './catch-up-throttle.ts';
@@ -93,11 +94,10 @@ export class RunningMember {
     const { clusterId, memberId } = booted.identity;
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
-    const fatal = (error: Error): void => this.#fatal(error);
     const options = buildNodeOptions(config, booted, metrics);
     const catchUp = new CatchUpThrottle();
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
-    this.#loop = new TurnLoop(options.tickMs, fatal, (node, startMs) => {
+    this.#loop = new TurnLoop(options.tickMs, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
       readScheduler.priority.afterTurn();
       return catchUp.pauseMs(node, startMs);
@@ -115,7 +115,7 @@ export class RunningMember {
         metrics,
         log: log.child('peer'),
         enqueue: (input) => this.#node.enqueue(input),
-        fatal,
+        fatal: this.#fatal,
         repair: booted.repair,
         loop: this.#loop,
         measureSpace: () => void this.space.measure(),
@@ -152,26 +152,23 @@ export class RunningMember {
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#loop.every(200, createLostLeaseLog(this.#member, log.child('lease')));
-    const onBug = (error: unknown): void => this.#fatal(error instanceof Error ? error : new Error(String(error)));
     this.#logins = new Logins(this.#member, { ...config, tokenKeys: deps.credentials.tokenKeys });
     this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
     this.#portOptions = {
       member: this.#member,
       metrics,
       log: log.child('client'),
-      onBug,
+      onBug: this.#fatal,
       streamsPerConnection: config.streamsMax,
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };
-    peerPort.start({ ...booted, machine }, this.#peerPortHost(metrics, catchUp));
+    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics, catchUp));
   }
 
   #peerPortHost(metrics: Metrics, catchUp: CatchUpThrottle): PeerPortHost {
     const { config, booted, log } = this.#deps;
     return {
-      storage: booted.storage,
-      knownBoots: booted.knownBoots,
       fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
       membersForJoiner: () => new Promise((resolve) => readMembership(this.#node, config.electionMs, resolve)),
       listNumber: () =>
@@ -191,7 +188,7 @@ export class RunningMember {
         catchUp.observe(input);
         this.#node.enqueue(input);
       },
-      fatal: (error) => this.#fatal(error),
+      fatal: this.#fatal,
     };
   }
 
@@ -307,10 +304,11 @@ export class RunningMember {
   }
 
   /** Exits immediately, even during shutdown, so that nothing more is acknowledged (S4). */
-  #fatal(error: Error): void {
+  readonly #fatal = (thrown: unknown): void => {
+    const error = thrown instanceof Error ? thrown : new Error(String(thrown));
     this.#deps.log.fatal('exiting after a fatal error', { error, stack: error.stack });
     exitImmediately(1, this.#deps.log, `leasehold: ${error.message}`);
-  }
+  };
 }
 
 async function transferLeadership({ raft }: Node, member: LocalMember, log: Logger): Promise<void> {

@@ -18,7 +18,7 @@ export const emptyPollsMax = 16;
 
 export class TurnLoop {
   readonly #tickMs: number;
-  readonly #fatal: (error: Error) => void;
+  readonly #fatal: (error: unknown) => void;
   readonly #afterTurn: (node: Node, startMs: number) => number;
   #node: Node | undefined;
   #ticks = 0;
@@ -42,7 +42,7 @@ export class TurnLoop {
   /** `afterTurn` is called after each turn with its start time, and returns the milliseconds to pause before the next. */
   constructor(
     tickMs: number,
-    fatal: (error: Error) => void,
+    fatal: (error: unknown) => void,
     afterTurn: (node: Node, startMs: number) => number = () => 0,
   ) {
     this.#tickMs = tickMs;
@@ -130,7 +130,7 @@ export class TurnLoop {
       if (pauseMs > 0) this.#pausedUntilMs = performance.now() + pauseMs;
     } catch (error) {
       this.stop();
-      this.#fatal(error instanceof Error ? error : new Error(String(error)));
+      this.#fatal(error);
     }
   };
 

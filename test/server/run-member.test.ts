@@ -7,6 +7,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { freePorts } from '../../cluster/launcher/layout.ts';
 import { Applier } from '../../src/node/applier.ts';
 import { type MemberConfig, readConfig } from '../../src/ops/config/config.ts';
+import { openLogDestinations } from '../../src/ops/log/destinations.ts';
 import { createLogger } from '../../src/ops/log/logger.ts';
 import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
@@ -17,6 +18,8 @@ import { tempDir } from '../support/temp.ts';
 
 // Otherwise the shutdown deadline would exit the test process.
 vi.mock('../../src/ops/exit.ts', () => ({ exitImmediately: vi.fn() }));
+
+const errorLog = createLogger('error', 'json', (formatGap) => openLogDestinations(['stderr'], formatGap));
 
 async function singleMemberConfig(): Promise<MemberConfig> {
   const home = tempDir('leasehold-run-');
@@ -52,7 +55,7 @@ test('only the node retains the state and entries loaded at startup', async () =
   });
 
   await new Promise<void>((ready) => {
-    ended = runMember(config, createLogger('error', 'json'), stop.signal, ready);
+    ended = runMember(config, errorLog, stop.signal, ready);
   });
   await turn();
   collectGarbage();
@@ -69,15 +72,15 @@ test.for(['removed', 'stopped'])('a member that is %s during startup opens no cl
     const port = await openPeerPort(...args);
     return {
       ...port,
-      start(booted, host) {
-        port.start(booted, host);
+      start(booted, names, host) {
+        port.start(booted, names, host);
         setImmediate(() => (how === 'removed' ? host.onRemoved() : stop.abort()));
       },
     };
   });
   onTestFinished(() => opened.mockRestore());
   const messages: string[] = [];
-  const log = { ...createLogger('error', 'json'), info: (message: string) => void messages.push(message) };
+  const log = { ...errorLog, info: (message: string) => void messages.push(message) };
   expect(await runMember(await singleMemberConfig(), log, stop.signal)).toBe(0);
   expect(messages.filter((message) => /^(serving|start|stop)/.test(message))).toEqual(['stopping', 'stopped']);
 });

@@ -1,6 +1,7 @@
 /** Parses the flags for discovery through a service or DNS SRV records, the alternatives to --initial-cluster. */
 import { parseDurationMs } from '../../base/argv.ts';
-import { ConfigError, redactUrl } from './error.ts';
+import { ConfigError } from './error.ts';
+import { redactUrl } from './urls.ts';
 import type { FlagValues } from './values.ts';
 
 export type Discovery = DiscoveryService | DiscoveryDomain;

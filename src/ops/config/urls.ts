@@ -1,7 +1,7 @@
 /** Parses and compares URLs in the forms that etcd accepts: `http://host:port`, `https://host:port` and `unix://path`. */
 import { isIP } from 'node:net';
 import { hasUnixSockets } from '../../platform/files.ts';
-import { ConfigError, redactUrl } from './error.ts';
+import { ConfigError } from './error.ts';
 
 /** An address to listen on, or to reach a member at. */
 export interface ListenUrl {
@@ -70,6 +70,11 @@ export function sameUrls(a: readonly string[], b: readonly string[]): boolean {
   const isSubset = (some: readonly string[], all: readonly string[]): boolean =>
     some.every((url) => all.some((other) => sameUrl(url, other)));
   return isSubset(a, b) && isSubset(b, a);
+}
+
+/** Quotes a URL for an error message, and masks any credentials in it. */
+export function redactUrl(url: string): string {
+  return JSON.stringify(url.replace(/[^/]*@/, '***@'));
 }
 
 function normalizeUrl(url: string): string {

@@ -109,7 +109,7 @@ export class FlagValues {
     const sources = memberFlags
       .filter(({ name, isExtension }) => !isExtension && name !== 'config-file')
       .flatMap((flag) => [this.#fromCommandLine(flag), this.#fromEnvironment('ETCD_', flag)])
-      .flatMap((explicit) => (explicit === undefined ? [] : [explicit.source]));
+      .flatMap((value) => value?.source ?? []);
     if (sources.length === 0) return [];
     const reason = `because ${this.#file.path} is used; set these in the file, or as LEASEHOLD_* variables, which override it`;
     return [`ignoring ${sources.join(', ')}, ${reason}`];

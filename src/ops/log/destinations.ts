@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { errorCode } from '../../platform/error-code.ts';
 import { ConfigError } from '../config/error.ts';
 import type { LogSink } from './logger.ts';
-import { type GapFormatter, LogOutput, standardOutput } from './output.ts';
+import { type GapFormatter, LogOutput } from './output.ts';
 
 /** Throws a `ConfigError` if a file cannot be written. `formatGap` formats the notice about lines that had to be dropped. */
 export function openLogDestinations(names: readonly string[], formatGap: GapFormatter): LogSink {
@@ -27,7 +27,12 @@ function resolveDestination(name: string): string {
 }
 
 function openDestination(destination: string, formatGap: GapFormatter): LogOutput {
-  if (destination === 'stderr' || destination === 'stdout') return standardOutput(destination, formatGap);
+  if (destination === 'stderr' || destination === 'stdout') {
+    // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The listener keeps errors of
+    // other writers from ending the process.
+    process[destination].on('error', () => {});
+    return new LogOutput(destination === 'stdout' ? 1 : 2, formatGap);
+  }
   try {
     // Append mode continues at the new end after logrotate truncates the file.
     return new LogOutput(openSync(destination, 'a', 0o600), formatGap);

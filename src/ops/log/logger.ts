@@ -2,7 +2,7 @@
  * The member's logger. Writes one JSON object per line in etcd's format (`level`, `ts`, `caller`, `msg` and fields), or a human-readable
  * console format. Call `flush` before the process exits.
  */
-import { type GapFormatter, standardOutput } from './output.ts';
+import type { GapFormatter } from './output.ts';
 
 /** The values of etcd's --log-level. Nothing is logged at `panic`. */
 export type LogLevel = LineLevel | 'panic';
@@ -33,7 +33,7 @@ export interface LogSink {
 export function createLogger(
   level: LogLevel,
   format: LogFormat,
-  openSink: (formatGap: GapFormatter) => LogSink = (formatGap) => standardOutput('stderr', formatGap),
+  openSink: (formatGap: GapFormatter) => LogSink,
 ): Logger {
   // A gap (dropped lines) is reported regardless of the log level, because those lines had passed that filter.
   const gapMessage = 'dropped log lines that could not be written';

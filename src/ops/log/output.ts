@@ -18,13 +18,6 @@ const hangingMs = 1_000;
 /** Formats the line that reports a gap. */
 export type GapFormatter = (lines: number, reason: string) => string;
 
-export function standardOutput(name: 'stderr' | 'stdout', formatGap: GapFormatter): LogOutput {
-  // Node makes a pipe non-blocking when its stream is first accessed, so a full pipe then returns EAGAIN. The listener keeps errors of
-  // other writers from ending the process.
-  process[name].on('error', () => {});
-  return new LogOutput(name === 'stdout' ? 1 : 2, formatGap);
-}
-
 export class LogOutput {
   readonly #fd: number;
   readonly #formatGap: GapFormatter;
@@ -105,8 +98,7 @@ export class LogOutput {
   }
 
   #retryAfter(ms: number): void {
-    this.#retry = setTimeout(() => this.#send(), ms);
-    this.#retry.unref();
+    this.#retry = setTimeout(() => this.#send(), ms).unref();
   }
 
   /** Fills the batch if it is empty. Returns false if there is nothing to write. */

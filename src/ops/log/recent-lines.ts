@@ -29,13 +29,11 @@ export class RecentLines {
         log[level](text, fields);
       };
     return {
-      debug: (text, fields) => log.debug(text, fields),
+      ...log,
       info: record('info'),
       warn: record('warn'),
       error: record('error'),
-      fatal: (text, fields) => log.fatal(text, fields),
       child: (caller) => this.wrap(log.child(caller)),
-      flush: () => log.flush(),
     };
   }
 }

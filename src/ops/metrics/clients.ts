@@ -48,7 +48,13 @@ export class ClientMetrics {
     const rejected = registry.counterVec('client_limit_refused_total', 'Refusals by a limit that all clients share.');
     this.#rejected = new Map(limits.map((limit) => [limit, rejected.series({ limit })]));
     registry.observeGauge('client_requests_queued', 'Requests that wait for admission.', () => this.queued());
-    for (const measure of measures) this.#observeHeaviest(registry, measure);
+    // The metrics page needs no authentication, so it omits user names. Ports would add series with every connection.
+    for (const [name, help, field] of measures) {
+      const fullHelp = `${help} of the five heaviest clients, summed by host.`;
+      registry.observeGaugeVec(`client_heaviest_${name}`, fullHelp, ['host'], (gauge) => {
+        for (const load of this.heaviest) gauge.inc({ host: load.address.replace(/:[^:]*$/, '') }, load[field]);
+      });
+    }
   }
 
   /** `Admission` (`src/api/admission/admission.ts`) calls this every five seconds, with the load that it measured in that period. */
@@ -64,14 +70,6 @@ export class ClientMetrics {
     this.#rejected.get(limit)?.add(1);
     if (this.#mayLog(limit))
       this.log?.warn('a shared limit is nearly reached, so its heaviest clients are rejected', { limit, client });
-  }
-
-  /** The metrics page needs no authentication, so it omits user names. Ports would add series with every connection. */
-  #observeHeaviest(registry: MetricRegistry, [name, help, field]: (typeof measures)[number]): void {
-    const fullHelp = `${help} of the five heaviest clients, summed by host.`;
-    registry.observeGaugeVec(`client_heaviest_${name}`, fullHelp, ['host'], (gauge) => {
-      for (const load of this.heaviest) gauge.inc({ host: load.address.replace(/:[^:]*$/, '') }, load[field]);
-    });
   }
 
   #mayLog(topic: string): boolean {

@@ -9,19 +9,17 @@ export class DiskMetrics {
   #defragsInFlight = 0;
 
   constructor(registry: MetricRegistry) {
-    const latency = (name: string, help: string, buckets = diskBuckets): HistogramSeries =>
-      registry.histogram(name, help, buckets);
     // We time a WAL write and its fsync together, so both of etcd's histograms get the same value.
-    this.#walLatency = [
-      latency('etcd_disk_wal_fsync_duration_seconds', 'Latency of a WAL write, including its sync.'),
-      latency('etcd_disk_wal_write_duration_seconds', 'Latency of a WAL write, including its sync.'),
-    ];
+    this.#walLatency = ['etcd_disk_wal_fsync_duration_seconds', 'etcd_disk_wal_write_duration_seconds'].map((name) =>
+      registry.histogram(name, 'Latency of a WAL write, including its sync.', diskBuckets),
+    );
     const bytesHelp = 'Bytes of entries written to the WAL.';
     registry.observeGauge('etcd_disk_wal_write_bytes_total', bytesHelp, () => this.#walBytes);
     const backendHelp = 'Latency of a backend write, including its sync.';
-    this.#backendLatency = latency('etcd_disk_backend_commit_duration_seconds', backendHelp);
+    this.#backendLatency = registry.histogram('etcd_disk_backend_commit_duration_seconds', backendHelp, diskBuckets);
     const defragHelp = 'Duration of requested defragmentations.';
-    this.#defragDuration = latency('etcd_disk_backend_defrag_duration_seconds', defragHelp, powersOfTwo(0.1, 13));
+    const defragBuckets = powersOfTwo(0.1, 13);
+    this.#defragDuration = registry.histogram('etcd_disk_backend_defrag_duration_seconds', defragHelp, defragBuckets);
     registry.observeGauge('etcd_disk_defrag_inflight', 'Defragmentations in progress.', () => this.#defragsInFlight);
   }
 

@@ -21,10 +21,9 @@ export class EtcdCounters {
   readonly #unhealthy: CounterSeries;
 
   constructor(registry: MetricRegistry) {
-    const counter = (name: string, help: string): CounterSeries => registry.counter(name, help);
     const operation = (name: Operation, help: string): readonly CounterSeries[] => [
-      counter(`etcd_mvcc_${name}_total`, help),
-      counter(`etcd_debugging_mvcc_${name}_total`, help),
+      registry.counter(`etcd_mvcc_${name}_total`, help),
+      registry.counter(`etcd_debugging_mvcc_${name}_total`, help),
     ];
     this.#operations = {
       put: operation('put', 'Puts applied.'),
@@ -33,12 +32,12 @@ export class EtcdCounters {
       txn: operation('txn', 'Applied transactions with more than one operation.'),
     };
     registry.observeGauge('etcd_debugging_mvcc_watch_stream_total', 'Open watch streams.', () => this.watchStreams);
-    this.#compactedVersions = counter(
+    this.#compactedVersions = registry.counter(
       'etcd_debugging_mvcc_db_compaction_keys_total',
       'Key versions removed by compaction.',
     );
-    this.#healthy = counter('etcd_server_health_success', 'Successful health checks.');
-    this.#unhealthy = counter('etcd_server_health_failures', 'Failed health checks.');
+    this.#healthy = registry.counter('etcd_server_health_success', 'Successful health checks.');
+    this.#unhealthy = registry.counter('etcd_server_health_failures', 'Failed health checks.');
   }
 
   /**
@@ -49,16 +48,12 @@ export class EtcdCounters {
     if (type === 'sweep' && result.type === 'done') this.#compactedVersions.add(result.touched);
     if (result.type === 'done' || result.type === 'grant') return;
     const only = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
-    if (only?.type === 'put') {
-      this.#add('put', 1);
-      return;
-    }
-    const count = { put: 0, delete: 0, range: 0 };
-    if (result.type === 'txn') this.#continueCounting(countTxn(result, count, new PauseCounter(resultsPerStep)), count);
-    else {
-      countOne(result, count);
-      this.#addCounts(count);
-    }
+    if (only?.type === 'put') this.#add('put', 1);
+    else if (result.type === 'txn') {
+      const count = { put: 0, delete: 0, range: 0 };
+      this.#continueCounting(countTxn(result, count, new PauseCounter(resultsPerStep)), count);
+    } else if (result.type === 'deleteRange') this.#add('delete', 1);
+    else if (result.type === 'range') this.#add('range', 1);
   }
 
   #continueCounting(steps: Steps<void>, count: Counts): void {
@@ -90,13 +85,9 @@ export class EtcdCounters {
 function* countTxn({ responses }: TxnResult, count: Counts, pauses: PauseCounter): Steps<void> {
   for (const response of responses) {
     if (response.type === 'txn') yield* countTxn(response, count, pauses);
-    else countOne(response, count);
+    else if (response.type === 'put') count.put++;
+    else if (response.type === 'deleteRange') count.delete++;
+    else if (response.type === 'range') count.range++;
     if (pauses.due()) yield;
   }
-}
-
-function countOne({ type }: Exclude<Result, TxnResult>, count: Counts): void {
-  if (type === 'put') count.put++;
-  else if (type === 'deleteRange') count.delete++;
-  else if (type === 'range') count.range++;
 }

@@ -38,19 +38,19 @@ export class PeerMetrics {
         for (const peer of readStats()) metric.inc({ [label]: hex(peer.member) }, read(peer));
       });
     };
-    const gauge = (name: string, help: string, read: (peer: PeerStats) => boolean, includeSelf: boolean): void => {
-      this.#registry.observeGaugeVec(name, help, ['Local', 'Remote'], (metric) => {
-        const Local = hex(self);
-        if (includeSelf) metric.set({ Local, Remote: Local }, 1);
-        for (const peer of readStats()) metric.set({ Local, Remote: hex(peer.member) }, Number(read(peer)));
-      });
-    };
     counter('etcd_network_peer_sent_bytes_total', 'Bytes sent to a peer.', 'To', (peer) => peer.outgoing.sentBytes);
     const received = 'etcd_network_peer_received_bytes_total';
     counter(received, 'Bytes received from a peer.', 'From', (peer) => peer.incoming.receivedBytes);
     const failures = 'etcd_network_peer_sent_failures_total';
     counter(failures, 'Messages to a peer that were dropped.', 'To', (peer) => peer.outgoing.droppedMessages);
-    gauge('etcd_network_active_peers', '1 if the connection to a peer is up.', (peer) => peer.outgoing.up, false);
-    gauge('etcd_network_known_peers', 'Members of the cluster.', () => true, true);
+    const Local = hex(self);
+    const labels = ['Local', 'Remote'];
+    const active = '1 if the connection to a peer is up.';
+    this.#registry.observeGaugeVec('etcd_network_active_peers', active, labels, (gauge) => {
+      for (const { member, outgoing } of readStats()) gauge.set({ Local, Remote: hex(member) }, Number(outgoing.up));
+    });
+    this.#registry.observeGaugeVec('etcd_network_known_peers', 'Members of the cluster.', labels, (gauge) => {
+      for (const { member } of [{ member: self }, ...readStats()]) gauge.set({ Local, Remote: hex(member) }, 1);
+    });
   }
 }

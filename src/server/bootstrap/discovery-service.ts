@@ -37,8 +37,9 @@ export async function discoverFromService(
       stop.throwIfAborted();
       try {
         const size = await readClusterSize(client, `${registry}/_config/size`);
-        const registered = await listRegistrations(client, `${registry}/members/`);
-        const position = registered.findIndex(({ key }) => key === ownKey);
+        const prefix = `${registry}/members/`;
+        const { items: registered } = await client.list({ prefix }, { sort: { by: 'createRevision' } });
+        const position = registered.findIndex(({ keyText }) => keyText === ownKey);
         if (position >= size || (position < 0 && registered.length >= size)) throw clusterFullError(token, size);
         if (position < 0) await client.put(ownKey, advertisePeerUrls.map((url) => `${name}=${url}`).join());
         else if (registered.length >= size) {
@@ -62,20 +63,14 @@ async function readClusterSize(client: Client, key: string): Promise<number> {
   throw new StartupError(`--discovery-token: ${key} ${found}; set it, for example with: etcdctl put ${key} 3`);
 }
 
-/** In the order of registration. */
-async function listRegistrations(client: Client, prefix: string) {
-  const { items } = await client.list({ prefix }, { sort: { by: 'createRevision' } });
-  return items.map(({ keyText, text }) => ({ key: keyText, line: text.trim() }));
-}
-
 function clusterFullError(token: string, size: number): StartupError {
   const message = `the ${size} members of ${token} have already registered without this one`;
   return new StartupError(`--discovery-token: ${message}; use a new token for a new cluster`);
 }
 
-function parseRegistrations(registered: readonly { readonly line: string }[], token: string): readonly InitialMember[] {
+function parseRegistrations(registered: readonly { readonly text: string }[], token: string): readonly InitialMember[] {
   try {
-    return parseInitialCluster(registered.map(({ line }) => line).join());
+    return parseInitialCluster(registered.map(({ text }) => text.trim()).join());
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new StartupError(`--discovery-token: the member list of ${token} ${reason}; use a new token`);

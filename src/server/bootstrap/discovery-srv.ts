@@ -8,7 +8,7 @@ import type { DiscoveryDomain } from '../../ops/config/discovery.ts';
 import { errorCode } from '../../platform/error-code.ts';
 import { StartupError } from '../startup-error.ts';
 import type { InitialCluster } from './membership.ts';
-import { type HostResolver, resolveUrls } from './resolve-urls.ts';
+import { type HostResolver, resolveUrl, shareEndpoint } from './resolve-urls.ts';
 
 /** DNS lookups. Both reject for an unknown name. */
 export interface DnsResolver {
@@ -35,15 +35,14 @@ export async function discoverFromSrv(
   const members = targets
     .map(({ host, port }) => ({
       name: hostsAreUnique ? host : `${host}:${port}`,
-      peerUrls: [`${scheme}://${host}:${port}`],
+      peerUrls: [`${scheme}://${host}:${port}`] as const,
     }))
     .sort((a, b) => (a.name < b.name ? -1 : 1));
-  const ours = await resolveUrls(advertisePeerUrls, resolveHost);
+  const ours = (await Promise.all(advertisePeerUrls.map((url) => resolveUrl(url, resolveHost)))).flat();
   for (const member of members) {
     // A member whose name does not resolve is not this one.
-    const [address] = await resolveUrls(member.peerUrls, resolveHost).catch(() => []);
-    if (address !== undefined && ours.some(address.overlaps))
-      return { token: initialClusterToken, members, self: member.name };
+    const endpoints = await resolveUrl(member.peerUrls[0], resolveHost).catch(() => []);
+    if (shareEndpoint(endpoints, ours)) return { token: initialClusterToken, members, self: member.name };
   }
   const listed = members.map(({ peerUrls }) => peerUrls.join()).join(', ');
   const message = `none of the SRV records for ${srvName} (${listed}) is for this member, which advertises ${advertisePeerUrls.join(', ')}`;

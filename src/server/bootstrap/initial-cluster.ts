@@ -7,7 +7,7 @@ import { StartupError } from '../startup-error.ts';
 import { discoverFromService } from './discovery-service.ts';
 import { discoverFromSrv } from './discovery-srv.ts';
 import { type InitialCluster, initialClusterFromFlags } from './membership.ts';
-import { type HostResolver, resolveUrls, systemResolver } from './resolve-urls.ts';
+import { type HostResolver, resolveUrl, shareEndpoint, systemResolver } from './resolve-urls.ts';
 
 const retryMs = 1_000;
 /** How long failed lookups are retried, as in etcd. In Kubernetes a container may start before its DNS name exists. */
@@ -22,9 +22,8 @@ export async function resolveInitialCluster(
   for (const warning of config.initialWarnings) log.warn(warning);
   const { discovery, initialUrlMismatch } = config;
   if (discovery?.type === 'service') return discoverFromService(config, discovery, log, stop);
-  if (discovery?.type === 'domain') {
+  if (discovery?.type === 'domain')
     return discoverFromSrv(config, discovery, { resolveHost: systemResolver, resolveSrv });
-  }
   if (initialUrlMismatch !== undefined) await checkSameAddresses(initialUrlMismatch, systemResolver, stop);
   return initialClusterFromFlags(config);
 }
@@ -47,6 +46,9 @@ export async function checkSameAddresses(
 }
 
 async function haveSameAddresses(a: readonly string[], b: readonly string[], resolve: HostResolver): Promise<boolean> {
-  const [ours, theirs] = await Promise.all([resolveUrls(a, resolve), resolveUrls(b, resolve)]);
-  return ours.every((one) => theirs.some(one.overlaps)) && theirs.every((one) => ours.some(one.overlaps));
+  const resolveAll = (urls: readonly string[]) => Promise.all(urls.map((url) => resolveUrl(url, resolve)));
+  const [ours, theirs] = await Promise.all([resolveAll(a), resolveAll(b)]);
+  return (
+    ours.every((one) => shareEndpoint(one, theirs.flat())) && theirs.every((one) => shareEndpoint(one, ours.flat()))
+  );
 }

@@ -7,22 +7,16 @@ export type HostResolver = (host: string) => Promise<readonly string[]>;
 export const systemResolver: HostResolver = async (host) =>
   (await lookup(host, { all: true })).map(({ address }) => address);
 
-/** The address and port pairs that a URL resolves to. */
-export interface ResolvedUrl {
-  readonly endpoints: readonly string[];
-  readonly overlaps: (other: ResolvedUrl) => boolean;
-}
-
-export function resolveUrls(urls: readonly string[], resolveHost: HostResolver): Promise<readonly ResolvedUrl[]> {
-  return Promise.all(urls.map((url) => resolveUrl(url, resolveHost)));
-}
-
-async function resolveUrl(url: string, resolveHost: HostResolver): Promise<ResolvedUrl> {
+/** Returns the endpoints of a URL: each of its addresses with its port, or the URL itself for a Unix socket. */
+export async function resolveUrl(url: string, resolveHost: HostResolver): Promise<readonly string[]> {
   const { protocol, hostname, port } = new URL(url);
-  const isNetwork = /^https?:$/.test(protocol);
-  const addresses = isNetwork ? await resolveHost(hostname.replace(/^\[|\]$/g, '')) : [];
+  if (!/^https?:$/.test(protocol)) return [url];
+  const addresses = await resolveHost(hostname.replace(/^\[|\]$/g, ''));
   // The URL parser drops the default ports.
   const defaultPort = protocol === 'https:' ? 443 : 80;
-  const endpoints = isNetwork ? addresses.map((address) => `${address} ${port === '' ? defaultPort : port}`) : [url];
-  return { endpoints, overlaps: (other) => endpoints.some((endpoint) => other.endpoints.includes(endpoint)) };
+  return addresses.map((address) => `${address} ${port === '' ? defaultPort : port}`);
+}
+
+export function shareEndpoint(some: readonly string[], others: readonly string[]): boolean {
+  return some.some((endpoint) => others.includes(endpoint));
 }

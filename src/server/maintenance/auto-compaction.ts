@@ -83,19 +83,16 @@ class RevisionPolicy implements CompactionPolicy {
   }
 }
 
-/** Proposes the policy's compactions one at a time. Call `step` every `intervalMs`; it never rejects. */
-export interface AutoCompactor {
-  readonly intervalMs: number;
-  step(): Promise<void>;
-}
-
-/** Returns undefined if there is no rule. `clock` returns monotonic milliseconds. */
+/**
+ * Proposes the policy's compactions one at a time. Call `step` every `intervalMs`; it never rejects. Returns undefined if there is no rule.
+ * `clock` returns monotonic milliseconds.
+ */
 export function createAutoCompactor(
   rule: AutoCompactionRule | undefined,
   member: Pick<Member, 'state' | 'status' | 'propose'>,
   log: Pick<Logger, 'info' | 'warn'>,
   clock = (): number => performance.now(),
-): AutoCompactor | undefined {
+): { readonly intervalMs: number; step(): Promise<void> } | undefined {
   if (rule === undefined) return undefined;
   const policy = createCompactionPolicy(rule, clock(), member.state.revision);
   let inFlight = false;

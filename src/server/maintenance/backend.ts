@@ -66,7 +66,7 @@ export class BackendMaintenance {
   async #waitForReplay(deadlineMs: number): Promise<void> {
     while (this.#node.machine.appliedIndex < this.#committedAtStart) {
       if (performance.now() >= deadlineMs) throw rpcError('catchingUp');
-      await new Promise((resolve) => setTimeout(resolve, pollIntervalMs));
+      await sleep(pollIntervalMs);
     }
     this.#caughtUp ||= this.#node.machine.appliedIndex >= this.#lastAtStart;
     const leaderDeadlineMs = performance.now() + (deadlineMs - performance.now()) / 2;

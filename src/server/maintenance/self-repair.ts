@@ -16,8 +16,8 @@ const remedy =
 export class SelfRepair {
   repairs = 0;
   failures = 0;
-  readonly #disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>;
-  readonly #log: Pick<Logger, 'info' | 'warn' | 'error'>;
+  readonly #disk: DiskRepair;
+  readonly #log: Logger;
   #attempt: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
   #retryMs = retryMsMin;
@@ -26,7 +26,7 @@ export class SelfRepair {
   #loggedAtMs = 0;
   #isStopped = false;
 
-  constructor(disk: Pick<DiskRepair, 'damage' | 'run' | 'writtenBytes'>, log: Pick<Logger, 'info' | 'warn' | 'error'>) {
+  constructor(disk: DiskRepair, log: Logger) {
     this.#disk = disk;
     this.#log = log;
   }

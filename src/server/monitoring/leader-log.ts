@@ -46,13 +46,13 @@ export class LeaderLog {
     return isConnected ? 'it missed heartbeats or transferred leadership' : 'the connection to it was lost';
   }
 
-  /** Returns the peers without an open connection. A member added after bootstrap has no name in the list, so its ID is shown. */
-  #unreachableMembers(): readonly UnreachableMember[] {
+  /** Describes each peer without an open connection. A member added after bootstrap has no name in the list, so its ID is shown. */
+  #unreachableMembers(): readonly string[] {
     const { peers, membership } = this.#deps;
     const down = new Set(peers.counters().flatMap(({ member, outgoing }) => (outgoing.up ? [] : [member])));
     return membership.members
       .filter(({ id }) => down.has(id))
-      .map(({ id, name, peerUrls }) => ({ name: name || id.toString(16), url: peerUrls[0] ?? '' }));
+      .map(({ id, name, peerUrls }) => `${name || id.toString(16)} at ${peerUrls[0] ?? ''}`);
   }
 }
 
@@ -60,18 +60,13 @@ export class LeaderLog {
 const noLeaderWarnAfterMs = 20_000;
 const noLeaderRepeatMs = 600_000;
 
-interface UnreachableMember {
-  readonly name: string;
-  readonly url: string;
-}
-
 /** Warns periodically while there is no leader, and names the unreachable members. */
 export class NoLeaderWarning {
   #sinceMs: number | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 
   /** Call periodically. Returns a log message if one is due. */
-  check(nowMs: number, hasLeader: boolean, unreachableMembers: () => readonly UnreachableMember[]): string | undefined {
+  check(nowMs: number, hasLeader: boolean, unreachableMembers: () => readonly string[]): string | undefined {
     if (hasLeader) {
       this.#sinceMs = undefined;
       this.#warnedAtMs = Number.NEGATIVE_INFINITY;
@@ -81,7 +76,7 @@ export class NoLeaderWarning {
     if (nowMs - this.#sinceMs < noLeaderWarnAfterMs || nowMs - this.#warnedAtMs < noLeaderRepeatMs) return undefined;
     this.#warnedAtMs = nowMs;
     const problem = `no leader for ${Math.round((nowMs - this.#sinceMs) / 1_000)} s`;
-    const absent = unreachableMembers().map(({ name, url }) => `${name} at ${url}`);
+    const absent = unreachableMembers();
     if (absent.length === 0) return `${problem}, though all members are reachable; check their logs`;
     const recovery = 'if they are permanently lost, see docs/BACKUPS.md#when-a-majority-is-lost';
     const remedy = `start them; if they have moved, set --peer-dial; ${recovery}`;

@@ -2,50 +2,48 @@
  * Counts slow iterations (turns) of the Raft loop, and heartbeats that are late because the leader was paused or starved of CPU. Logs each
  * kind with etcd's message, at most once every ten seconds.
  */
-import type { Logger } from '../../ops/log/logger.ts';
+import type { MemberConfig } from '../../ops/config/config.ts';
+import type { LogFields, Logger } from '../../ops/log/logger.ts';
+import { LogThrottle } from '../../transport/peer/log-throttle.ts';
 
 const logIntervalMs = 10_000;
 
 export class TurnMonitor {
-  readonly #heartbeatMs: number;
-  readonly #slowTurnMs: number;
+  readonly #limits: Pick<MemberConfig, 'heartbeatMs' | 'slowTurnMs'>;
   readonly #log: Pick<Logger, 'warn'>;
   slowTurns = 0;
   lateHeartbeats = 0;
   #lastStartMs = Number.POSITIVE_INFINITY;
-  #loggedAtMs = { slow: Number.NEGATIVE_INFINITY, late: Number.NEGATIVE_INFINITY };
+  readonly #logThrottle = new LogThrottle(logIntervalMs);
 
-  constructor(limits: { readonly heartbeatMs: number; readonly slowTurnMs: number }, log: Pick<Logger, 'warn'>) {
-    this.#heartbeatMs = limits.heartbeatMs;
-    this.#slowTurnMs = limits.slowTurnMs;
+  constructor(limits: Pick<MemberConfig, 'heartbeatMs' | 'slowTurnMs'>, log: Pick<Logger, 'warn'>) {
+    this.#limits = limits;
     this.#log = log;
   }
 
   /** Records a finished turn. `startMs` is from `performance.now()`. */
   recordTurn(isLeader: boolean, startMs: number): void {
-    const endMs = performance.now();
+    const tookMs = performance.now() - startMs;
     const gapMs = startMs - this.#lastStartMs;
     this.#lastStartMs = startMs;
-    if (isLeader && gapMs > 2 * this.#heartbeatMs) {
+    if (isLeader && gapMs > 2 * this.#limits.heartbeatMs) {
       this.lateHeartbeats++;
-      this.#warn('late', endMs, 'leader failed to send out heartbeat on time; the process was stalled', {
+      this.#warn('leader failed to send out heartbeat on time; the process was stalled', {
         tookMs: Math.round(gapMs),
-        expectedMs: this.#heartbeatMs,
+        expectedMs: this.#limits.heartbeatMs,
         times: this.lateHeartbeats,
       });
     }
-    if (endMs - startMs <= this.#slowTurnMs) return;
+    if (tookMs <= this.#limits.slowTurnMs) return;
     this.slowTurns++;
-    this.#warn('slow', endMs, 'apply request took too long', {
-      tookMs: Math.round(endMs - startMs),
-      expectedMs: this.#slowTurnMs,
+    this.#warn('apply request took too long', {
+      tookMs: Math.round(tookMs),
+      expectedMs: this.#limits.slowTurnMs,
       times: this.slowTurns,
     });
   }
 
-  #warn(kind: 'slow' | 'late', nowMs: number, line: string, fields: Readonly<Record<string, number>>): void {
-    if (nowMs - this.#loggedAtMs[kind] < logIntervalMs) return;
-    this.#loggedAtMs[kind] = nowMs;
-    this.#log.warn(line, fields);
+  #warn(message: string, fields: LogFields): void {
+    if (this.#logThrottle.shouldLog(message)) this.#log.warn(message, fields);
   }
 }

@@ -69,7 +69,6 @@ export async function openListeners(
   config: MemberConfig,
   log: Logger,
 ): Promise<readonly string[]> {
-  const { advertiseClientUrls } = config;
   const assignedUrls: string[] = [];
   for (const { flag, url, listener } of listeners) {
     const server: Listener = {
@@ -82,8 +81,8 @@ export async function openListeners(
     if (flag === clientFlag && url.port === 0 && url.path === undefined)
       assignedUrls.push(...addresses.map((address) => `${scheme}://${address}`));
   }
-  if (advertiseClientUrls.length === 0) return assignedUrls;
+  if (config.advertiseClientUrls.length === 0) return assignedUrls;
   // An advertised port 0 stands for the port that the system has assigned.
   const port = /\d+$/.exec(assignedUrls[0] ?? '')?.[0] ?? '0';
-  return advertiseClientUrls.map((url) => (/^https?:/.test(url) ? url.replace(/:0$/, `:${port}`) : url));
+  return config.advertiseClientUrls.map((url) => (/^https?:/.test(url) ? url.replace(/:0$/, `:${port}`) : url));
 }

@@ -3,7 +3,7 @@
  * because clients may try either. `0.0.0.0` includes IPv6, as in etcd.
  */
 import { lstatSync, rmSync } from 'node:fs';
-import { connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import type { Addresses } from '../../ops/config/addresses.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import { type ListenUrl, sameAddress } from '../../ops/config/urls.ts';
@@ -124,10 +124,7 @@ async function withTemporaryListener<T>(action: (listener: Listener) => Promise<
   };
   try {
     return await action({
-      listen: async (host, port) => {
-        const address = (await open({ host, port })).address();
-        return typeof address === 'object' && address !== null ? address.port : port;
-      },
+      listen: async (host, port) => ((await open({ host, port })).address() as AddressInfo).port,
       listenPath: async (path) => void (await open({ path })),
     });
   } finally {

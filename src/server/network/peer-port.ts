@@ -7,30 +7,20 @@ import { sharedDataFormat } from '../../base/data-format.ts';
 import type { Input } from '../../node/input.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import type { BootResult } from '../../storage/boot.ts';
-import type { KnownBoots } from '../../storage/datadir/known-boots.ts';
+import type { BootResources } from '../../storage/boot.ts';
 import { disownMember } from '../../storage/datadir/member.ts';
 import { dataPaths } from '../../storage/datadir/paths.ts';
 import { type Membership, membershipVersion } from '../../storage/format/membership.ts';
-import type { MemberStorage } from '../../storage/storage.ts';
-import type { PeerSecrets } from '../../transport/peer/handshake/secrets.ts';
+import type { RejectionEvent } from '../../transport/peer/handshake/rejection.ts';
 import { Peers } from '../../transport/peer/peers.ts';
 import type { TlsAcceptor } from '../../transport/tls/acceptor.ts';
-import {
-  type MemberNames,
-  type NewMember,
-  peerAddresses,
-  publishedNames,
-  type RestartingMember,
-} from '../bootstrap/membership.ts';
+import { type MemberNames, type NewMember, peerAddresses, type RestartingMember } from '../bootstrap/membership.ts';
 import { createSnapshotReceiver } from '../host-ports.ts';
 import { StartupError } from '../startup-error.ts';
 import { groupByAddress, type Listener, listenAt } from './listen.ts';
 
 /** The parts of the running member that the peer port uses. */
 export interface PeerPortHost {
-  readonly storage: MemberStorage;
-  readonly knownBoots: KnownBoots;
   /** Whether this member has just bootstrapped, and has committed nothing beyond the initial configuration. */
   readonly fresh: () => boolean;
   /** The encoded member list, for a member that asks to join. */
@@ -51,7 +41,7 @@ export interface PeerPort {
   /** Resolves once the peers allow a start with an empty directory. Throws `StartupError` if they do not, or the abort reason of `stop`. */
   confirmBootstrap(membership: Membership, stop: AbortSignal): Promise<void>;
   /** Starts Raft traffic with the stored members. The boot counter and boot token must already be on disk. */
-  start(booted: Omit<BootResult, 'entries'>, running: PeerPortHost): void;
+  start(booted: BootResources, names: MemberNames, host: PeerPortHost): void;
 }
 
 export async function openPeerPort(
@@ -60,10 +50,10 @@ export async function openPeerPort(
   acceptor: TlsAcceptor | undefined,
   log: Logger,
 ): Promise<PeerPort> {
-  let running: PeerPortHost | undefined;
+  // `start` sets these three.
+  let booted: BootResources | undefined;
   let names: MemberNames = new Map();
-  let bootMembership: Membership | undefined;
-  let secrets: PeerSecrets | undefined;
+  let running: PeerPortHost | undefined;
   const enqueue = (input: Input): void => running?.enqueue(input);
   const peers = new Peers({
     clusterId: self.clusterId,
@@ -73,33 +63,34 @@ export async function openPeerPort(
     getAddresses: (members, listNumber) => {
       // A joining member applies old member lists first, which may lack the leader. Keep dialing the members known at startup until it has
       // caught up.
-      const isOlder = listNumber < membershipVersion(bootMembership);
+      const isOlder = listNumber < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
-      const more = isOlder ? (bootMembership?.members ?? []).filter(({ id }) => !ids.has(id)) : [];
+      const more = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
       return peerAddresses(config, self.memberId, [...members, ...more], names);
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
-    dataFormat: () => sharedDataFormat(running?.storage.identity.dataFormat ?? self.dataFormat),
+    dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
     membersForJoiner: () => running?.membersForJoiner() ?? Promise.resolve(undefined),
     report: () => running?.report() ?? Promise.resolve(new Uint8Array()),
     listNumber: () => running?.listNumber() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.
     knownBoots: {
-      highestBoot: (member) => running?.knownBoots.highestBoot(member) ?? 0,
-      check: (member, boot, token) => running?.knownBoots.check(member, boot, token) ?? 'new',
-      record: (member, boot, token) => running?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
+      highestBoot: (member) => booted?.knownBoots.highestBoot(member) ?? 0,
+      check: (member, boot, token) => booted?.knownBoots.check(member, boot, token) ?? 'new',
+      record: (member, boot, token) => booted?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
     },
-    secrets: () => secrets,
+    secrets: () => booted?.secrets,
     fresh: () => (running === undefined ? self.fresh : running.fresh()),
-    snapshots: createSnapshotReceiver(() => running?.storage, log, enqueue),
+    snapshots: createSnapshotReceiver(() => booted?.storage, log, enqueue),
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),
       onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
       onDnsWarning: (member, text) => log.warn(text, { member }),
-      onRejected: ({ who, member, address, reason, text, fatal }) => {
+      onRejected: (rejection) => {
+        const { who, member, address, reason, text, fatal } = rejection;
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
-        if (fatal) onDataRejected(config.dataDir, text, reason === 'removed', running);
+        if (fatal) onDataRejected(config.dataDir, rejection, booted, running);
         else if (reason === 'notReady') log.debug(text, fields);
         else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
       },
@@ -126,13 +117,10 @@ export async function openPeerPort(
       if (decision.type === 'refuse') throw new StartupError(`--${decision.flag}: ${decision.text}`);
       log.info(decision.text);
     },
-    start(booted, host) {
-      const { identity, membership } = booted;
-      running = host;
-      host.knownBoots.onFatalError = (error) => host.fatal(error);
-      names = publishedNames(booted);
-      bootMembership = membership;
-      secrets = booted.secrets;
+    start(resources, publishedNames, host) {
+      [booted, names, running] = [resources, publishedNames, host];
+      const { identity, membership, knownBoots } = resources;
+      knownBoots.onFatalError = (error) => host.fatal(error);
       peers.setPeers(peerAddresses(config, identity.memberId, membership.members, names));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
@@ -140,10 +128,16 @@ export async function openPeerPort(
 }
 
 /** Stops this member, and marks its data so that it is not used again, unless file locks failed and another process now owns it. */
-function onDataRejected(dataDir: string, text: string, isRemoved: boolean, running: PeerPortHost | undefined): void {
+function onDataRejected(
+  dataDir: string,
+  { reason, text }: RejectionEvent,
+  booted?: BootResources,
+  running?: PeerPortHost,
+): void {
+  const isRemoved = reason === 'removed';
   let isTakenOver = false;
   try {
-    isTakenOver = !disownMember(dataPaths(dataDir), text, running?.storage.identity, isRemoved);
+    isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved);
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) running?.fatal(new StartupError(takeoverMessage));

@@ -17,6 +17,7 @@ export interface RestoreOptions {
   readonly source: string;
   /** Added to the source's revision. If undefined, the new cluster derives its revision from the clock. */
   readonly bump: number | undefined;
+  /** Accepts an etcd database without a trailing hash. */
   readonly skipHashCheck: boolean;
   readonly withoutUsers: boolean;
   readonly config: MemberConfig;
@@ -78,9 +79,8 @@ export function parseRestoreArgs(argv: readonly string[], env: Environment): Res
       return usageError(`--${name}: ${JSON.stringify(flags.get(name))} is neither true nor false`);
   const bumpText = flags.get('bump-revision');
   const bump = bumpText === undefined ? undefined : (parseInteger(bumpText) ?? 0);
-  if (bump !== undefined && (bump < 1 || bump > bumpMax)) {
+  if (bump !== undefined && (bump < 1 || bump > bumpMax))
     return usageError(`--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
-  }
   const isRestoreFlag = (name: string): boolean => restoreSpecs.some((spec) => spec.name === name);
   const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);
   const result = readConfig(rest, env);

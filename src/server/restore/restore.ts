@@ -54,14 +54,12 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
     process.stderr.write(`${parsed.line}\n`);
     return parsed.exitCode;
   }
-  const progress = new Progress(process.stderr);
+  const progress = new Progress();
   try {
-    const summary = await restore(parsed.options, progress);
-    progress.show('');
+    const summary = await restore(parsed.options, progress).finally(() => progress.show(''));
     process.stdout.write(summary);
     return 0;
   } catch (error) {
-    progress.show('');
     process.stderr.write(`leasehold restore: ${formatError(error, parsed.options)}\n`);
     return 1;
   }

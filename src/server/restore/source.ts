@@ -15,6 +15,7 @@ import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snap
 import { type Contents, MachineContents, withoutAuth } from './contents.ts';
 import { RestoreError } from './error.ts';
 import { type MemberState, readMember, readSnapshotFile } from './member-source.ts';
+import type { RestoreOptions } from './options.ts';
 import type { Progress } from './progress.ts';
 
 export interface Source {
@@ -25,10 +26,7 @@ export interface Source {
   readonly notes: readonly string[];
 }
 
-export interface SourceOptions {
-  /** Accepts an etcd database without a trailing hash. */
-  readonly skipHashCheck: boolean;
-  readonly withoutUsers: boolean;
+export interface SourceOptions extends Pick<RestoreOptions, 'skipHashCheck' | 'withoutUsers'> {
   /** A directory on the target disk for a temporary copy of the source member. */
   readonly scratch: string;
   readonly progress: Progress;

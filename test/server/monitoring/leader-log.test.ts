@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { NoLeaderWarning, SnapshotWaitWarning } from '../../../src/server/monitoring/leader-log.ts';
 
-const absent = () => [{ name: 'n2', url: 'http://10.0.0.2:2380' }];
+const absent = () => ['n2 at http://10.0.0.2:2380'];
 
 test('a long time without a leader causes a periodic warning that names the unreachable members', () => {
   const wait = new NoLeaderWarning();
