@@ -54,7 +54,7 @@ function* retryOnChange<T>(lessor: Lessor, work: () => Steps<T>): Steps<T> {
     while (lessor.changeCount === before) {
       const step = steps.next();
       if (step.done === true) return step.value;
-      yield step.value;
+      yield;
     }
   }
   return runToCompletion(work());

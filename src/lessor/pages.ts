@@ -4,6 +4,7 @@
  * Invariants (docs/internals/invariants.md): D3 (replay is idempotent).
  */
 import { assert } from '../base/assert.ts';
+import { Uint8Column } from '../base/collections/columns.ts';
 import { CRC_BYTES } from '../state/schema/fields.ts';
 import {
   LEASE_BYTES,
@@ -33,9 +34,11 @@ export class LeasePages {
   /** For each open snapshot, a function that saves a page before it changes. */
   readonly #savers = new Set<(page: number) => void>();
   /** Number of leases in each page. */
-  #counts = new Uint8Array(64);
+  readonly #counts = new Uint8Column();
+  /** An exclusive upper bound of the pages that hold leases. */
+  #pageCount = 0;
   /** 1 for each page in `#dirty`, which lists those changed since the last `drain`. */
-  #isDirty = new Uint8Array(64);
+  readonly #isDirty = new Uint8Column();
   #dirty: number[] = [];
   #pendingBytes = 0;
 
@@ -48,19 +51,19 @@ export class LeasePages {
   beforeChange(slot: number, added: -1 | 0 | 1): void {
     const page = pageOf(slot);
     for (const save of this.#savers) save(page);
-    this.#count(page, added);
-    if (this.#isDirty[page] === 1) {
+    this.#addToCount(page, added);
+    if (this.#isDirty.get(page) === 1) {
       this.#pendingBytes += added * LEASE_BYTES;
       return;
     }
-    this.#isDirty[page] = 1;
+    this.#isDirty.set(page, 1);
     this.#dirty.push(page);
     this.#pendingBytes += this.#pageBytes(page);
   }
 
   /** Counts a lease that was loaded from the backend. */
   countRestored(slot: number): void {
-    this.#count(pageOf(slot), 1);
+    this.#addToCount(pageOf(slot), 1);
   }
 
   /** Returns one operation for each changed page and clears the changes. */
@@ -69,8 +72,8 @@ export class LeasePages {
     const bytes = Buffer.allocUnsafeSlow(this.#pendingBytes);
     let start = 0;
     for (const page of this.#dirty) {
-      this.#isDirty[page] = 0;
-      if (this.#counts[page] === 0) {
+      this.#isDirty.set(page, 0);
+      if (this.#counts.get(page) === 0) {
         ops.push({ key: leasePageKey(page), value: undefined });
         continue;
       }
@@ -87,7 +90,7 @@ export class LeasePages {
 
   /** Opens a copy-on-write snapshot of the pages. */
   snapshot(write: WriteLease): PagesSnapshot {
-    const pageCount = this.#counts.length;
+    const pageCount = this.#pageCount;
     const saved = new Map<number, BackendRecord | undefined>();
     const read = (page: number): BackendRecord | undefined =>
       saved.has(page) ? saved.get(page) : this.#encodeRecord(page, write);
@@ -102,7 +105,7 @@ export class LeasePages {
   }
 
   #encodeRecord(page: number, write: WriteLease): BackendRecord | undefined {
-    if ((this.#counts[page] ?? 0) === 0) return undefined;
+    if (this.#counts.get(page) === 0) return undefined;
     const bytes = Buffer.allocUnsafe(this.#pageBytes(page));
     this.#writePage(page, write, bytes, 0);
     return sealRecord({ bytes, keyLength: LEASE_PAGE_KEY_BYTES });
@@ -123,26 +126,16 @@ export class LeasePages {
     return end;
   }
 
-  #count(page: number, added: number): void {
-    if (page >= this.#counts.length) {
-      const length = Math.max(page + 1, this.#counts.length * 2);
-      this.#counts = grow(this.#counts, length);
-      this.#isDirty = grow(this.#isDirty, length);
-    }
-    this.#counts[page] = (this.#counts[page] as number) + added;
+  #addToCount(page: number, added: number): void {
+    this.#counts.set(page, this.#counts.get(page) + added);
+    this.#pageCount = Math.max(this.#pageCount, page + 1);
   }
 
   #pageBytes(page: number): number {
-    return EMPTY_PAGE_BYTES + (this.#counts[page] as number) * LEASE_BYTES;
+    return EMPTY_PAGE_BYTES + this.#counts.get(page) * LEASE_BYTES;
   }
 }
 
 function pageOf(slot: number): number {
   return Math.floor(slot / LEASES_PER_PAGE);
-}
-
-function grow(column: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
-  const wider = new Uint8Array(length);
-  wider.set(column);
-  return wider;
 }

@@ -81,7 +81,11 @@ export class BackendWriter {
    */
   flush(machine: StateMachine, nowMs: number, diskLow: boolean): void {
     if (this.#writing) return;
-    if (this.#invalidation === 'wanted') this.#writeInvalidation();
+    if (this.#invalidation === 'wanted') {
+      this.#invalidation = 'done';
+      this.#writing = true;
+      this.#ports.backend.write(invalidationBatch(this.#backendIndex));
+    }
     if (this.#invalidation !== 'none') return;
     if (machine.pendingBackendBytes === 0) {
       this.#compactWhileIdle(nowMs, diskLow);
@@ -118,12 +122,6 @@ export class BackendWriter {
   /** Durably marks the backend as invalid, and stops writing to it until a snapshot is installed. */
   invalidate(): void {
     this.#invalidation = 'wanted';
-  }
-
-  #writeInvalidation(): void {
-    this.#invalidation = 'done';
-    this.#writing = true;
-    this.#ports.backend.write(invalidationBatch(this.#backendIndex));
   }
 
   /** Sends a snapshot of the backend to `member`. If that is not allowed, reports a failure to Raft. */

@@ -5,7 +5,7 @@
  */
 
 import type { PrimaryOptions } from '../lessor/primary/primary.ts';
-import type { RaftInitialState } from '../raft/raft.ts';
+import type { RaftInitialState } from '../raft/types.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { Entry, MemberId } from '../storage/format/entry.ts';

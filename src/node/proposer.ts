@@ -8,7 +8,7 @@ import type { Raft } from '../raft/raft.ts';
 import { encodeCommand, packCommands } from '../state/commands/codec.ts';
 import type { Command, Origin } from '../state/commands/command.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
-import { ForwardQueue } from './leader/forward-queue.ts';
+import { ForwardQueue, type OutgoingCommand } from './leader/forward-queue.ts';
 import { GroupCommit } from './leader/group-commit.ts';
 import type { LeaderTasks } from './leader/leader-tasks.ts';
 import { MembershipChanges } from './leader/membership-changes.ts';
@@ -20,13 +20,6 @@ import type { Proposal, Proposals } from './requests/proposals.ts';
 
 /** The limit per turn, applied separately to forwarded and local commands, because each byte is copied several times. */
 const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
-
-interface OutgoingCommand {
-  readonly command: Command;
-  readonly encoded: Uint8Array;
-  /** The follower whose client waits for the command. */
-  readonly from?: MemberId;
-}
 
 export class Proposer {
   readonly #member: MemberId;

@@ -64,7 +64,15 @@ export class SnapshotInstaller {
   /** Call once per turn. The installation begins only when neither the backend nor the WAL has a write in flight. */
   proceed(backendWriting: boolean): void {
     this.#loadSlice();
-    if (!backendWriting) this.#maybeBeginInstall();
+    if (backendWriting || this.#loaded === undefined || this.#raft.writeOutstanding) return;
+    const { header } = this.#loaded;
+    const log = this.#raft.beginInstall(header);
+    if (log === undefined) this.#ports.snapshots.discard();
+    else {
+      this.#installing = this.#loaded;
+      this.#ports.snapshots.install(header, log);
+    }
+    this.#loaded = undefined;
   }
 
   /** Loads a bounded part of the snapshot, so that heartbeats are not delayed. */
@@ -83,18 +91,6 @@ export class SnapshotInstaller {
       work += step.value;
       if (work >= workPerTurnMin && this.#ports.turnIsLong?.() === true) return;
     }
-  }
-
-  #maybeBeginInstall(): void {
-    if (this.#loaded === undefined || this.#raft.writeOutstanding) return;
-    const { header } = this.#loaded;
-    const log = this.#raft.beginInstall(header);
-    if (log === undefined) this.#ports.snapshots.discard();
-    else {
-      this.#installing = this.#loaded;
-      this.#ports.snapshots.install(header, log);
-    }
-    this.#loaded = undefined;
   }
 
   /** Completes the installation once it is durable, and returns the new state. */

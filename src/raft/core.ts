@@ -25,16 +25,13 @@ import {
 import type { Configuration } from '../storage/format/membership.ts';
 import { Configurations } from './confchange/configurations.ts';
 import { RaftLog } from './log.ts';
-import type { Message, SnapshotHeader } from './message.ts';
+import type { Message, RoundRequest, SnapshotHeader } from './message.ts';
 import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
 import type { RaftInitialState, RaftOptions, ReadState, Role } from './types.ts';
 
 /** A follower's request for a read index: its boot number, which counts its starts, and the number of the request within that boot. */
-interface ReadIndexRequest {
-  readonly boot: number;
-  readonly context: number;
-}
+type ReadIndexRequest = Pick<RoundRequest, 'boot' | 'context'>;
 
 /** A heartbeat exchange in progress, by which a quorum confirms the leader (`read-index.ts`). */
 export interface RoundInFlight {
@@ -129,7 +126,7 @@ export class Core {
   /** The last index given to the node to apply. Invariant: applying <= min(commit, log.persisted) (R7, S1). */
   applying: Index;
   readonly log: RaftLog;
-  readonly configurations: Configurations;
+  configurations: Configurations;
   /** Set while the applied state is lost or corrupt. Invariant: such a member neither leads nor applies entries (R10). */
   needsSnapshot: boolean;
   installing: PendingInstall | undefined = undefined;

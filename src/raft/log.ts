@@ -22,9 +22,8 @@ export class RaftLog {
     this.#base = base;
     this.#entries = [...entries];
     this.#bytes = totalPayloadBytes(entries);
-    entries.forEach((entry, i) => {
-      assert(entry.index === base.index + 1 + i, 'the restored log must have no gap');
-    });
+    const isContiguous = entries.every((entry, i) => entry.index === base.index + 1 + i);
+    assert(isContiguous, 'the restored log must have no gap');
     this.#written = this.lastIndex;
     this.#persisted = this.lastIndex;
     this.#inFlightIndex = this.lastIndex;
@@ -108,8 +107,8 @@ export class RaftLog {
     return bytes;
   }
 
-  /** The lowest index followed by at most `bytesMax` payload bytes and `entriesMax` entries. */
-  indexBeforeBytes(bytesMax: number, entriesMax = Number.POSITIVE_INFINITY): Index {
+  /** The lowest index followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
+  indexBeforeTail(entriesMax: number, bytesMax: number): Index {
     const lowest = Math.max(0, this.#entries.length - entriesMax);
     let bytes = 0;
     for (let i = this.#bytes <= bytesMax ? 0 : this.#entries.length; i > lowest; i--) {

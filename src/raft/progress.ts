@@ -19,11 +19,6 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot';
  */
 export type SnapshotStreamState = 'none' | 'wanted' | 'inFlight' | 'settling';
 
-interface InFlight {
-  readonly index: Index;
-  readonly bytes: number;
-}
-
 export class Progress {
   /** The index up to which the follower's durable log matches the leader's. Invariant: never decreases within a term (R9). */
   #match: Index = 0;
@@ -31,7 +26,7 @@ export class Progress {
   #next: Index;
   #state: ProgressState = 'probe';
   /** The unacknowledged appends, oldest first. Invariant: empty unless the state is `replicate`. */
-  #inFlight: InFlight[] = [];
+  #inFlight: { readonly index: Index; readonly bytes: number }[] = [];
   #inFlightBytes = 0;
 
   /** Set while a probe is unacknowledged. No append is sent until its response arrives or a heartbeat response shows that it was lost. */
@@ -107,8 +102,9 @@ export class Progress {
   /** Records that the follower has everything up to `index`. Returns false for a late or repeated reply, which never lowers `match`. */
   maybeUpdate(index: Index): boolean {
     let ackedCount = 0;
-    while (ackedCount < this.#inFlight.length && (this.#inFlight[ackedCount] as InFlight).index <= index) {
-      this.#inFlightBytes -= (this.#inFlight[ackedCount] as InFlight).bytes;
+    for (const append of this.#inFlight) {
+      if (append.index > index) break;
+      this.#inFlightBytes -= append.bytes;
       ackedCount++;
     }
     if (ackedCount > 0) this.#inFlight.splice(0, ackedCount);

@@ -82,8 +82,6 @@ import { beginTransfer } from './transfer.ts';
 import type { ProposeResult, RaftInitialState, RaftOptions, Ready, Role } from './types.ts';
 import { validateMessage } from './validate.ts';
 
-export type { RaftInitialState, RaftOptions };
-
 export class Raft {
   readonly #core: Core;
   /** What the last `takeReady` sent to followers and what it deferred. */
@@ -225,7 +223,7 @@ export class Raft {
 
   /** Returns the lowest index, not below the base, that is followed by at most `entriesMax` entries and `bytesMax` payload bytes. */
   indexBeforeTail(entriesMax: number, bytesMax: number): Index {
-    return this.#core.log.indexBeforeBytes(bytesMax, entriesMax);
+    return this.#core.log.indexBeforeTail(entriesMax, bytesMax);
   }
 
   /**

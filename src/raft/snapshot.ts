@@ -5,6 +5,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';
+import { Configurations } from './confchange/configurations.ts';
 import type { Core } from './core.ts';
 import { acceptAppend, hasOtherLeader } from './follower.ts';
 import type { SnapshotHeader } from './message.ts';
@@ -64,7 +65,7 @@ export function finishInstall(core: Core): void {
   const { header } = core.finishInstall();
   const { index, term, configuration } = header.meta;
   core.log.restore({ index, term });
-  core.configurations.restore(configuration, index, core.log.slice(index + 1));
+  core.configurations = new Configurations(configuration, index, core.log.slice(index + 1));
   core.commitTo(index);
   core.applying = index;
   core.needsSnapshot = false;

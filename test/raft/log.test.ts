@@ -99,15 +99,10 @@ describe('RaftLog', () => {
     expect([other.lastIndex, other.lastTerm, other.persisted]).toEqual([2, 2, 2]);
   });
 
-  test('indexBeforeBytes respects both the byte and the entry limit', () => {
+  test('indexBeforeTail respects both the byte and the entry limit', () => {
     const log = new RaftLog({ index: 0, term: 0 }, []);
     log.append([1, 2, 3].map((index) => entry(index, 1, 'x'.repeat(10))));
-    expect([
-      log.indexBeforeBytes(0),
-      log.indexBeforeBytes(10),
-      log.indexBeforeBytes(29),
-      log.indexBeforeBytes(30),
-    ]).toEqual([3, 2, 1, 0]);
-    expect([10, 29, 30].map((bytes) => log.indexBeforeBytes(bytes, 2))).toEqual([2, 1, 1]);
+    expect([0, 10, 29, 30].map((bytes) => log.indexBeforeTail(3, bytes))).toEqual([3, 2, 1, 0]);
+    expect([10, 29, 30].map((bytes) => log.indexBeforeTail(2, bytes))).toEqual([2, 1, 1]);
   });
 });

@@ -8,18 +8,12 @@ import {
 } from '../../base/limits.ts';
 
 /** See `base/limits.ts` for each. */
-export interface PrimaryLimits {
-  readonly leasesPerCommandMax: number;
-  readonly expireKeysPerCommandMax: number;
-  readonly expireCommandsInFlightMax: number;
-  readonly clearCommandsInFlightMax: number;
-  readonly checkpointLeasesPerSecondMax: number;
-}
-
-export const defaultPrimaryLimits: PrimaryLimits = {
+export const defaultPrimaryLimits = {
   leasesPerCommandMax,
   expireKeysPerCommandMax,
   expireCommandsInFlightMax,
   clearCommandsInFlightMax,
   checkpointLeasesPerSecondMax,
-};
+} as const;
+
+export type PrimaryLimits = Readonly<Record<keyof typeof defaultPrimaryLimits, number>>;

@@ -67,7 +67,7 @@ export class CorruptionChecker {
   tick(machine: StateMachine, nowMs: number): void {
     if (this.#ownReport !== undefined) this.#reportMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
     this.#ownReport = undefined;
-    if (this.#alarms.size > 0) this.#raiseAlarms(machine, nowMs);
+    this.#raiseAlarms(machine, nowMs);
     if (this.#suspendReason !== undefined) return;
     this.#checkMemory(machine, nowMs);
     this.#reportDispute(nowMs);

@@ -15,11 +15,12 @@ import type { Command, OriginatedCommand } from '../../state/commands/command.ts
 import type { MemberId, Term } from '../../storage/format/entry.ts';
 import type { ForwardCommands, ForwardRejection } from '../peer-message.ts';
 
-/** A follower's command that is not yet in our log. */
-export interface ForwardedCommand {
+/** A command that is not yet in the leader's log. */
+export interface OutgoingCommand {
   readonly encoded: Uint8Array;
   readonly command: Command;
-  readonly from: MemberId;
+  /** For a forwarded command, the follower whose client waits for it. */
+  readonly from?: MemberId;
 }
 
 /** The batch numbers received from one boot (process run) of a member, within a window below the highest. */
@@ -31,17 +32,17 @@ interface SeenBatches {
 
 export class ForwardQueue {
   readonly #seen = new Map<MemberId, SeenBatches>();
-  #queue: ForwardedCommand[] = [];
+  #queue: OutgoingCommand[] = [];
   #queuedBytes = 0;
 
   /** Commands to propose, in order of arrival. */
-  queued(): readonly ForwardedCommand[] {
+  queued(): readonly OutgoingCommand[] {
     return this.#queue;
   }
 
   /** Removes the first `count`, which were proposed. */
   dequeue(count: number): void {
-    for (let i = 0; i < count; i++) this.#queuedBytes -= countedBytes(this.#queue[i] as ForwardedCommand);
+    for (let i = 0; i < count; i++) this.#queuedBytes -= countedBytes(this.#queue[i] as OutgoingCommand);
     this.#queue = count === this.#queue.length ? [] : this.#queue.slice(count);
   }
 
@@ -105,7 +106,7 @@ export class ForwardQueue {
 }
 
 /** The size that counts towards the limit. It is capped so that one huge command does not fill the queue. */
-function countedBytes({ encoded }: ForwardedCommand): number {
+function countedBytes({ encoded }: OutgoingCommand): number {
   return Math.min(encoded.length, forwardedBytesMax / 4);
 }
 

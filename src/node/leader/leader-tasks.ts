@@ -200,7 +200,7 @@ export class LeaderTasks {
     if (lessor.count > transferredLeasesMax) return;
     if (this.#isPromoting || this.#ttlsSentAt === index || entryTerm === undefined) return;
     this.#ttlsSentAt = index;
-    for (const leases of encodeTtls(lessor, this.primary.exportTtls(this.#clock.leaseMs)))
+    for (const leases of encodeTtls(lessor, [...this.primary.exportTtls(this.#clock.leaseMs)]))
       ports.peers.send(to, { type: 'ttlTransfer', from: this.#raft.id, to, term, index, entryTerm, leases });
   }
 

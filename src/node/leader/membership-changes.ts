@@ -141,14 +141,14 @@ export class MembershipChanges {
         : applyConfChange(latest, change, context, origin);
       // A new leader does not yet know which followers are healthy.
       if (next === 'unhealthy' && this.#raft.status().followers.some(({ isHealthUnknown }) => isHealthUnknown)) return;
-      if (typeof next !== 'string' && change.action === 'remove' && change.member === this.#raft.id) {
+      if (typeof next === 'string') this.#reject(request, next);
+      else if (change.action === 'remove' && change.member === this.#raft.id) {
         if (!request.transferAttempted && this.#raft.transferLeader(NO_MEMBER)) {
           request.transferAttempted = true;
           return;
         }
         this.#reject(request, 'unhealthy');
-      } else if (typeof next === 'string') this.#reject(request, next);
-      else {
+      } else {
         if (this.#propose(next)) this.#queue.shift();
         return;
       }

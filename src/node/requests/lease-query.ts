@@ -39,15 +39,11 @@ export class LeaseQueryBatch {
   readonly type = 'leaseQueries';
   readonly timeoutMs: number;
   readonly #queries: ClientLeaseQuery[] = [];
-  #taken = false;
+  /** Set once the node has taken the batch, so that later queries need a new one. */
+  taken = false;
 
   constructor(timeoutMs: number) {
     this.timeoutMs = timeoutMs;
-  }
-
-  /** Whether the node has taken the batch, so that later queries need a new one. */
-  get taken(): boolean {
-    return this.#taken;
   }
 
   get count(): number {
@@ -59,7 +55,7 @@ export class LeaseQueryBatch {
   }
 
   take(): readonly ClientLeaseQuery[] {
-    this.#taken = true;
+    this.taken = true;
     return this.#queries;
   }
 }

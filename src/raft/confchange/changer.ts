@@ -11,6 +11,7 @@ import {
   type MemberDescriptor,
   type Membership,
   membershipVersion,
+  memberUrlsMax,
 } from '../../storage/format/membership.ts';
 import { hasQuorum, isMember, isVoter } from '../quorum.ts';
 
@@ -94,7 +95,7 @@ function validateChange(
   const isAdd = action === 'add' || action === 'addLearner';
   if (isAdd || action === 'update') {
     const { peerUrls } = change;
-    if (peerUrls.length === 0 || peerUrls.length > urlsMax || !peerUrls.every(isPeerUrl)) return 'badMemberUrls';
+    if (peerUrls.length === 0 || peerUrls.length > memberUrlsMax || !peerUrls.every(isPeerUrl)) return 'badMemberUrls';
     if (new Set(peerUrls).size < peerUrls.length) return 'badMemberUrls';
     if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url))))
       return 'peerUrlExists';
@@ -133,8 +134,6 @@ function hasAvailableQuorum(
 ): boolean {
   return hasQuorum({ voters, learners: [] }, (voter) => voter === leader || isAvailable(voter));
 }
-
-const urlsMax = 255;
 
 /**
  * Accepts `http://host:port`, `https://host:port` and `unix://path` of bounded length. Members dial every accepted URL, so `parsePeerUrl`

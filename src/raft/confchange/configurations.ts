@@ -15,7 +15,7 @@ interface IndexedConfiguration {
 }
 
 export class Configurations {
-  #history: IndexedConfiguration[];
+  readonly #history: IndexedConfiguration[];
 
   /** `configuration` applies from `base` on; `entries` are the log after it. */
   constructor(configuration: Configuration, base: Index, entries: readonly Entry[]) {
@@ -59,11 +59,5 @@ export class Configurations {
   /** Discards the configurations that were superseded at or before `index`. */
   compact(index: Index): void {
     while (this.#history.length > 1 && (this.#history[1] as IndexedConfiguration).from <= index) this.#history.shift();
-  }
-
-  /** Resets the history after a snapshot at `base`. `entries` are the log that remains after it. */
-  restore(configuration: Configuration, base: Index, entries: readonly Entry[]): void {
-    this.#history = [{ from: base, configuration }];
-    this.append(entries);
   }
 }

@@ -21,9 +21,6 @@ test('R10: the latest appended configuration is active until its entry is trunca
 });
 
 test('a snapshot restores its configuration, and retained entries apply on top', () => {
-  const configurations = new Configurations(voters(1), 0, []);
-  configurations.restore(voters(3), 7, [entry(8, 2)]);
-  expect(configurations.latest).toEqual(voters(3));
-  configurations.restore(voters(3), 9, [change(10, 5)]);
-  expect(configurations.latest).toEqual(voters(5));
+  expect(new Configurations(voters(3), 7, [entry(8, 2)]).latest).toEqual(voters(3));
+  expect(new Configurations(voters(3), 9, [change(10, 5)]).latest).toEqual(voters(5));
 });
