@@ -12,7 +12,7 @@ import { type Command, type LeaseId, NO_LEASE } from '../../state/commands/comma
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
 import type { Member, RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
-import { rpcError, UnavailableError } from '../wire/errors.ts';
+import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { AcquireCall, type AcquireRequest, type Acquisition, type QueueHost } from './acquire-call.ts';
 import { LockKeyOrder } from './key-order.ts';
@@ -51,7 +51,9 @@ export class LockQueues {
       leave: (command) => {
         const propose = (): Promise<unknown> =>
           writes.run(client.lockCleanups, costUs, () => this.#api.member.propose(command(), internalContext));
-        cleanup = this.#order.leave(key, () => leaveWithRetries(this.#api.member, propose));
+        cleanup = this.#order
+          .leave(key, () => leaveWithRetries(this.#api.member, propose))
+          .catch((error: unknown) => void toRpcError(error, this.#api.onBug));
       },
     };
     const join = (lease: LeaseId): Promise<Acquisition | 'gone'> =>

@@ -317,6 +317,18 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
     expect(attempts).toBe(queueLeaveAttemptsMax);
   });
 
+  test('unless its cleanup throws an unexpected error, which is reported as a bug', async () => {
+    for (const lease of [1, 2]) grantLease(lease);
+    await lock(1);
+    const bug = new TypeError('unexpected');
+    member.before = (command) => {
+      if (command.type === 'txn' && command.success[0]?.type === 'deleteRange') throw bug;
+    };
+    expect(await lock(2, 60)).toMatchObject(deadlineExceeded);
+    await until(() => fixture.bugs.length > 0, 'the error is reported');
+    expect(fixture.bugs.splice(0)).toEqual([bug]);
+  });
+
   test('unless another call is waiting with the same key', async () => {
     for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
