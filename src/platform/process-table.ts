@@ -18,10 +18,7 @@ export interface ProcessInfo {
 }
 
 export function readProcessTable(): readonly ProcessInfo[] {
-  return process.platform === 'linux' ? readProc() : readPs();
-}
-
-function readProc(): readonly ProcessInfo[] {
+  if (process.platform !== 'linux') return readPs();
   return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? (readProcEntry(name) ?? []) : []));
 }
 

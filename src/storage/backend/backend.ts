@@ -47,7 +47,7 @@ export class DiskBackend implements Backend {
   }
 
   static async create(directory: string): Promise<DiskBackend> {
-    return new DiskBackend(await LevelStore.create(directory));
+    return new DiskBackend(await LevelStore.open(directory, { isNew: true }));
   }
 
   /** See `LevelStore.open`. No version file changes before the first write. */

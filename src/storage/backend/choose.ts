@@ -54,15 +54,9 @@ export async function chooseBackend(
   return { type: 'lost', reason, isDiskFailure: false };
 }
 
-export interface ActiveBackend {
-  readonly backend: DiskBackend;
-  /** A message for the operator, unless the current backend was usable. */
-  readonly message?: string;
-}
-
 /**
  * Applies the choice, so that the chosen backend is open in `directory`. `identity.boot`, the number of this start, becomes part of a
- * quarantined directory's name.
+ * quarantined directory's name. The result has a message for the operator, unless the current backend was usable.
  */
 export async function activateBackend(
   choice: BackendChoice,
@@ -70,7 +64,7 @@ export async function activateBackend(
   identity: Identity,
   log: LoadedLog,
   quarantine: BackendQuarantine,
-): Promise<ActiveBackend> {
+): Promise<{ backend: DiskBackend; message?: string }> {
   const { base, entries } = log;
   const from = base.index > 0 ? 'from another member' : `from the log (${entries.length} entries)`;
   const lostMessage = (reason: string): string =>

@@ -18,12 +18,11 @@ export type BackendErrorKind = 'locked' | 'fileSystem' | 'damaged' | 'other';
 export function classifyBackendError(error: unknown): { readonly kind: BackendErrorKind; readonly text: string } {
   if (error instanceof VersionFileError) return { kind: 'damaged', text: error.message };
   const codes: string[] = [];
-  let inner: unknown = error;
-  for (; inner instanceof Error; inner = inner.cause) {
-    if ('code' in inner) codes.push(String(inner.code));
-    if (!(inner.cause instanceof Error)) break;
+  let text = String(error);
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if ('code' in cause) codes.push(String(cause.code));
+    text = cause.message;
   }
-  const text = inner instanceof Error ? inner.message : String(inner);
   if (codes.includes('LEVEL_LOCKED')) return { kind: 'locked', text };
   if (codes.some((code) => /^E[A-Z]+$/.test(code))) return { kind: 'fileSystem', text };
   if (!codes.some((code) => code.startsWith('LEVEL_'))) return { kind: 'other', text };

@@ -14,7 +14,6 @@ import { type Guard, pathExists, removeTree } from '../fs/durable.ts';
 /** Logs a message for the operator. */
 type Notice = (line: string) => void;
 
-/** The quarantined backends next to the current one. */
 export class BackendQuarantine {
   /** Called before each rename or removal. Rejects if another process has taken over the data directory. */
   guard: Guard | undefined;

@@ -1,6 +1,8 @@
 /** Converts backend records to items of etcd's buckets, for snapshot files. */
+import { int64From } from '../../base/binary/int64.ts';
 import { Float64Column, Int32Column } from '../../base/collections/columns.ts';
-import { PauseCounter } from '../../base/steps.ts';
+import { PairSort } from '../../base/collections/pair-sort.ts';
+import { visitInSteps } from '../../base/load-steps.ts';
 import type { VersionContent } from '../../state/mvcc/memory/key-version.ts';
 import { readUint64 } from '../../state/schema/fields.ts';
 import type { BackendMeta } from '../../state/schema/meta-record.ts';
@@ -60,9 +62,8 @@ export function firstLeaseId(page: LeasePage): bigint {
 
 /** The length of a lease's key, and the maximum length of its value. */
 export const leaseItemBytes = { key: 8, value: 25 } as const;
-const sortedPerStep = 16_384;
 
-/** Collects and sorts the leases with IDs in [from, to), using 32 bytes each. The backend does not store leases in ID order. */
+/** Collects and sorts the leases with IDs in [from, to), using 40 bytes each. The backend does not store leases in ID order. */
 export class LeaseRange {
   readonly #from: bigint;
   readonly #to: bigint;
@@ -92,29 +93,17 @@ export class LeaseRange {
     }
   }
 
-  /** Returns the indexes of the leases in ID order, using a radix sort. */
-  *sort(): Generator<undefined, Uint32Array> {
-    const pauses = new PauseCounter(sortedPerStep);
-    let [order, scratch] = [new Uint32Array(this.#count), new Uint32Array(this.#count)];
-    for (let i = 0; i < order.length; i++) order[i] = i;
-    for (let byte = 0; byte < 8; byte++) {
-      const half = byte < 4 ? this.#lows : this.#highs;
-      const shift = 8 * (byte % 4);
-      const starts = new Uint32Array(257);
-      for (let i = 0; i < order.length; i++) {
-        const digit = (half.get(i) >>> shift) & 0xff;
-        starts[digit + 1] = (starts[digit + 1] as number) + 1;
-        if (pauses.due()) yield;
-      }
-      for (let i = 1; i < starts.length; i++) starts[i] = (starts[i] as number) + (starts[i - 1] as number);
-      for (const index of order) {
-        const digit = (half.get(index) >>> shift) & 0xff;
-        const position = starts[digit] as number;
-        starts[digit] = position + 1;
-        scratch[position] = index;
-        if (pauses.due()) yield;
-      }
-      [order, scratch] = [scratch, order];
+  /** Returns the indexes of the leases in ID order. The sort is stable, so it sorts by the lower half of the IDs, then by the upper. */
+  *sort(): Generator<number, Int32Array> {
+    const count = this.#count;
+    const [keys, order] = [new Int32Array(count), new Int32Array(count)];
+    const pairs = new PairSort({ keys, values: order }, { keys: new Int32Array(count), values: new Int32Array(count) });
+    for (let i = 0; i < count; i++) order[i] = i;
+    for (const half of [this.#lows, this.#highs]) {
+      yield* visitInSteps(0, count, (start, end) => {
+        for (let i = start; i < end; i++) keys[i] = half.get(order[i] as number);
+      });
+      yield* pairs.sort(0, count);
     }
     return order;
   }
@@ -124,8 +113,7 @@ export class LeaseRange {
    * that is revoked with its last key; the backend stores that flag in the granted TTL.
    */
   itemAt(i: number): BucketItem {
-    const [high, low] = [this.#highs.get(i), this.#lows.get(i)];
-    const id = (BigInt(high) << 32n) | BigInt(low >>> 0);
+    const id = int64From(this.#highs.get(i), this.#lows.get(i));
     const granted = this.#grantedMs.get(i);
     const ttlSeconds = Math.ceil(decodeGrantedMs(granted) / 1000);
     const remainingSeconds = Math.ceil(this.#remainingMs.get(i) / 1000);

@@ -77,8 +77,8 @@ export function readKeyValue(bytes: Buffer): KeyValue | undefined {
 const withKeysField = 15;
 
 export function encodeLease({ id, ttlSeconds, remainingSeconds, withKeys }: StoredLease): Buffer {
-  const fields = [id, ttlSeconds, remainingSeconds];
-  return encodeMessage(withKeys ? [...fields, ...new Array<number>(withKeysField - 4).fill(0), 1] : fields);
+  const message = encodeMessage([id, ttlSeconds, remainingSeconds]);
+  return withKeys ? Buffer.concat([message, Buffer.of((withKeysField << 3) | varintType, 1)]) : message;
 }
 
 export function readLease(bytes: Buffer): StoredLease | undefined {

@@ -109,7 +109,7 @@ export class KnownBoots {
 }
 
 export function formatKnownBoots(boots: ReadonlyMap<MemberId, PeerBoot>): string {
-  const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
+  const ascending = [...boots].sort(([a], [b]) => (a < b ? -1 : 1));
   const values = ascending.map(([member, { boot, token }]) => `${formatId(member)} ${boot} ${formatId(token)}`);
   const lines = values.map((value) => ['peer', value] as const);
   return formatChecksummed('peers', PEERS_FORMAT, lines);

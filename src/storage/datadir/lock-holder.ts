@@ -6,7 +6,6 @@ import { lockingProcess } from '../../platform/file-locks.ts';
 import { kernelBootId } from '../../platform/proc.ts';
 import type { DataPaths } from './paths.ts';
 
-const holderName = 'holder';
 const kernelName = 'kernel';
 
 /** Identifies this process in the holder file. It includes the host name, because a PID is ambiguous in a container or on a shared disk. */
@@ -15,7 +14,7 @@ export function holderText(): string {
 }
 
 export function holderPath(paths: DataPaths): string {
-  return join(paths.lock, holderName);
+  return join(paths.lock, 'holder');
 }
 
 export async function readLastHolder(paths: DataPaths): Promise<string> {

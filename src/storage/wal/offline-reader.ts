@@ -107,13 +107,10 @@ function filterEntries(truncations: readonly Truncation[], from: Index, to: Inde
   };
 }
 
-/** Runs recovery on the whole log, and passes each accepted entry to `onEntry`. */
-async function scan(
-  { directory, identity, names }: WalFiles,
-  onEntry: EntryVisitor,
-): Promise<RecoveredLog | WalDamage> {
+/** Runs recovery on the whole log, and passes each accepted entry to `visit`. */
+async function scan({ directory, identity, names }: WalFiles, visit: EntryVisitor): Promise<RecoveredLog | WalDamage> {
   const recovery = new WalRecovery({ identity, segmentBytes: walSegmentBytes }, (entry) => {
-    onEntry(entry);
+    visit(entry);
     return placeholder;
   });
   const segments = names.filter((name) => name !== repairJournalName);

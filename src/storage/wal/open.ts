@@ -30,14 +30,11 @@ const openSegmentsMax = 2;
 
 /** The WAL is damaged, so the member must not serve or vote. The message gives the file, the offset and the remedy. */
 export class WalDamageError extends DataDirError {
-  /** The byte offset in the file at `path`. */
-  readonly offset: number;
   /** The damage, without path and remedy. */
   readonly description: string;
 
   constructor(directory: string, damage: WalDamage) {
     super('damaged', join(directory, damage.file), `byte ${damage.offset}: ${damage.description}; ${rejoinRemedy}`);
-    this.offset = damage.offset;
     this.description = damage.description;
   }
 }

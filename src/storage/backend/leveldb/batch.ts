@@ -8,50 +8,17 @@
  */
 
 import type { Level } from 'level';
-import { assert } from '../../../base/assert.ts';
 import { backendOpsPerStepMax } from '../../../base/limits.ts';
 import type { DirectoryHandle } from '../../../platform/files.ts';
 import { decodePartialWrite, encodePartialWrite, partialWriteKey } from '../../../state/schema/partial-write-record.ts';
 import type { BackendOps } from '../../format/backend.ts';
 
 export type Database = Level<Uint8Array, Uint8Array>;
-export type LevelSnapshot = ReturnType<Database['snapshot']>;
 type Batch = ReturnType<Database['batch']>;
-
-/** Methods of the native LevelDB binding. The `level` package omits them from its types, which also cover browser storage. */
-interface NativeMethods {
-  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
-  getProperty(name: string): string;
-}
-
-export function asNative(store: Database): NativeMethods {
-  assert('compactRange' in store && 'getProperty' in store, 'backend: the store must be classic-level');
-  return store as NativeMethods;
-}
 
 /** The size of each write of a split batch. */
 const partBytes = 1024 * 1024;
 const keysPerDeletion = 10_000;
-
-/** A reference-counted LevelDB snapshot. */
-export class SharedSnapshot {
-  readonly #snapshot: LevelSnapshot;
-  #references = 0;
-
-  constructor(store: Database) {
-    this.#snapshot = store.snapshot();
-  }
-
-  acquire(): LevelSnapshot {
-    this.#references += 1;
-    return this.#snapshot;
-  }
-
-  async release(): Promise<void> {
-    this.#references -= 1;
-    if (this.#references === 0) await this.#snapshot.close();
-  }
-}
 
 /**
  * Writes the operations atomically. Returns the bytes that now end LevelDB's log, so that the background check (`scrub/`) can detect

@@ -11,15 +11,7 @@ import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts'
 import type { BackendBatch, BackendRecord } from '../../format/backend.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
 import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
-import {
-  asNative,
-  type Database,
-  dropPartialBatch,
-  type LevelSnapshot,
-  SharedSnapshot,
-  writeAtomically,
-  writeInParts,
-} from './batch.ts';
+import { type Database, dropPartialBatch, writeAtomically, writeInParts } from './batch.ts';
 import { tableName, tablesInUse } from './manifest.ts';
 import { mergeTables, shouldFallBackToLevel, type TableRange } from './table-merge.ts';
 
@@ -36,6 +28,7 @@ const familiesMax = 16;
 const listAttemptsMax = 10;
 
 type Batch = Pick<BackendBatch, 'ops' | 'newFrom'>;
+type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 export class LevelStore {
   readonly directory: string;
@@ -58,20 +51,12 @@ export class LevelStore {
     this.#directoryHandle = handle;
   }
 
-  /** Creates an empty backend in `directory`, whose parent exists. Refuses to replace an existing one. */
-  static async create(directory: string): Promise<LevelStore> {
-    return LevelStore.#openStore(directory, true);
-  }
-
   /**
-   * Opens an existing backend. `createIfMissing` stays off: with it, LevelDB reacts to a lost CURRENT file by deleting every table. Throws
-   * LevelDB's error, which is a reason to rebuild.
+   * Opens an existing backend, or throws LevelDB's error, which is a reason to rebuild. With `isNew`, it creates an empty backend in
+   * `directory`, whose parent exists, and refuses to replace an existing one. Otherwise `createIfMissing` must stay off: with it, LevelDB
+   * reacts to a lost CURRENT file by deleting every table.
    */
-  static async open(directory: string): Promise<LevelStore> {
-    return LevelStore.#openStore(directory, false);
-  }
-
-  static async #openStore(directory: string, isNew: boolean): Promise<LevelStore> {
+  static async open(directory: string, { isNew = false } = {}): Promise<LevelStore> {
     const store: Database = new Level(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
@@ -203,16 +188,42 @@ export class LevelStore {
   }
 }
 
-interface PinnedTables {
-  readonly iterator: { next(): Promise<[Uint8Array, Uint8Array] | undefined>; close(): Promise<void> };
-  readonly names: ReadonlySet<string>;
+/** A reference-counted LevelDB snapshot. */
+class SharedSnapshot {
+  readonly #snapshot: LevelSnapshot;
+  #references = 0;
+
+  constructor(store: Database) {
+    this.#snapshot = store.snapshot();
+  }
+
+  acquire(): LevelSnapshot {
+    this.#references += 1;
+    return this.#snapshot;
+  }
+
+  async release(): Promise<void> {
+    this.#references -= 1;
+    if (this.#references === 0) await this.#snapshot.close();
+  }
+}
+
+/** Methods of the native LevelDB binding. The `level` package omits them from its types, which also cover browser storage. */
+interface NativeMethods {
+  compactRange(start: Uint8Array, end: Uint8Array): Promise<void>;
+  getProperty(name: string): string;
+}
+
+function asNative(store: Database): NativeMethods {
+  assert('compactRange' in store && 'getProperty' in store, 'backend: the store must be classic-level');
+  return store as NativeMethods;
 }
 
 /**
  * Lists the current tables and returns an iterator that keeps them from being deleted. LevelDB often compacts right after opening, so the
  * list can change at any time.
  */
-async function pinTables(store: Database): Promise<PinnedTables> {
+async function pinTables(store: Database) {
   for (let attemptsLeft = listAttemptsMax; ; attemptsLeft--) {
     const before = listTables(store);
     const iterator = store.iterator({ limit: 1, fillCache: false });
