@@ -24,7 +24,7 @@ export function compileWithCache(file: string): Script {
   if (cachedData !== undefined) {
     const script = compile({ cachedData });
     // The next start recreates the cache. It cannot be recreated now: V8 would reuse the lazily compiled script that it holds in memory.
-    if (script.cachedDataRejected === true) remove(path);
+    if (script.cachedDataRejected === true) removeIfPossible(path);
     return script;
   }
   // Eager compilation is only worthwhile if the result can be saved.
@@ -91,11 +91,11 @@ function saveCache(path: string, source: Buffer, script: Script): void {
     chmodSync(tempPath, 0o644);
     renameSync(tempPath, path);
   } catch {
-    remove(tempPath);
+    removeIfPossible(tempPath);
   }
 }
 
-function remove(path: string): void {
+function removeIfPossible(path: string): void {
   try {
     rmSync(path);
   } catch {

@@ -194,12 +194,12 @@ export function invalidArgument(message: string): LeaseError {
   return new LeaseError('invalid_argument', message);
 }
 
-export function closedError(subject: string, mayHaveApplied = false): LeaseError {
+export function closedError(subject: string, { mayHaveApplied = false } = {}): LeaseError {
   return new LeaseError('closed', `${subject} is closed`, { mayHaveApplied });
 }
 
 /** The error of a call whose own signal fired; the signal's reason is its cause. */
-export function cancelledError(signal: AbortSignal, mayHaveApplied = false): LeaseError {
+export function cancelledError(signal: AbortSignal, { mayHaveApplied = false } = {}): LeaseError {
   return new LeaseError('cancelled', 'cancelled by the caller', { cause: signal.reason, mayHaveApplied });
 }
 

@@ -15,9 +15,11 @@ process.stdout.on('error', () => process.exit());
 
 /** Node opens standard input on first access, which most commands avoid. */
 const isInteractive = isatty(0);
-let readsLines = false;
+let hasReadLines = false;
 /** Enough time for connections to close. */
 const closeGraceMs = 100;
+const ctrlC = '\u0003';
+const backspaceKeys = ['\u007f', '\b'];
 
 async function main(): Promise<void> {
   const code = await leasectl(process.argv.slice(2), {
@@ -37,7 +39,7 @@ async function main(): Promise<void> {
     process.kill(process.pid, receivedSignal);
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (receivedSignal !== undefined) process.exit();
-  if (readsLines) process.stdin.destroy();
+  if (hasReadLines) process.stdin.destroy();
   // A pending connection to an unreachable host would keep the process alive for two minutes.
   for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
   setTimeout(() => process.exit(), closeGraceMs).unref();
@@ -62,7 +64,7 @@ function screenSize(): { readonly columns: number; readonly rows: number } {
 /** Whole lines of standard input, as they arrive. */
 async function* lines(): AsyncGenerator<string, void, undefined> {
   let rest = '';
-  readsLines = true;
+  hasReadLines = true;
   process.stdin.setEncoding('utf8');
   for await (const chunk of process.stdin) {
     const parts = `${rest}${chunk}`.split('\n');
@@ -89,12 +91,12 @@ function promptSecret(prompt: string): Promise<string> {
           resolve(typed);
           return;
         }
-        if (key === '\u0003') {
+        if (key === ctrlC) {
           end();
           process.kill(process.pid, 'SIGINT');
           return;
         }
-        typed = key === '\u007f' || key === '\b' ? typed.slice(0, -1) : `${typed}${key}`;
+        typed = backspaceKeys.includes(key) ? typed.slice(0, -1) : `${typed}${key}`;
       }
     };
     stdin.on('data', onData);

@@ -85,7 +85,9 @@ export interface DeleteOptions<T = Uint8Array> {
 
 export type RangeOperation<Result> = Operation<Sparse<RangeRequest>, RangeResponse, Result>;
 
+/** The wire value of a sort target is its index. */
 const sortTargets: readonly SortTarget[] = ['key', 'version', 'createRevision', 'modRevision', 'value'];
+const sortOrders = { ascending: 1, descending: 2 } as const;
 
 /** Builds operations on keys under a namespace. Methods throw `invalid_argument` for invalid options. */
 export class Operations {
@@ -179,8 +181,8 @@ function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest
   return fields;
 }
 
-function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
+export function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
   const sortTarget = sortTargets.indexOf(by);
   if (sortTarget < 0) throw invalidArgument(`sort.by must be one of ${sortTargets.join(', ')}`);
-  return { sortTarget, sortOrder: order === 'descending' ? 2 : 1 };
+  return { sortTarget, sortOrder: order === 'descending' ? sortOrders.descending : sortOrders.ascending };
 }

@@ -25,9 +25,9 @@ export function keepAlive(
   id: LeaseIdLike,
   { signal, timeout = Math.max(firstResponseTimeoutMsMin, core.timeoutMs) }: CallSettings,
 ): AsyncIterable<Renewed> {
-  const lease = parseLeaseId(id);
+  const leaseId = parseLeaseId(id);
   const timeoutMs = durationMs(timeout, 'timeout');
-  return { [Symbol.asyncIterator]: () => new KeepAliveIterator(core, renewer, lease, timeoutMs, signal) };
+  return { [Symbol.asyncIterator]: () => new KeepAliveIterator(core, renewer, leaseId, timeoutMs, signal) };
 }
 
 interface PendingNext {
@@ -66,10 +66,11 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
 
   next(): Promise<IteratorResult<Renewed, undefined>> {
     this.#start();
+    // Reports the loss to `onLost` if the lease's deadline has passed.
     if (this.#tracked !== undefined) this.#renewer.held(this.#tracked);
     return new Promise((resolve, reject) => {
       this.#pending.push({ resolve, reject });
-      this.#settle();
+      this.#settlePending();
     });
   }
 
@@ -82,7 +83,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
   onRenewed(response: Renewed): void {
     this.#hasResponse = true;
     this.#latest = response;
-    this.#settle();
+    this.#settlePending();
   }
 
   onLost({ reason, cause }: LeaseLoss): void {
@@ -97,6 +98,7 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
 
   #start(): void {
     if (this.#tracked !== undefined || this.#end !== undefined) return;
+    // Both `onAbort` and `track` may end the loop before they return.
     this.#unsubscribe = onAbort(this.#signal, () => this.#cancel());
     if (this.#end !== undefined) return;
     const tracked = this.#renewer.track(this.#id, this, { timeoutMs: this.#timeoutMs });
@@ -116,10 +118,10 @@ class KeepAliveIterator implements AsyncIterableIterator<Renewed, undefined>, Le
     this.#end = { error };
     this.#unsubscribe();
     if (this.#tracked !== undefined) this.#renewer.untrack(this.#tracked, this);
-    this.#settle();
+    this.#settlePending();
   }
 
-  #settle(): void {
+  #settlePending(): void {
     while (this.#pending.length > 0) {
       if (this.#latest === undefined && this.#end === undefined) return;
       const { resolve, reject } = this.#pending.shift() as PendingNext;
@@ -141,11 +143,11 @@ export async function keepAliveOnce(
   id: LeaseIdLike,
   { signal, timeout = core.timeoutMs }: CallSettings,
 ): Promise<Renewed> {
-  const lease = parseLeaseId(id);
+  const leaseId = parseLeaseId(id);
   const timeoutMs = durationMs(timeout, 'timeout');
   if (signal?.aborted === true) throw cancelledError(signal);
   if (core.closed.aborted) throw closedError('the client');
-  const timeoutText = `${formatLeaseName(lease)} was not renewed in ${timeoutMs} ms`;
+  const timeoutText = `${formatLeaseName(leaseId)} was not renewed in ${timeoutMs} ms`;
   return await new Promise((resolve, reject) => {
     // Renewals are sent in numbered batches. One that was sent before this call does not count as its renewal.
     const firstBatch = renewer.batchCount + 1;
@@ -167,12 +169,12 @@ export async function keepAliveOnce(
       onLost({ reason, cause }: LeaseLoss): void {
         if (reason === 'closed') fail(closedError('the client'));
         else if (reason === 'unreachable') fail(timeoutError(core, timeoutText, cause));
-        else fail(new LeaseError('lease_not_found', `${formatLeaseName(lease)} not found`));
+        else fail(new LeaseError('lease_not_found', `${formatLeaseName(leaseId)} not found`));
       },
     };
     // The client is open and the signal has not aborted, so `cleanUp` cannot run before these three constants are set.
-    const tracked = renewer.track(lease, listener, { timeoutMs });
-    const unsubscribe = onAbort(signal, () => fail(cancelledError(signal as AbortSignal, true)));
+    const tracked = renewer.track(leaseId, listener, { timeoutMs });
+    const unsubscribe = onAbort(signal, () => fail(cancelledError(signal as AbortSignal, { mayHaveApplied: true })));
     const timer = core.clock.after(timeoutMs, () => fail(timeoutError(core, timeoutText, renewer.lastError)));
     renewer.renew(tracked);
   });

@@ -68,17 +68,17 @@ export class RenewalStream {
     return this.#stop !== undefined;
   }
 
-  /**
-   * Returns how many renewals can be sent now. This is 0 while there is no stream, its buffer is full, too many renewals are in flight, or
-   * another member is preferred (`prefer: 'leader'`). In the last case the stream moves there after the final response.
-   */
+  /** Moves the stream to the preferred member (`prefer: 'leader'`), if there is one and no renewal is in flight. */
+  moveIfIdle(): void {
+    const active = this.#active;
+    if (active === undefined || this.#full || this.#inFlight.size > 0) return;
+    if (this.#core.streams.shouldMove(active.channel)) active.move();
+  }
+
+  /** Returns how many renewals can be sent now: 0 if the stream is not open, is full or is waiting to move to another member. */
   capacity(): number {
     const active = this.#active;
-    if (active === undefined || this.#full) return 0;
-    if (this.#core.streams.shouldMove(active.channel)) {
-      if (this.#inFlight.size === 0) active.move();
-      return 0;
-    }
+    if (active === undefined || this.#full || this.#core.streams.shouldMove(active.channel)) return 0;
     const { batchSizeMax, inFlightMax } = active.protocol;
     return Math.max(0, Math.min(batchSizeMax, inFlightMax - this.#inFlight.size));
   }

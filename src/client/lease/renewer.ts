@@ -180,6 +180,7 @@ export class Renewer {
   #flush(): void {
     if (this.#closed) return;
     for (;;) {
+      this.#stream.moveIfIdle();
       const capacity = this.#stream.capacity();
       if (capacity === 0 || this.#ready.size === 0) break;
       const ids: bigint[] = [];
@@ -227,7 +228,7 @@ export class Renewer {
   #onRenewalDue(lease: TrackedLease, nowMs: number): void {
     this.#ready.add(lease);
     const sentMs = this.#stream.inFlightBatch(lease.id)?.sent.monotonicMs ?? nowMs;
-    if (nowMs - sentMs > 0.75 * periodMs(lease.ttlMs)) this.#stream.fail('a renewal timed out');
+    if (nowMs - sentMs > unansweredPeriodsMax * periodMs(lease.ttlMs)) this.#stream.fail('a renewal timed out');
   }
 
   #tick(lateMs: number): void {
@@ -310,6 +311,8 @@ const clockCheckIntervalMs = 1_000;
 const clockJumpThresholdMs = 20;
 /** The time allowed for reading responses that arrived during a pause. */
 const graceMs = 20;
+/** The stream is abandoned if a lease is due again and its last renewal has been in flight for this fraction of a renewal period. */
+const unansweredPeriodsMax = 0.75;
 /** How long a stream without leases stays open for new ones. */
 const idleTimeoutMs = 1_000;
 

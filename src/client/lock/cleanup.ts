@@ -64,9 +64,9 @@ export class Cleanup {
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.track(removal.key);
     try {
-      const remaining = createBudget(this.#core, settings);
+      const budget = createBudget(this.#core, settings);
       const found = await this.delete(removal, settings);
-      await this.#finish(removal, remaining());
+      await this.#finish(removal, budget());
       return found;
     } catch (error) {
       void this.#retry(removal, error);

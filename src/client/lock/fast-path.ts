@@ -18,6 +18,8 @@ import type { Wait } from './wait.ts';
 
 /** How long an `unimplemented` response is cached. It expires because the cluster may be upgraded. */
 const rejectionCacheMs = 60_000;
+/** The lease is new, so the key gets the serial number of a session's first key. */
+const firstSerial = 1n;
 
 /** `taken`: the lock is not free. `undecided`: fall back to the regular path, which grants a lease and then puts the key. */
 type TryResult = AcquiredKey | 'taken' | 'undecided';
@@ -38,7 +40,7 @@ export class TryLockFastPath {
     const seconds = ttlSeconds(ttl);
     if (seconds <= this.#lastRejection.seconds && clock.monotonicMs() < this.#lastRejection.untilMs) return 'undecided';
     const id = this.#context.calls.newId();
-    const key = candidateKey(queue, exclusive, id, 1n);
+    const key = candidateKey(queue, exclusive, id, firstSerial);
     const attempts = new Attempts(clock);
     try {
       const result = await this.#enter({ queue, mode: exclusive, key }, { id, seconds }, attempts, wait);
@@ -57,7 +59,7 @@ export class TryLockFastPath {
 
   async #enter(candidate: QueueKey, { id, seconds }: NewLease, attempts: Attempts, wait: Wait): Promise<TryResult> {
     const { key } = candidate;
-    const txn = enterTxn(candidate, id, new Uint8Array(), true);
+    const txn = enterTxn(candidate, id, new Uint8Array(), 'ifFree');
     const request = { txn, leases: [{ id, ttlMs: seconds * 1_000n }], shortcut: true };
     const onAttempt = (inDoubt: boolean): void => {
       attempts.recordSend(inDoubt);

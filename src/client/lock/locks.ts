@@ -76,7 +76,7 @@ export class Locks {
 
   #waitFor(request: LockRequest): Promise<AcquiredKey> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = request;
-    return this.#withTimeout(timeoutMs, request, async (wait) =>
+    return this.#runWithinWait(timeoutMs, request, async (wait) =>
       (await this.#createCandidate(request, wait)).acquire(),
     );
   }
@@ -85,7 +85,7 @@ export class Locks {
     const { queue, mode, timeoutMs } = request;
     const { session, ttl = defaultSessionTtl } = request.options;
     // A timeout of 0 means a single attempt, which gets the client's request timeout.
-    return this.#withTimeout(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
+    return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
       // Without a session to reuse, one request can create both the lease and the key.
       if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {
         const result = await this.#fastPath.try(queue, ttl, wait);
@@ -100,7 +100,7 @@ export class Locks {
     return new Candidate(this.#context, { queue, mode, handle, value: empty }, wait);
   }
 
-  async #withTimeout<T>(
+  async #runWithinWait<T>(
     timeoutMs: number | undefined,
     request: LockRequest,
     attempt: (wait: Wait) => Promise<T>,

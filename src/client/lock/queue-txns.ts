@@ -5,6 +5,7 @@
  */
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
+import { sortFields } from '../kv/operations.ts';
 import { concatBytes, decodeUtf8, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
 import type { KeyValue } from '../wire/messages.ts';
@@ -14,8 +15,8 @@ type Range = RequestOf<'range'>;
 type Txn = RequestOf<'txn'>;
 type TxnResponse = ResponseOf<'txn'>;
 
-/** The wire values of `RangeRequest.sortOrder` and `sortTarget`. */
-const sort = { ascend: 1, descend: 2, byCreate: 2 } as const;
+const oldestFirst = sortFields({ by: 'createRevision', order: 'ascending' });
+const newestFirst = sortFields({ by: 'createRevision', order: 'descending' });
 
 /** A queue's range and the mode and full key of one candidate, which is a holder of the lock or a waiter. */
 export interface QueueKey {
@@ -79,7 +80,7 @@ export interface Entry extends Revisions {
 
 /**
  * Builds the idempotent transaction that enters the queue. A semaphore does not enter if one with a different limit is queued. With
- * `onlyIfFree`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
+ * `'ifFree'`, a candidate does not enter if any key excludes it. A full semaphore is still entered, because a transaction cannot compare
  * counts.
  *
  * The responses, by index:
@@ -88,10 +89,10 @@ export interface Entry extends Revisions {
  * - For other modes, 1: the number of keys in the queue, and 2: the number of those with this mode.
  * - For a semaphore whose compare failed, 3 and 4: a key with another limit, if there is one.
  */
-export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, onlyIfFree: boolean): Txn {
+export function enterTxn(candidate: QueueKey, lease: bigint, value: Uint8Array, when: 'always' | 'ifFree'): Txn {
   const { queue, mode, key } = candidate;
   const excluding = mode === exclusive ? [queue] : otherModeRanges(candidate);
-  const absent = [{ key }, ...(onlyIfFree ? excluding : otherLimitRanges(candidate))];
+  const absent = [{ key }, ...(when === 'ifFree' ? excluding : otherLimitRanges(candidate))];
   const counts = (): readonly Range[] =>
     [queue, tagRange(queue, mode.tag)].map((range) => ({ ...range, countOnly: true }));
   const state = mode === exclusive ? [oldestKeyRequest(queue)] : counts();
@@ -109,7 +110,7 @@ function toRangeOp(requestRange: Range): { readonly requestRange: Range } {
 }
 
 export function oldestKeyRequest(queue: WireRange): Range {
-  return { ...queue, limit: 1n, sortOrder: sort.ascend, sortTarget: sort.byCreate };
+  return { ...queue, limit: 1n, ...oldestFirst };
 }
 
 /** Reads the response to `enterTxn`; undefined if the queue was not entered. Throws `invalid_argument` if another limit is in use. */
@@ -142,7 +143,7 @@ function limitConflictError({ queue, mode }: QueueKey, other: Uint8Array): Lease
 
 /** Reads the candidate's own key and the nearest older ones, at one revision. */
 export function positionTxn(candidate: QueueKey, token: bigint): Txn {
-  const older = { keysOnly: true, maxCreateRevision: token - 1n, sortOrder: sort.descend, sortTarget: sort.byCreate };
+  const older = { keysOnly: true, maxCreateRevision: token - 1n, ...newestFirst };
   const limit = BigInt(lookahead(candidate.mode));
   const others = otherModeRanges(candidate).map((range) => ({ ...range, ...older, limit: 1n }));
   const same = limit === 0n ? [] : [{ ...tagRange(candidate.queue, candidate.mode.tag), ...older, limit }];

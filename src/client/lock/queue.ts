@@ -75,7 +75,7 @@ export class Candidate {
   /** Enters the queue and waits until it is admitted. */
   async acquire(): Promise<AcquiredKey> {
     const admitted = await this.#underSession(async (signal) => {
-      const entry = await this.#enter(false, signal);
+      const entry = await this.#enter('always', signal);
       if (entry === undefined) throw new LeaseError('internal', 'the queue was not entered');
       return entry.admitted ? entry : await this.#waitForAdmission(entry.token, signal);
     });
@@ -85,7 +85,7 @@ export class Candidate {
   /** Like `acquire`, but resolves to undefined instead of waiting for other keys. */
   async tryAcquire(): Promise<AcquiredKey | undefined> {
     const admitted = await this.#underSession(async (signal) => {
-      const entry = await this.#enter(true, signal);
+      const entry = await this.#enter('ifFree', signal);
       if (entry === undefined || entry.admitted) return entry;
       const position = await this.#readPosition(entry.token, signal);
       return findBlockers(this.#queueKey.mode, position) === undefined ? position : undefined;
@@ -149,13 +149,13 @@ export class Candidate {
     }
   }
 
-  async #enter(onlyIfFree: boolean, signal: AbortSignal): Promise<Entry | undefined> {
+  async #enter(when: 'always' | 'ifFree', signal: AbortSignal): Promise<Entry | undefined> {
     const { core, cleanup } = this.#context;
     const onAttempt = (): void => {
       this.#unanswered++;
       cleanup.track(this.#queueKey.key);
     };
-    const request = enterTxn(this.#queueKey, this.#handle.session.id, this.#value, onlyIfFree);
+    const request = enterTxn(this.#queueKey, this.#handle.session.id, this.#value, when);
     const response = await this.#wait.retry(
       () => core.calls.call('txn', request, { kind: 'repeatable', onAttempt }, { signal }),
       signal,

@@ -46,9 +46,9 @@ export class Term extends Held {
    */
   proclaim(value: ValueLike, settings: CallSettings = {}): Promise<void> {
     const bytes = toBytes(value);
-    const done = this.#proclaimAfter(this.#lastProclaim, bytes, settings);
-    this.#lastProclaim = Promise.allSettled([this.#lastProclaim, done]).then(() => {});
-    return done;
+    const proclaimed = this.#proclaimAfter(this.#lastProclaim, bytes, settings);
+    this.#lastProclaim = Promise.allSettled([this.#lastProclaim, proclaimed]).then(() => {});
+    return proclaimed;
   }
 
   /** Resigns, and lets the next candidate lead. See `release`. */

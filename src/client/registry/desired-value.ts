@@ -58,12 +58,13 @@ export class DesiredValue {
         mayHaveApplied: true,
       });
       const timer = this.#clock.after(waitMs, () => waiter.settle(timeoutError));
-      if (signal !== undefined) unsubscribe = onAbort(signal, () => waiter.settle(cancelledError(signal, true)));
+      if (signal !== undefined)
+        unsubscribe = onAbort(signal, () => waiter.settle(cancelledError(signal, { mayHaveApplied: true })));
     });
   }
 
   /** Returns a write of the latest value, even if that value has been written before. */
-  take(): PendingWrite {
+  latestWrite(): PendingWrite {
     const version = this.#version;
     const value = this.#value;
     return {
@@ -87,7 +88,7 @@ export class DesiredValue {
   /** Waits for an unwritten value and returns the latest, or undefined if the signal aborts. Only one caller may wait at a time. */
   async next(signal: AbortSignal): Promise<PendingWrite | undefined> {
     while (!signal.aborted) {
-      if (this.#settledVersion < this.#version) return this.take();
+      if (this.#settledVersion < this.#version) return this.latestWrite();
       await new Promise<void>((resolve) => {
         const unsubscribe = onAbort(signal, resolve);
         this.#wake = () => {

@@ -59,8 +59,7 @@ export class Registrar {
   readonly #options: RegistrarOptions;
   readonly #stop = new AbortController();
   #current: RegisteredKey | undefined;
-  /** The key of the last attempt. */
-  #key: KeyLike | undefined;
+  #lastAttemptedKey: KeyLike | undefined;
   #failure: LeaseError | undefined;
   #loop: Promise<void> = Promise.resolve();
 
@@ -72,10 +71,10 @@ export class Registrar {
   /** Resolves after the first put. If that fails, rejects and leaves no key behind. */
   async start(settings: CallSettings): Promise<void> {
     try {
-      const put = await this.#put(() => true, createBudget(this.#context.core, settings));
-      if ('lease' in put) this.#loop = this.#run(put);
+      const result = await this.#put(() => true, createBudget(this.#context.core, settings));
+      if ('lease' in result) this.#loop = this.#run(result);
     } catch (error) {
-      void this.#options.leaseSource.release(this.#key);
+      void this.#options.leaseSource.release(this.#lastAttemptedKey);
       throw error;
     }
   }
@@ -116,8 +115,8 @@ export class Registrar {
     }
     unsubscribe();
     this.#stop.abort();
-    if (!closed.aborted) await leaseSource.release(this.#key);
-    desired.end(closedError('the registration', true));
+    if (!closed.aborted) await leaseSource.release(this.#lastAttemptedKey);
+    desired.end(closedError('the registration', { mayHaveApplied: true }));
     onLost('closed');
   }
 
@@ -186,12 +185,12 @@ export class Registrar {
       if (!leaseSource.exhausted) await this.#backOff(failures, signal);
       if (signal.aborted || leaseSource.exhausted) return undefined;
       try {
-        const put = await this.#put(
+        const result = await this.#put(
           (existing) => existing === undefined || leaseSource.owns(existing.lease),
           () => ({ signal }),
         );
-        if ('lease' in put) return put;
-        blocker = put;
+        if ('lease' in result) return result;
+        blocker = result;
       } catch (error) {
         this.#failure = wrapError(error);
       }
@@ -203,8 +202,8 @@ export class Registrar {
     const { leaseSource, keyOf, desired } = this.#options;
     const lease = await leaseSource.lease(settings());
     const key = keyOf(lease.id);
-    this.#key = key;
-    const write = desired.take();
+    this.#lastAttemptedKey = key;
+    const write = desired.latestWrite();
     try {
       const result = await putConditionally(this.#context.core, { key, value: write.value, lease, canWrite }, settings);
       if (!result.owned) {

@@ -75,7 +75,7 @@ export class Balancer {
     if (endpoint === undefined) return;
     endpoint.lastError = error?.message;
     if (this.#preferred === endpoint) this.#preferred = undefined;
-    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#avoid(endpoint);
+    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#recordFailure(endpoint);
     if (this.#current !== endpoint) return;
     this.#current = undefined;
     this.#notify();
@@ -134,7 +134,7 @@ export class Balancer {
     for (const listener of this.#listeners) listener();
   }
 
-  #avoid(endpoint: Endpoint): void {
+  #recordFailure(endpoint: Endpoint): void {
     const avoidMs = backoffMs(this.#clock, endpoint.failures++, avoidMsMin, avoidMsMax);
     endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
   }
@@ -184,7 +184,7 @@ export class Balancer {
     } catch (error) {
       if (signal.aborted) return false;
       endpoint.lastError = (error as Error).message;
-      this.#avoid(endpoint);
+      this.#recordFailure(endpoint);
       return false;
     }
   }

@@ -112,7 +112,7 @@ export class Calls {
         const shouldRetry = this.#isRetryable(error) && (plan.kind !== 'once' || !mayHaveApplied);
         if (!shouldRetry || this.#clock.monotonicMs() + delayMs + attemptMsMin >= deadlineMs) throw error;
         await withAnySignal([signal, this.#closed], (either) => sleep(this.#clock, delayMs, either));
-        if (signal?.aborted === true) throw cancelledError(signal, mayHaveApplied);
+        if (signal?.aborted === true) throw cancelledError(signal, { mayHaveApplied });
       }
     }
   }
@@ -182,13 +182,13 @@ export class Calls {
     return error.retryable;
   }
 
-  /** Converts the error for the caller. Once any attempt may have been applied, `mayHaveApplied` stays set. */
-  #toCallerError(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, applied: boolean): LeaseError {
+  /** Converts the error for the caller. It has `mayHaveApplied` if this attempt or an earlier one (`inDoubt`) may have been applied. */
+  #toCallerError(cause: unknown, kind: CallKind, signal: AbortSignal | undefined, inDoubt: boolean): LeaseError {
     const error = cause instanceof CallFailure ? toLeaseError(cause, kind === 'read' ? 'read' : 'write') : cause;
     if (!(error instanceof LeaseError)) throw error;
-    const mayHaveApplied = applied || error.mayHaveApplied;
-    if (this.#closed.aborted) return closedError('the client', mayHaveApplied);
-    if (signal?.aborted === true) return cancelledError(signal, mayHaveApplied);
+    const mayHaveApplied = inDoubt || error.mayHaveApplied;
+    if (this.#closed.aborted) return closedError('the client', { mayHaveApplied });
+    if (signal?.aborted === true) return cancelledError(signal, { mayHaveApplied });
     return withFlags(this.classify(error), { mayHaveApplied });
   }
 }

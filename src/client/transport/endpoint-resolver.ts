@@ -45,13 +45,12 @@ class EndpointResolver implements experimental.Resolver {
     return path;
   }
 
-  /** True if no look-up is needed. */
-  #isAddress(): boolean {
+  #isLiteralAddress(): boolean {
     return this.#path !== undefined || isIP(this.#host) !== 0;
   }
 
   updateResolution(): void {
-    if (this.#pending !== undefined || (this.#hasResolved && this.#isAddress())) return;
+    if (this.#pending !== undefined || (this.#hasResolved && this.#isLiteralAddress())) return;
     const pending = new AbortController();
     this.#pending = pending;
     const waitMs = this.#lastLookupMs + lookupMsMin - performance.now();
@@ -72,7 +71,7 @@ class EndpointResolver implements experimental.Resolver {
 
   async #resolve(pending: AbortController): Promise<void> {
     if (pending.signal.aborted) return;
-    if (this.#isAddress()) {
+    if (this.#isLiteralAddress()) {
       this.#publish(pending, [this.#host]);
       return;
     }
@@ -102,7 +101,7 @@ class EndpointResolver implements experimental.Resolver {
     const socket = this.#sockets.get(host) ?? new SocketCloser();
     this.#sockets.set(host, socket);
     const address = this.#path === undefined ? { host, port: this.#port } : { path: this.#path };
-    return Object.defineProperty(address, 'signal', { enumerable: true, get: () => socket.signal() });
+    return Object.defineProperty(address, 'signal', { enumerable: true, get: () => socket.signalForConnect() });
   }
 }
 
@@ -114,8 +113,8 @@ class SocketCloser {
   #controller = new AbortController();
   #connecting = false;
 
-  /** A new signal for each `net.connect`, which reads it several times and leaves a listener on it. */
-  signal(): AbortSignal {
+  /** Creates a signal per `net.connect`, since each leaves a listener on it. One connect calls this several times, synchronously. */
+  signalForConnect(): AbortSignal {
     if (!this.#connecting) {
       this.#connecting = true;
       this.#controller = new AbortController();

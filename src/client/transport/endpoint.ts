@@ -13,8 +13,8 @@ export interface Endpoint {
   readonly secure: boolean;
 }
 
-/** `secure` applies to endpoints without a scheme. Throws `invalid_argument` with a suggested correction. */
-export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
+/** `secureByDefault` applies to endpoints without a scheme. Throws `invalid_argument` with a suggested correction. */
+export function parseEndpoint(endpoint: string, secureByDefault: boolean): Endpoint {
   const invalid = (text: string): LeaseError =>
     invalidArgument(`endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
   const [, socketScheme, path] = /^(unixs?):(?:\/\/)?(\D.*|\d.*\D.*)$/.exec(endpoint) ?? [];
@@ -29,7 +29,7 @@ export function parseEndpoint(endpoint: string, secure: boolean): Endpoint {
     throw invalid(`has the unknown scheme ${scheme}; use http or https`);
   if (!/^(\[[\da-fA-F:.]+(?:%[\w.-]+)?\]|[^:[\]]+):\d{1,5}$/.test(target))
     throw invalid(`is missing a port or host; use the form ${target.replace(/:.*$/, '') || '127.0.0.1'}:2379`);
-  return { endpoint, target, secure: scheme === undefined ? secure : scheme === 'https' };
+  return { endpoint, target, secure: scheme === undefined ? secureByDefault : scheme === 'https' };
 }
 
 /** The path, if the target is a Unix socket. */

@@ -59,9 +59,9 @@ class GrpcChannel implements Channel {
       tls && new TlsDiagnosis(target, tls, (reason) => onCertificateError?.(`no connection to ${endpoint}: ${reason}`));
     const host = parseHost(target);
     // An IP address is not a valid TLS server name, so a placeholder is sent and the certificate is verified against the address.
-    const [address, serverName] =
+    const [ipAddress, serverName] =
       tls?.serverName === undefined && isIP(host) !== 0 ? [host, 'localhost'] : [undefined, tls?.serverName];
-    const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, address);
+    const credentials = tls === undefined ? grpc.credentials.createInsecure() : secureCredentials(tls, ipAddress);
     this.#client = new grpc.Client(channelTarget(target), credentials, {
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
@@ -93,7 +93,7 @@ class GrpcChannel implements Channel {
       await this.unary(healthCheckPath, new Uint8Array(), { metadata: {}, timeoutMs, signal });
     } catch (error) {
       if ((error as CallFailure).grpcCode === grpcCodes.deadlineExceeded)
-        throw new CallFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`, false);
+        throw unsentFailure(grpcCodes.unavailable, `no response from ${this.endpoint} in time`);
     }
   }
 
@@ -106,9 +106,9 @@ class GrpcChannel implements Channel {
         if (failure === undefined) resolve();
         else reject(failure);
       };
-      const cancel = (): void => finish(new CallFailure(grpcCodes.cancelled, 'cancelled', false));
+      const cancel = (): void => finish(unsentFailure(grpcCodes.cancelled, 'cancelled'));
       const fail = (reason: string): void =>
-        finish(new CallFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${reason}`, false));
+        finish(unsentFailure(grpcCodes.unavailable, `no connection to ${this.endpoint}${reason}`));
       const checkState = (): void => {
         if (signal?.aborted === true) return;
         const state = this.#isClosed ? grpc.connectivityState.SHUTDOWN : channel.getConnectivityState(true);
@@ -128,8 +128,8 @@ class GrpcChannel implements Channel {
 
   async unary(path: string, request: Uint8Array, options: UnaryOptions): Promise<Uint8Array> {
     const { metadata, timeoutMs, wholeMs = timeoutMs, signal } = options;
-    if (this.#isClosed) throw new CallFailure(grpcCodes.unavailable, 'the channel is closed', false);
-    if (signal?.aborted === true) throw new CallFailure(grpcCodes.cancelled, 'cancelled', false);
+    if (this.#isClosed) throw unsentFailure(grpcCodes.unavailable, 'the channel is closed');
+    if (signal?.aborted === true) throw unsentFailure(grpcCodes.cancelled, 'cancelled');
     const tracker = new SendTracker();
     return await new Promise((resolve, reject) => {
       let timedOut = false;
@@ -202,7 +202,7 @@ class GrpcChannel implements Channel {
 
 /** Returns a stream that fails immediately because the channel is closed. */
 function closedStream(sink: StreamSink): StreamCall {
-  queueMicrotask(() => sink.end(new CallFailure(grpcCodes.unavailable, 'the channel is closed', false)));
+  queueMicrotask(() => sink.end(unsentFailure(grpcCodes.unavailable, 'the channel is closed')));
   const noop = (): void => {};
   return {
     write: () => true,
@@ -289,6 +289,10 @@ const brokenConnectionPattern =
 /** Messages that guarantee that the server did not process the call: REFUSED_STREAM, or a connection that was already closing. */
 const notProcessedPattern = /^(Stream refused by server|Failed to start HTTP\/2 stream)/;
 
+function unsentFailure(grpcCode: number, text: string): CallFailure {
+  return new CallFailure(grpcCode, text, false);
+}
+
 export function toCallFailure(error: unknown, maybeSent: boolean): CallFailure {
   const { code, details, message } = error as Partial<grpc.ServiceError>;
   const text = details ?? message ?? String(error);
@@ -303,13 +307,13 @@ function toGrpcMetadata(entries: Metadata): grpc.Metadata {
   return metadata;
 }
 
-/** If `address` is set, the certificate is verified against this IP address instead of a host name. */
+/** If `ipAddress` is set, the certificate is verified against it instead of a host name. */
 function secureCredentials(
   { secureContext, rejectUnauthorized }: ClientTls,
-  address: string | undefined,
+  ipAddress: string | undefined,
 ): grpc.ChannelCredentials {
   const checks: grpc.VerifyOptions = { rejectUnauthorized };
-  if (address !== undefined)
-    checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(address, certificate);
+  if (ipAddress !== undefined)
+    checks.checkServerIdentity = (_name, certificate) => checkServerIdentity(ipAddress, certificate);
   return grpc.credentials.createFromSecureContext(secureContext, checks);
 }

@@ -39,13 +39,13 @@ export function discover(
   balancer: Balancer,
   calls: Calls,
   configured: readonly string[],
-  tls: boolean,
+  secureByDefault: boolean,
 ): void {
   startPolling(clock, balancer, intervalMs, async () => {
     try {
       const listed = await listMembers(calls);
       const urls = listed.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls);
-      for (const url of urls) if (isUsable(url, configured, tls)) balancer.add(url);
+      for (const url of urls) if (isUsable(url, configured, secureByDefault)) balancer.add(url);
       return true;
     } catch {
       // The next poll retries.
@@ -58,10 +58,10 @@ export function discover(
  * Whether an advertised URL is a usable new endpoint. Wildcard addresses and Unix sockets are not. A loopback address is usable only if a
  * configured endpoint is one too, and a plaintext URL only if a configured endpoint is plaintext.
  */
-export function isUsable(url: string, configured: readonly string[], tls: boolean): boolean {
-  const known = configured.map((endpoint) => parseEndpoint(endpoint, tls));
+export function isUsable(url: string, configured: readonly string[], secureByDefault: boolean): boolean {
+  const known = configured.map((endpoint) => parseEndpoint(endpoint, secureByDefault));
   try {
-    const { target, secure } = parseEndpoint(url, tls);
+    const { target, secure } = parseEndpoint(url, secureByDefault);
     if (socketPath(target) !== undefined) return false;
     const host = parseHost(target);
     if (isUnspecified(host)) return false;

@@ -14,8 +14,15 @@ export const diagnosisProtocol = 'leasehold-diagnosis';
 /** Starts the line with that reason. */
 export const rejectionPrefix = 'leasehold: client certificate rejected: ';
 
-/** The timeout of the handshake, and then of the response. A member that accepts the certificate sends no response. */
+/**
+ * The probe waits this long for the handshake, and as long again for a rejection. A member that accepts the certificate sends nothing, so
+ * a timeout means that the probe found no cause.
+ */
 const probeMsMax = 1_000;
+/** Matches Node's message for a failed TCP connection, such as `connect ECONNREFUSED`. No certificate was involved. */
+const connectErrorPattern = /\bconnect E[A-Z]+/;
+/** Captures the name of a TLS alert about a certificate, such as `bad certificate` or `unknown ca`, from OpenSSL's message. */
+const certificateAlertPattern = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/;
 /** A client that keeps reconnecting reuses a result for this long. */
 const reuseMs = 5_000;
 
@@ -29,8 +36,8 @@ export class TlsDiagnosis {
   readonly #tls: ClientTls;
   readonly #closed = new AbortController();
   readonly #report: (reason: string) => void;
-  #reported: string | undefined;
-  #last: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
+  #lastReportedCause: string | undefined;
+  #lastProbe: { readonly atMs: number; readonly result: Promise<string | undefined> } | undefined;
 
   /** `report` is called when a certificate is the cause, unless the cause is the same as the last time. */
   constructor(target: string, tls: ClientTls, report: (reason: string) => void) {
@@ -41,13 +48,13 @@ export class TlsDiagnosis {
 
   /** Replaces the connection error of grpc-js if a certificate is the cause. Never rejects. */
   async explain(error: string): Promise<string> {
-    if (this.#closed.signal.aborted || /\bconnect E[A-Z]+/.test(error)) return error;
-    if (this.#last === undefined || performance.now() - this.#last.atMs > reuseMs)
-      this.#last = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
-    const found = await this.#last.result;
+    if (this.#closed.signal.aborted || connectErrorPattern.test(error)) return error;
+    if (this.#lastProbe === undefined || performance.now() - this.#lastProbe.atMs > reuseMs)
+      this.#lastProbe = { atMs: performance.now(), result: this.#probe().catch(() => undefined) };
+    const found = await this.#lastProbe.result;
     const reason = `${found ?? error}${this.#validityNote()}`;
-    if (found !== undefined && found !== this.#reported) {
-      this.#reported = found;
+    if (found !== undefined && found !== this.#lastReportedCause) {
+      this.#lastReportedCause = found;
       queueMicrotask(() => this.#report(reason));
     }
     return reason;
@@ -74,9 +81,10 @@ export class TlsDiagnosis {
       };
       const timer = setTimeout(finish, probeMsMax);
       const unsubscribe = onAbort(this.#closed.signal, () => finish());
-      socket.on('error', (error) =>
-        finish(this.#describe(error, Boolean(rejectUnauthorized && socket.authorizationError))),
-      );
+      socket.on('error', (error) => {
+        const serverVerificationFailed = Boolean(rejectUnauthorized && socket.authorizationError);
+        finish(this.#describeError(error, serverVerificationFailed));
+      });
       socket.once('secureConnect', () => {
         timer.refresh();
         socket.once('end', () => finish(this.#describeCloseAfterHandshake()));
@@ -84,19 +92,20 @@ export class TlsDiagnosis {
       socket.once('data', (data: Buffer) => {
         // Only printable text, as it may reach a terminal.
         const reason = new RegExp(`^${rejectionPrefix}([ -~]{1,400})`).exec(data.toString('latin1'))?.[1];
-        finish(reason === undefined ? undefined : this.#describeRejection(reason));
+        finish(reason === undefined ? undefined : this.#describeClientCertRejection(reason));
       });
     });
   }
 
-  #describe({ code = '', message }: NodeJS.ErrnoException, isServerRejected: boolean): string | undefined {
-    const { names } = this.#tls;
-    const alert = /alert ([a-z ]*(?:certificate|unknown ca)[a-z ]*)/.exec(message)?.[1];
-    if (alert !== undefined) return this.#describeRejection(`TLS alert "${alert}"`);
-    if (!isServerRejected) return undefined;
+  #describeError({ code = '', message }: NodeJS.ErrnoException, serverVerificationFailed: boolean): string | undefined {
+    const { optionNames } = this.#tls;
+    const alert = certificateAlertPattern.exec(message)?.[1];
+    if (alert !== undefined) return this.#describeClientCertRejection(`TLS alert "${alert}"`);
+    if (!serverVerificationFailed) return undefined;
     if (isUntrusted(code)) {
+      // Removes Node's advice to run with `--use-system-ca`.
       const cause = message.replace(/; if the root CA.*/s, '');
-      return `${cause}: the server certificate is not trusted; supply the CA that issued it (${names.ca})`;
+      return `${cause}: the server certificate is not trusted; supply the CA that issued it (${optionNames.ca})`;
     }
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID')
       return `${message}: check the dates of the server certificate and its CA, and this machine's clock`;
@@ -104,18 +113,18 @@ export class TlsDiagnosis {
     return `the server certificate is not valid (${message.trim()}); ${remedy}`;
   }
 
-  #describeRejection(reason: string): string {
-    const { identity, names } = this.#tls;
+  #describeClientCertRejection(reason: string): string {
+    const { identity, optionNames } = this.#tls;
     return identity === undefined
-      ? `the server requires a client certificate; set ${names.cert} and ${names.key}`
-      : `the server rejected the client certificate (${names.cert}): ${reason}`;
+      ? `the server requires a client certificate; set ${optionNames.cert} and ${optionNames.key}`
+      : `the server rejected the client certificate (${optionNames.cert}): ${reason}`;
   }
 
   /** Members of release 0.2.0 give no reason, and neither does etcd for a revoked certificate. */
   #describeCloseAfterHandshake(): string {
-    const { identity, names } = this.#tls;
+    const { identity, optionNames } = this.#tls;
     const guess = identity === undefined ? 'require a' : 'have rejected the';
-    return `the server closed the connection after the TLS handshake; it may ${guess} client certificate (${names.cert})`;
+    return `the server closed the connection after the TLS handshake; it may ${guess} client certificate (${optionNames.cert})`;
   }
 
   #validityNote(): string {

@@ -23,7 +23,7 @@ export interface TlsOptions {
 /** The name of each option in error messages. */
 type OptionNames = Readonly<Record<'ca' | 'cert' | 'key', string>>;
 
-/** With `names`, `leasectl` makes errors refer to its flags and files. */
+/** `leasectl` sets `names`, so that error messages name its flags and files instead of the library's options. */
 export interface NamedTlsOptions extends TlsOptions {
   readonly names?: OptionNames;
 }
@@ -33,14 +33,14 @@ export interface ClientTls {
   readonly rejectUnauthorized: boolean;
   readonly serverName: string | undefined;
   readonly identity: Identity | undefined;
-  readonly names: OptionNames;
+  readonly optionNames: OptionNames;
 }
 
-const libraryNames: OptionNames = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' };
+const libraryOptionNames: OptionNames = { ca: 'tls.ca', cert: 'tls.cert', key: 'tls.key' };
 
 /** Throws `invalid_argument` for a certificate or key that cannot be used. */
 export function loadClientTls(options: NamedTlsOptions = {}): ClientTls {
-  const { ca, cert, key, serverName, verify, names = libraryNames } = options;
+  const { ca, cert, key, serverName, verify, names = libraryOptionNames } = options;
   if ((cert === undefined) !== (key === undefined)) throw invalidArgument('tls.cert and tls.key must be set together');
   const rejectUnauthorized = verify !== false;
   try {
@@ -55,7 +55,7 @@ export function loadClientTls(options: NamedTlsOptions = {}): ClientTls {
       ciphers: process.env['GRPC_SSL_CIPHER_SUITES'],
       ...(trusted && rejectUnauthorized ? { ca: readCertificates(trusted).pem, allowPartialTrustChain: true } : {}),
     });
-    return { secureContext, rejectUnauthorized, serverName, identity, names };
+    return { secureContext, rejectUnauthorized, serverName, identity, optionNames: names };
   } catch (cause) {
     const { message } = cause as Error;
     const text = cause instanceof PemError ? message : `cannot set up TLS (${names.ca}, ${names.cert}): ${message}`;

@@ -8,8 +8,7 @@ import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 /** `deleted`: by a request; `expired`: its lease expired; `revoked`: its lease was revoked. */
 export type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
-/** Indexed by wire value. */
-const names: readonly (DeletionCause | undefined)[] = [undefined, 'deleted', 'expired', 'revoked'];
+const causesByWireValue: readonly (DeletionCause | undefined)[] = [undefined, 'deleted', 'expired', 'revoked'];
 
 /** An event with its deletion cause, if known. */
 export interface EventWithCause extends WireEvent {
@@ -23,7 +22,7 @@ export function decodeWatchResponse(bytes: Uint8Array): WatchResponse {
   const { causes, endedLeases } = response;
   if (causes.length === 0) return response;
   const events = response.events.map((event, i): EventWithCause => {
-    const cause = names[causes[i] ?? 0];
+    const cause = causesByWireValue[causes[i] ?? 0];
     return cause === undefined ? event : { ...event, cause, endedLease: endedLeases[i] || undefined };
   });
   return { ...response, events };

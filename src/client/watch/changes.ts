@@ -31,10 +31,10 @@ export class ChangeQueue<T> {
     this.#wake?.();
   }
 
-  /** Closes the queue. Unread changes remain readable unless `discard` is set. After them, the reader gets the error or the end. */
-  end(error: LeaseError | undefined, discard: boolean): void {
+  /** Closes the queue. After any changes that are kept, the reader gets the error or undefined. */
+  end(error: LeaseError | undefined, unread: 'keepUnread' | 'discardUnread'): void {
     this.#ended ??= { error };
-    if (discard) this.#pending.clear();
+    if (unread === 'discardUnread') this.#pending.clear();
     this.#wake?.();
   }
 

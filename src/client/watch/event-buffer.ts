@@ -10,37 +10,37 @@ const bytesMax = 8 * 1024 * 1024;
 
 interface Entry<E> {
   readonly event: E;
-  readonly bytes: number;
+  readonly sizeBytes: number;
 }
 
 export class EventBuffer<E> {
   /** Entries before `#head` have been read and are undefined. */
   #entries: (Entry<E> | undefined)[] = [];
   #head = 0;
-  #bytes = 0;
+  #totalBytes = 0;
   #ended: { readonly error: LeaseError | undefined } | undefined;
   #waiters: (() => void)[] = [];
 
   get full(): boolean {
-    return this.#size() > eventsMax || this.#bytes > bytesMax;
+    return this.#size() > eventsMax || this.#totalBytes > bytesMax;
   }
 
   get low(): boolean {
-    return this.#size() <= eventsMax / 2 && this.#bytes <= bytesMax / 2;
+    return this.#size() <= eventsMax / 2 && this.#totalBytes <= bytesMax / 2;
   }
 
-  push(event: E, bytes: number): void {
+  push(event: E, sizeBytes: number): void {
     if (this.#ended !== undefined) return;
-    this.#entries.push({ event, bytes });
-    this.#bytes += bytes;
+    this.#entries.push({ event, sizeBytes });
+    this.#totalBytes += sizeBytes;
     this.#wake();
   }
 
-  /** Closes the buffer. Unread events remain readable unless `discard` is set. After them, readers get the error or undefined. */
-  end(error: LeaseError | undefined, discard: boolean): void {
+  /** Closes the buffer. After any events that are kept, readers get the error or undefined. */
+  end(error: LeaseError | undefined, unread: 'keepUnread' | 'discardUnread'): void {
     if (this.#ended !== undefined) return;
     this.#ended = { error };
-    if (discard) this.#clear();
+    if (unread === 'discardUnread') this.#clear();
     this.#wake();
   }
 
@@ -50,7 +50,7 @@ export class EventBuffer<E> {
     const entry = this.#entries[this.#head];
     if (entry === undefined) return undefined;
     this.#entries[this.#head++] = undefined;
-    this.#bytes -= entry.bytes;
+    this.#totalBytes -= entry.sizeBytes;
     if (this.#head === this.#entries.length) this.#clear();
     else if (this.#head >= eventsMax) {
       this.#entries = this.#entries.slice(this.#head);
@@ -83,7 +83,7 @@ export class EventBuffer<E> {
   #clear(): void {
     this.#entries = [];
     this.#head = 0;
-    this.#bytes = 0;
+    this.#totalBytes = 0;
   }
 
   #wake(): void {

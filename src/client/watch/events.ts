@@ -88,6 +88,9 @@ export interface ProgressEvent {
   readonly revision: bigint;
 }
 
+/** The value of `Event.type` on the wire for a deletion. */
+const deleteType = 1;
+
 /** Converts a wire event. Returns undefined if it has no key, which no server sends. */
 export function toWatchEvent<T>(
   event: EventWithCause,
@@ -97,7 +100,9 @@ export function toWatchEvent<T>(
   if (kv === null || kv === undefined) return undefined;
   const decoded = new KeyValue(kv, decoding);
   const prev = prevKv ? new KeyValue(prevKv, decoding) : undefined;
-  return type === 1 ? new DeleteEvent(decoded.key, prev, decoded.modRevision, event) : new PutEvent(decoded, prev);
+  return type === deleteType
+    ? new DeleteEvent(decoded.key, prev, decoded.modRevision, event)
+    : new PutEvent(decoded, prev);
 }
 
 /** Estimates the memory of an event in bytes, including object overhead. */

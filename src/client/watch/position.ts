@@ -43,13 +43,12 @@ export class Position {
     const events = [...this.#fragments, ...response.events.filter((event) => eventRevision(event) >= this.#next)];
     const newest = events.at(-1);
     if (newest === undefined) return [];
-    const cut = response.fragment
+    const completeCount = response.fragment
       ? events.findIndex((event) => eventRevision(event) === eventRevision(newest))
       : events.length;
-    this.#fragments = events.slice(cut);
-    const complete = events.slice(0, cut);
+    this.#fragments = events.slice(completeCount);
     this.#advancePast(response.fragment ? eventRevision(newest) - 1n : eventRevision(newest));
-    return complete;
+    return events.slice(0, completeCount);
   }
 
   /** Called when the stream ends. Incomplete revisions will be sent again. */

@@ -94,11 +94,11 @@ export class View<T = Uint8Array> implements AsyncDisposable {
   changes({ signal }: { readonly signal?: AbortSignal } = {}): Stoppable<Change<T>> {
     const changes = new ChangeQueue<T>();
     this.#subscribers.add(changes);
-    if (this.#closed) changes.end(this.#failure, false);
+    if (this.#closed) changes.end(this.#failure, 'keepUnread');
     return stoppable(signal, (stop) => {
       onAbort(stop, () => {
         this.#subscribers.delete(changes);
-        changes.end(undefined, true);
+        changes.end(undefined, 'discardUnread');
       });
       return iterateChanges(changes);
     });
@@ -121,7 +121,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
       this.#failure = wrapError(error);
     }
     this.#closed = true;
-    for (const subscriber of this.#subscribers) subscriber.end(this.#failure, false);
+    for (const subscriber of this.#subscribers) subscriber.end(this.#failure, 'keepUnread');
     this.#subscribers.clear();
   }
 

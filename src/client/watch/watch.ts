@@ -101,7 +101,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
 
   /** Ends the watch and its loop; unread events are dropped. */
   close(): void {
-    this.#end(undefined, true);
+    this.#end(undefined, 'discardUnread');
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -162,13 +162,13 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       return;
     }
     this.#pool.leave(this);
-    if (isPermanentError(error)) this.#end(error, false);
+    if (isPermanentError(error)) this.#end(error, 'keepUnread');
     else void this.#rejoin();
   }
 
   /** @internal */
   clientClosed(error: LeaseError): void {
-    this.#end(error, true);
+    this.#end(error, 'discardUnread');
   }
 
   #push(event: WatchEvent<T>): void {
@@ -190,7 +190,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
         return;
       } catch (cause) {
         const error = wrapError(cause);
-        if (isPermanentError(error)) this.#end(error, false);
+        if (isPermanentError(error)) this.#end(error, 'keepUnread');
         else await this.#backOff();
       }
     }
@@ -220,13 +220,13 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     this.#pool.join(this);
   }
 
-  #end(error: LeaseError | undefined, discard: boolean): void {
+  #end(error: LeaseError | undefined, unread: 'keepUnread' | 'discardUnread'): void {
     if (this.#closed.signal.aborted) return;
     this.#closed.abort();
     this.#unsubscribe();
     this.#pool.leave(this);
     this.#pool.remove(this);
-    this.#buffer.end(error, discard);
+    this.#buffer.end(error, unread);
     const reason = error ?? closedError('the watch');
     for (const { reject } of this.#startWaiters.splice(0)) reject(reason);
   }
