@@ -141,8 +141,7 @@ export class MemoryChannel implements Channel {
       call.write(request);
       call.end();
     }
-    if (this.#connection !== undefined && this.#state === 'up')
-      call.onConnected(this.#connection, this.#member.createCallOpener(this.#connection));
+    if (this.#connection !== undefined && this.#state === 'up') call.onConnected(this.#connection, this.#member);
     else if (this.#state === 'idle') this.#dial();
     else if (this.#state !== 'connecting') {
       const failure = this.#state === 'closed' ? closedFailure() : refusedFailure('connection refused');
@@ -183,7 +182,7 @@ export class MemoryChannel implements Channel {
     // The connection is set up only after this function returns.
     queueMicrotask(() => {
       if (!end.up) return;
-      for (const call of [...this.#calls]) call.onConnected(end, this.#member.createCallOpener(end));
+      for (const call of [...this.#calls]) call.onConnected(end, this.#member);
       for (const finish of [...this.#waiters]) finish(undefined);
     });
   }
@@ -193,8 +192,9 @@ export class MemoryChannel implements Channel {
     this.#state = 'backoff';
     this.#failCalls(refusedFailure(reason));
     for (const finish of [...this.#waiters]) finish(this.#noConnection(`: ${reason}`));
+    // gRPC's connection backoff: a multiplier of 1.6, and a jitter of 20%.
     const backoffMs = Math.min(backoffMsMax, backoffMsMin * 1.6 ** this.#failures) * (0.8 + 0.4 * this.#host.random());
-    this.#failures = Math.min(this.#failures + 1, 16);
+    this.#failures++;
     this.#timer = this.#host.after(backoffMs, () => {
       this.#state = 'idle';
     });

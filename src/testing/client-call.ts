@@ -7,19 +7,19 @@ import { CallFailure, grpcCodes } from '../client/errors.ts';
 import type { StreamCall, StreamSink } from '../client/transport/channel.ts';
 import type { ConnectionEnd } from './connection.ts';
 import type { Host } from './host.ts';
-import { type Caller, type CallHeader, requestBytesWaitingMax, type ServerCall } from './server-call.ts';
-import { Window } from './window.ts';
+import type { TestMember } from './member.ts';
+import type { Caller, CallHeader, ServerCall } from './server-call.ts';
+import { ReadCounter, SendWindow } from './window.ts';
 
-/** Creates the server side of a call, in the member's process. */
-export type OpenCall = (header: CallHeader, caller: Caller) => ServerCall;
+/** Unread bytes of a client's stream before the client must wait: the size of HTTP/2's first window. */
+const requestBytesWaitingMax = 64 * 1024;
 
 export class ClientCall implements StreamCall, Caller {
   readonly #header: CallHeader;
   readonly #sink: StreamSink;
   readonly #onFinish: (call: ClientCall) => void;
-  readonly #requests = new Window(requestBytesWaitingMax);
-  /** Counts the response bytes read, for flow control. Its limit is unused, because the member enforces its own. */
-  readonly #responses = new Window(0);
+  readonly #requests = new SendWindow(requestBytesWaitingMax);
+  readonly #responses = new ReadCounter();
   #connection: ConnectionEnd | undefined;
   /** Set when the call has reached the member. */
   #server: ServerCall | undefined;
@@ -40,12 +40,12 @@ export class ClientCall implements StreamCall, Caller {
     if (timeoutMs !== undefined) this.#deadline = host.after(timeoutMs, () => this.#onDeadline(timeoutMs));
   }
 
-  onConnected(end: ConnectionEnd, open: OpenCall): void {
+  onConnected(end: ConnectionEnd, member: TestMember): void {
     if (this.#finished || this.#connection !== undefined) return;
     this.#connection = end;
     const unsent = this.#unsent.splice(0);
     end.send(() => {
-      this.#server = open(this.#header, this);
+      this.#server = member.openCall(end, this.#header, this);
       this.#server.start();
       for (const action of unsent) action(this.#server);
     });

@@ -99,6 +99,7 @@ export class Driver {
   async #run(): Promise<void> {
     for (;;) {
       await flushMicrotasks();
+      this.#removeFinishedWaiters();
       const waiter = this.#nearestWaiter();
       if (waiter === undefined) break;
       try {
@@ -134,16 +135,17 @@ export class Driver {
     return false;
   }
 
-  /** The unfinished waiter with the earliest `untilMs`. */
+  /** Removes the waiters whose promise has settled. After a failure, it also rejects and removes all others. */
+  #removeFinishedWaiters(): void {
+    for (const waiter of this.#waiters) {
+      if (!waiter.done && this.#failure !== undefined) waiter.onFailed(this.#failure.error);
+      if (waiter.done || this.#failure !== undefined) this.#waiters.delete(waiter);
+    }
+  }
+
   #nearestWaiter(): Waiter | undefined {
     let nearest: Waiter | undefined;
-    for (const waiter of this.#waiters) {
-      if (waiter.done) this.#waiters.delete(waiter);
-      else if (this.#failure !== undefined) {
-        this.#waiters.delete(waiter);
-        waiter.onFailed(this.#failure.error);
-      } else if (nearest === undefined || waiter.untilMs < nearest.untilMs) nearest = waiter;
-    }
+    for (const waiter of this.#waiters) if (nearest === undefined || waiter.untilMs < nearest.untilMs) nearest = waiter;
     return nearest;
   }
 }

@@ -49,7 +49,7 @@ export class Host implements Clock {
   #inbox: (() => void)[] = [];
 
   /** `rate`: milliseconds on its clocks per millisecond of virtual time. */
-  constructor(name: string, timeline: Timeline, prng: Prng, rate = 1, startMs = 0) {
+  constructor(name: string, timeline: Timeline, prng: Prng, rate: number, startMs: number) {
     this.name = name;
     this.timeline = timeline;
     this.#prng = prng;

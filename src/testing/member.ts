@@ -12,12 +12,11 @@ import { Metrics } from '../ops/metrics/metrics.ts';
 import { computeMemberId, initialMembership } from '../raft/confchange/bootstrap.ts';
 import { LocalMember } from '../server/local-member.ts';
 import type { MemberId } from '../storage/format/entry.ts';
-import type { OpenCall } from './client-call.ts';
 import type { Acceptor, ConnectionEnd, DropListener } from './connection.ts';
 import { type DirectoryOwner, Disks } from './disks.ts';
 import type { Host } from './host.ts';
 import { ObservedNode } from './observed-node.ts';
-import { ServerCall, type ServerContext } from './server-call.ts';
+import { type Caller, type CallHeader, ServerCall, type ServerContext } from './server-call.ts';
 
 /** The fixed properties of a member. */
 export interface MemberPlan extends DirectoryOwner {
@@ -58,7 +57,7 @@ export interface MemberEnvironment {
     send(from: TestMember, to: MemberId, message: PeerMessage): void;
     sendSnapshot(from: TestMember, to: MemberId, term: number): void;
   };
-  onBug(error: unknown): void;
+  readonly onBug: (error: unknown) => void;
 }
 
 const clusterToken = 'test-cluster';
@@ -115,7 +114,6 @@ export class TestMember implements Acceptor {
     this.host.start();
     const { boot, host } = this;
     const seed = new Prng(this.#environment.seed, `node ${this.plan.name} ${boot}`);
-    const environment = this.#environment;
     const onEffect = (): void => {
       this.#hadEffects = true;
     };
@@ -131,7 +129,7 @@ export class TestMember implements Acceptor {
       logTrailingEntriesMax,
       observe: onEffect,
     };
-    const node = new ObservedNode(onEffect, options, restored, createMemberPorts(this, environment));
+    const node = new ObservedNode(onEffect, options, restored, createMemberPorts(this, this.#environment));
     this.node = node;
     const member = new LocalMember(node, {
       name: this.plan.name,
@@ -154,7 +152,7 @@ export class TestMember implements Acceptor {
       firstLeaseNumber: seed.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });
-    const onBug = (error: unknown): void => environment.onBug(error);
+    const { onBug } = this.#environment;
     this.#server = { member, table: createServices(member, { metrics: new Metrics(), onBug }), onBug };
     host.every(tickMs, () => {
       node.enqueue({ type: 'tick' });
@@ -217,18 +215,14 @@ export class TestMember implements Acceptor {
     };
   }
 
-  /** Returns the function that creates the server side of a call on this connection. */
-  createCallOpener(clientEnd: ConnectionEnd): OpenCall {
-    return (header, caller) => {
-      const end = clientEnd.other as ConnectionEnd;
-      const calls = this.#connections.get(end) ?? new Set();
-      const server = this.#server as ServerContext;
-      const call: ServerCall = new ServerCall(end, clientEnd.host.name, server, header, caller, () =>
-        calls.delete(call),
-      );
-      calls.add(call);
-      return call;
-    };
+  /** Creates the server side of a call that has arrived from `clientEnd`. */
+  openCall(clientEnd: ConnectionEnd, header: CallHeader, caller: Caller): ServerCall {
+    const end = clientEnd.other as ConnectionEnd;
+    const calls = this.#connections.get(end) ?? new Set();
+    const server = this.#server as ServerContext;
+    const call: ServerCall = new ServerCall(end, clientEnd.host.name, server, header, caller, () => calls.delete(call));
+    calls.add(call);
+    return call;
   }
 
   /** Publishes its name and address, and retries until that succeeds. */

@@ -15,6 +15,8 @@ import type { Timeline } from './timeline.ts';
 /** Bounds of the random duration of a snapshot transfer. */
 const snapshotMsMin = 5;
 const snapshotMsMax = 30;
+/** The delay until a member learns of a lost connection, if it need not wait for a timeout. */
+const immediateMs = 1;
 
 /** Two members, in either order. */
 interface Pair {
@@ -63,7 +65,8 @@ export class Peers {
 
   /** Breaks the connections of a killed member. Reachable peers detect that immediately. */
   onKilled(member: TestMember): void {
-    for (const pair of this.#pairsWith(member)) this.#disconnect(pair, !this.#isPairCut(pair));
+    for (const pair of this.#pairsWith(member))
+      this.#disconnect(pair, this.#isPairCut(pair) ? defaultTimings.idleTimeoutMs : immediateMs);
   }
 
   /** Called after a link is cut or a member is paused. Pairs that stay silent for too long lose their connection. */
@@ -73,7 +76,7 @@ export class Peers {
       const sinceMs = this.#timeline.nowMs;
       pair.silentSinceMs = sinceMs;
       this.#timeline.after(defaultTimings.idleTimeoutMs, () => {
-        if (pair.silentSinceMs === sinceMs) this.#disconnect(pair, true);
+        if (pair.silentSinceMs === sinceMs) this.#disconnect(pair, immediateMs);
       });
     }
   }
@@ -124,12 +127,12 @@ export class Peers {
     });
   }
 
-  #disconnect(pair: Pair, detectedImmediately: boolean): void {
+  #disconnect(pair: Pair, detectionMs: number): void {
     if (!pair.up) return;
     pair.up = false;
     const { a, b, connection } = pair;
     const boots = [a.boot, b.boot] as const;
-    this.#timeline.after(detectedImmediately ? 1 : defaultTimings.idleTimeoutMs, () => {
+    this.#timeline.after(detectionMs, () => {
       if (pair.connection !== connection) return;
       a.enqueue(boots[0], { type: 'linkLost', member: b.id });
       b.enqueue(boots[1], { type: 'linkLost', member: a.id });

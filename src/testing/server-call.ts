@@ -21,7 +21,7 @@ import type { Timer } from '../client/clock.ts';
 import { CallFailure } from '../client/errors.ts';
 import type { Metadata } from '../client/transport/channel.ts';
 import type { ConnectionEnd } from './connection.ts';
-import { Window } from './window.ts';
+import { ReadCounter, SendWindow } from './window.ts';
 
 /** The member and the service table that handle calls. */
 export interface ServerContext {
@@ -46,9 +46,6 @@ export interface CallHeader {
   readonly timeoutMs: number | undefined;
 }
 
-/** Unread bytes of a client's stream before the client must wait: the size of HTTP/2's first window. */
-export const requestBytesWaitingMax = 64 * 1024;
-
 export class ServerCall implements CallContext, Outgoing, Incoming {
   readonly peer: string;
   readonly timeoutMs: number | undefined;
@@ -58,8 +55,8 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
   readonly #caller: Caller;
   readonly #method: Method | undefined;
   readonly #path: string;
-  readonly #responses = new Window(watchStreamBufferBytesMax);
-  readonly #requests = new Window(requestBytesWaitingMax);
+  readonly #responses = new SendWindow(watchStreamBufferBytesMax);
+  readonly #requests = new ReadCounter();
   readonly #onFinish: () => void;
   #abort: AbortController | undefined;
   #finished = false;

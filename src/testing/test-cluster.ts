@@ -274,8 +274,8 @@ export class TestCluster implements AsyncDisposable {
 
   /** The leader, once it also serves leases: `primaryTerm` is set only while a member is the primary lessor. */
   #activeLeader(): number | undefined {
-    const { leader = -1 } = this;
-    return this.#members[leader]?.node?.primaryTerm === undefined ? undefined : leader;
+    const { leader } = this;
+    return leader === undefined || this.#member(leader).node?.primaryTerm === undefined ? undefined : leader;
   }
 
   async #advanceUntil(withinMs: number, condition: () => boolean): Promise<void> {

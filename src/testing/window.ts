@@ -3,10 +3,10 @@
 /** The receiver reports its reads in units of at least this size. */
 const updateBytesMin = 16 * 1024;
 
-export class Window {
+/** The sender's side. */
+export class SendWindow {
   readonly #bytesMax: number;
-  #bytes = 0;
-  #unreported = 0;
+  #unreadBytes = 0;
   #closed = false;
   #waiters: (() => void)[] = [];
 
@@ -16,28 +16,19 @@ export class Window {
 
   /** Counts sent bytes. Returns false if the sender should wait for `whenWritable`. */
   recordSent(bytes: number): boolean {
-    this.#bytes += bytes;
-    return this.#bytes < this.#bytesMax;
+    this.#unreadBytes += bytes;
+    return this.#unreadBytes < this.#bytesMax;
   }
 
   whenWritable(): Promise<void> {
-    if (this.#closed || this.#bytes < this.#bytesMax / 2) return Promise.resolve();
+    if (this.#closed || this.#unreadBytes < this.#bytesMax / 2) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  /** Counts read bytes at the receiver. Returns how many to report to the sender now, or 0. */
-  recordRead(bytes: number): number {
-    this.#unreported += bytes;
-    if (this.#unreported < updateBytesMin) return 0;
-    const increment = this.#unreported;
-    this.#unreported = 0;
-    return increment;
-  }
-
-  /** Applies the receiver's report on the sending side. */
+  /** Applies the receiver's report of the bytes that it has read. */
   applyUpdate(bytes: number): void {
-    this.#bytes -= bytes;
-    if (this.#bytes < this.#bytesMax / 2) this.#wake();
+    this.#unreadBytes -= bytes;
+    if (this.#unreadBytes < this.#bytesMax / 2) this.#wake();
   }
 
   /** Releases all waiting senders. */
@@ -48,5 +39,19 @@ export class Window {
 
   #wake(): void {
     for (const wake of this.#waiters.splice(0)) wake();
+  }
+}
+
+/** The receiver's side. */
+export class ReadCounter {
+  #unreportedBytes = 0;
+
+  /** Counts read bytes. Returns how many to report to the sender now, or 0. */
+  recordRead(bytes: number): number {
+    this.#unreportedBytes += bytes;
+    if (this.#unreportedBytes < updateBytesMin) return 0;
+    const increment = this.#unreportedBytes;
+    this.#unreportedBytes = 0;
+    return increment;
   }
 }
