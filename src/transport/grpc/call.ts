@@ -20,12 +20,11 @@ import type {
 import { errorCodes } from '../http2/protocol.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
 import type { Stream, StreamHandler } from '../http2/stream.ts';
-import { afterNextPoll } from './after-next-poll.ts';
 import { canCompressSync, compressSync, isIdentityEncoding } from './compression.ts';
 import type { DeadlineListener, Deadlines } from './deadlines.ts';
 import { MessageReader, type MessageSink, parseTimeoutMs } from './framing.ts';
 import { InputBuffer } from './input-buffer.ts';
-import { type ResponseTarget, resetCode, sendLargeResponse } from './large-response.ts';
+import { type ResponseTarget, sendLargeResponse } from './large-response.ts';
 
 export interface CallOptions {
   readonly receiveBytesMax: number;
@@ -224,8 +223,9 @@ export class Call
 
   fail(error: RpcError): void {
     if (this.#finished) return;
-    // After part of a message a status would look like a bug to the client.
-    if (this.isMidMessage) this.#stream.reset(resetCode(error));
+    // A status after a partial message would look like a server bug to the client. Clients do not retry after ENHANCE_YOUR_CALM.
+    if (this.isMidMessage)
+      this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
     // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
     else if (error instanceof TryAnotherMember && this.connection.mayRedirect())
       this.#stream.reset(errorCodes.refusedStream);
@@ -358,4 +358,18 @@ export class Call
     this.#request = undefined;
     this.onDrain();
   }
+}
+
+let deferredCallbacks: (() => void)[] = [];
+
+/** Defers a callback until after the event loop's next poll phase. Callbacks run in batches, so that their output shares one write. */
+function afterNextPoll(callback: () => void): void {
+  if (deferredCallbacks.push(callback) > 1) return;
+  setImmediate(() => {
+    const batch = deferredCallbacks;
+    deferredCallbacks = [];
+    setImmediate(() => {
+      for (const each of batch) each();
+    });
+  });
 }

@@ -75,7 +75,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   nowMs: number;
   pingedMs: number;
-  /** When its last call ended. */
+  /** When the last stream ended. `shutdownIdle` sets it to Infinity, so that the idle timeout does not expire again. */
   idleSinceMs: number;
 
   constructor(accepted: AcceptedConnection, host: GrpcHost) {
@@ -98,7 +98,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     const onData = (chunk: Buffer): void => {
       this.nowMs = performance.now();
       this.#host.recordRead(chunk.length, this.nowMs);
-      this.#read(chunk, chunk.length >= largeChunkBytesMin);
+      const isComplete = this.#read(chunk);
+      if (isComplete && chunk.length >= largeChunkBytesMin && this.#host.isReadBudgetSpent) this.#deferReading();
     };
     this.#socket.on('data', onData);
     this.#direct.readInto(onData);
@@ -152,6 +153,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   /** Shuts down an idle connection, and destroys it after a timeout unless the client has started an RPC meanwhile. */
   shutdownIdle(): void {
+    this.idleSinceMs = Number.POSITIVE_INFINITY;
     this.http2.shutdown();
     this.accepted.setTimeout(grpcGoawayMsMax);
     this.accepted.onTimeout(() => {
@@ -206,7 +208,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       writer.clear();
       return;
     }
-    this.#pinnedBytes = writer.detach() - socket.writableLength;
+    this.#pinnedBytes = writer.bytes.length - socket.writableLength;
+    writer.detach();
     // The result is ignored, because the output itself was already charged to the send budget.
     this.accepted.tryReserve(this.#pinnedBytes);
   }
@@ -242,8 +245,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.idleSinceMs = performance.now();
   }
 
-  /** Parses a chunk. A chunk with thousands of frames takes several event loop iterations. */
-  #read(chunk: Buffer, isLarge: boolean): void {
+  /** Parses a chunk. Returns false if it has so many frames that the rest is deferred to the next event loop iteration. */
+  #read(chunk: Buffer): boolean {
     const { streams } = this.http2;
     const { unconsumedBytes } = streams;
     const read = this.http2.read(chunk, this.nowMs, frameWorkMax);
@@ -251,18 +254,18 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
     if (read < chunk.length) this.#deferReading(chunk.subarray(read));
     if (this.#readyCalls.length > 0) this.#runReadyCalls();
-    if (read === chunk.length && isLarge && this.#host.isReadBudgetSpent) this.#deferReading(undefined);
+    return read === chunk.length;
   }
 
   /** Pauses reading until the next event loop iteration, which starts with the `remainder` of a chunk. */
-  #deferReading(remainder: Buffer | undefined): void {
+  #deferReading(remainder?: Buffer): void {
     this.#socket.pause();
     setImmediate(() => {
       if (this.#socket.destroyed) return;
       this.#socket.resume();
       if (remainder === undefined) return;
       this.nowMs = performance.now();
-      this.#read(remainder, false);
+      this.#read(remainder);
     });
   }
 

@@ -5,11 +5,10 @@
  */
 
 import { recycleChunk } from '../../api/wire/encode/chunk-writer.ts';
-import { type RpcError, rpcError } from '../../api/wire/errors.ts';
+import { rpcError } from '../../api/wire/errors.ts';
 import { readScheduler } from '../../api/wire/read-scheduler.ts';
 import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../../api/wire/transport.ts';
 import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
-import { errorCodes } from '../http2/protocol.ts';
 import type { Stream } from '../http2/stream.ts';
 import { canCompressSync, compress } from './compression.ts';
 
@@ -77,10 +76,4 @@ async function waitForDrain(call: ResponseTarget, stream: Stream, bytesMax: numb
   const timer = setInterval(checkProgress, responseStallMsMax);
   await call.whenWritable(bytesMax);
   clearInterval(timer);
-}
-
-/** The RST_STREAM code that aborts a response. A status after a partial message would look like a server bug to the client. */
-export function resetCode({ code }: RpcError): number {
-  // Clients do not retry after this code.
-  return code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel;
 }

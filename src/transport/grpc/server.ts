@@ -45,7 +45,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly streamLimit: SharedLimit;
   readonly #methods: ReadonlyMap<string, Method>;
   readonly #services: ReadonlySet<string>;
-  readonly #ping: { readonly everyMs: number; readonly timeoutMs: number };
+  readonly #ping: NonNullable<GrpcServerOptions['ping']>;
   readonly #idleMs: number;
   readonly #connections = new Set<GrpcConnection>();
   readonly #writer = new FrameWriter(writerBytes);
@@ -107,7 +107,11 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     if (this.#isReading) return;
     this.#isReading = true;
     this.#readingSinceMs = nowMs;
-    setImmediate(() => this.#endReading());
+    setImmediate(() => {
+      this.#isReading = false;
+      this.#readBytes = 0;
+      this.#send();
+    });
   }
 
   /** True if the Raft loop has just been slow, or if this event loop iteration has read too many bytes or for too long. */
@@ -115,12 +119,6 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     if (isLongTurn() || this.#readBytes >= readBytesPerIterationMax) return true;
     // Bytes alone do not bound the time, because code that V8 has not yet optimized is much slower.
     return performance.now() - this.#readingSinceMs > stepsMsMax;
-  }
-
-  #endReading(): void {
-    this.#isReading = false;
-    this.#readBytes = 0;
-    this.#send();
   }
 
   onRequest(connection: GrpcConnection, stream: Stream, headers: RequestHeaders): void {
@@ -163,7 +161,6 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   #checkTimeouts(nowMs: number): void {
     for (const connection of this.#connections) {
       if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
-        connection.idleSinceMs = Number.POSITIVE_INFINITY;
         connection.shutdownIdle();
       } else if (!connection.http2.alive) {
         if (nowMs - connection.pingedMs >= this.#ping.timeoutMs) connection.destroy();

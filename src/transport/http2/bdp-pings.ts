@@ -4,6 +4,8 @@
  * matter (docs/decisions/0055). grpc-go has no timeout for this PING, and checks liveness with another one.
  */
 import type { ControlFrames } from './control-frames.ts';
+import { hasPayload } from './frame-reader.ts';
+import { flags } from './protocol.ts';
 
 const bdpPayload = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
 /** A quarter of the initial flow-control window. grpc-go enlarges a window only if two thirds of it arrive during one PING. */
@@ -22,7 +24,7 @@ export class BdpPings {
   /** Returns false if the caller must acknowledge this PING now. An acknowledgement that was deferred earlier is queued first. */
   tryDefer(bytes: Uint8Array, from: number): boolean {
     if (this.#isDeferred) this.#release();
-    else if (bdpPayload.every((byte, index) => byte === bytes[from + index])) {
+    else if (hasPayload(bytes, from, bdpPayload)) {
       if (this.#sentBytes < sampleBytesMin) this.#isDeferred = true;
       else this.#sentBytes = 0;
     }
@@ -40,6 +42,6 @@ export class BdpPings {
   #release(): void {
     this.#isDeferred = false;
     this.#sentBytes = 0;
-    this.#control.pingAck(bdpPayload, 0);
+    this.#control.ping(flags.ack, bdpPayload);
   }
 }

@@ -8,7 +8,7 @@ import type { Account } from '../../base/shared-limit.ts';
 import { BdpPings } from './bdp-pings.ts';
 import { ControlFrames } from './control-frames.ts';
 import { FloodGuard } from './flood-guard.ts';
-import { FrameReader, type FrameSink, readUint31, readUint32 } from './frame-reader.ts';
+import { FrameReader, type FrameSink, hasPayload, readUint31, readUint32 } from './frame-reader.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import { checkDependency, HeaderBlocks } from './header-blocks.ts';
 import {
@@ -26,6 +26,9 @@ import { type ConnectionHost, Streams } from './streams.ts';
 
 /** Size of the writer that `write` needs. */
 export const writerBytes = 128 * 1024;
+/** The payloads of the server's PINGs, which distinguish their acknowledgements. */
+const keepalivePayload = Buffer.from('alive ? ');
+const shutdownPayload = Buffer.from('goodbye!');
 
 export class Connection implements FrameSink {
   readonly #host: ConnectionHost;
@@ -86,7 +89,7 @@ export class Connection implements FrameSink {
   /** Sends a PING. `alive` is false until it is acknowledged. */
   ping(): void {
     this.alive = false;
-    this.#control.ping(false);
+    this.#control.ping(flags.none, keepalivePayload);
     this.#host.scheduleSend();
   }
 
@@ -95,7 +98,7 @@ export class Connection implements FrameSink {
     if (this.ended || this.#shuttingDown) return;
     this.#shuttingDown = true;
     this.#control.goAway(int31Max, errorCodes.noError);
-    this.#control.ping(true);
+    this.#control.ping(flags.none, shutdownPayload);
     this.#host.scheduleSend();
   }
 
@@ -200,9 +203,9 @@ export class Connection implements FrameSink {
     this.#floodGuard.countIdleFrame();
     if ((frameFlags & flags.ack) === 0) {
       if (this.#bdpPings.tryDefer(bytes, from)) return;
-      this.#control.pingAck(bytes, from);
+      this.#control.ping(flags.ack, bytes, from);
       this.#host.scheduleSend();
-    } else if (!this.#control.isShutdownAck(bytes, from)) this.alive = true;
+    } else if (!hasPayload(bytes, from, shutdownPayload)) this.alive = true;
     else if (this.#shuttingDown && this.streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
   }
 

@@ -8,9 +8,6 @@ import { FrameWriter } from './frame-writer.ts';
 import { flags, frameHeaderBytes, frameTypes, settingIds, windowBytesDefault } from './protocol.ts';
 import { writeSpaceBytes } from './stream.ts';
 
-/** PING payloads, which distinguish the acknowledgements. */
-const keepalivePayload = Buffer.from('alive ? ');
-const shutdownPayload = Buffer.from('goodbye!');
 const settingBytes = 6;
 const goAwayBytes = 8;
 const initialBytes = 64;
@@ -43,7 +40,7 @@ export class ControlFrames {
       [settingIds.initialWindowSize, streamWindowBytes],
       [settingIds.maxHeaderListSize, headerListBytesMax],
     ];
-    this.#begin(settings.length * settingBytes, frameTypes.settings, 0, 0);
+    this.#begin(settings.length * settingBytes, frameTypes.settings, flags.none, 0);
     for (const [id, value] of settings) {
       this.#frames.byte(id >>> 8);
       this.#frames.byte(id);
@@ -55,7 +52,7 @@ export class ControlFrames {
   /** Queues a DATA frame with the first `bytes` of `view`. Returns false if the queue is too long. */
   tryData(stream: number, view: DataView, bytes: number): boolean {
     if (this.#frames.length + frameHeaderBytes + bytes > inlineDataBytesMax) return false;
-    this.#begin(bytes, frameTypes.data, 0, stream);
+    this.#begin(bytes, frameTypes.data, flags.none, stream);
     this.#frames.copyView(view, bytes);
     return true;
   }
@@ -64,40 +61,26 @@ export class ControlFrames {
     this.#begin(0, frameTypes.settings, flags.ack, 0);
   }
 
-  /** Queues a keepalive PING, or one that confirms the arrival of a GOAWAY. */
-  ping(forShutdown: boolean): void {
-    this.#ping(0, forShutdown ? shutdownPayload : keepalivePayload, 0);
-  }
-
-  /** Acknowledges a PING by echoing its payload. */
-  pingAck(bytes: Uint8Array, from: number): void {
-    this.#ping(flags.ack, bytes, from);
-  }
-
-  /** Whether this acknowledges the PING that followed a GOAWAY. */
-  isShutdownAck(bytes: Uint8Array, from: number): boolean {
-    return shutdownPayload.every((byte, index) => byte === bytes[from + index]);
+  /** Queues a PING with the 8 bytes of `payload` that start at `from`. An acknowledgement echoes the payload that it acknowledges. */
+  ping(frameFlags: number, payload: Uint8Array, from = 0): void {
+    this.#begin(8, frameTypes.ping, frameFlags, 0);
+    this.#frames.raw(payload, from, from + 8);
   }
 
   windowUpdate(stream: number, bytes: number): void {
-    this.#begin(4, frameTypes.windowUpdate, 0, stream);
+    this.#begin(4, frameTypes.windowUpdate, flags.none, stream);
     this.#frames.uint32(bytes);
   }
 
   resetStream(stream: number, code: number): void {
-    this.#begin(4, frameTypes.resetStream, 0, stream);
+    this.#begin(4, frameTypes.resetStream, flags.none, stream);
     this.#frames.uint32(code);
   }
 
   goAway(lastStream: number, code: number): void {
-    this.#begin(goAwayBytes, frameTypes.goAway, 0, 0);
+    this.#begin(goAwayBytes, frameTypes.goAway, flags.none, 0);
     this.#frames.uint32(lastStream);
     this.#frames.uint32(code);
-  }
-
-  #ping(frameFlags: number, bytes: Uint8Array, from: number): void {
-    this.#begin(8, frameTypes.ping, frameFlags, 0);
-    this.#frames.raw(bytes, from, from + 8);
   }
 
   #begin(payloadBytes: number, type: number, frameFlags: number, stream: number): void {

@@ -116,7 +116,12 @@ function readPayloadLength(bytes: Uint8Array, offset: number): number {
   return length;
 }
 
-/** 31 bits; the highest one is reserved and ignored. */
+/** Whether the payload of a PING, which starts at `from`, equals `expected`. */
+export function hasPayload(bytes: Uint8Array, from: number, expected: Uint8Array): boolean {
+  return expected.every((byte, index) => byte === bytes[from + index]);
+}
+
+/** Reads four bytes and ignores the highest bit, which is reserved. */
 export function readUint31(bytes: Uint8Array, offset: number): number {
   const high = ((bytes[offset] as number) & 0x7f) << 24;
   return (

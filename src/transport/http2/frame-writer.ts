@@ -3,6 +3,7 @@
  * call `reserve` first.
  */
 import { copyWords, toDataView } from '../../base/binary/buffer-view.ts';
+import { allocLongLived } from '../../base/bytes.ts';
 import { frameHeaderBytes } from './protocol.ts';
 
 /** Up to these sizes a loop copies faster than `set`: for a whole array, and for a range that would need a subarray. */
@@ -46,13 +47,11 @@ export class FrameWriter {
     this.length = 0;
   }
 
-  /** Leaves the buffer to the holder of `written`, and allocates a new one. Returns the buffer size. */
-  detach(): number {
-    const bytes = this.#bytes.length;
-    this.#bytes = Buffer.allocUnsafeSlow(bytes);
+  /** Continues in a new buffer of the same size, so that a view obtained from `written` is never overwritten. */
+  detach(): void {
+    this.#bytes = allocLongLived(this.#bytes.length);
     this.#view = toDataView(this.#bytes);
     this.length = 0;
-    return bytes;
   }
 
   /** Returns the written bytes from `from` on as a copy, and starts again in the same buffer. */

@@ -4,7 +4,7 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import { waitingMessageBytes } from '../../base/limits.ts';
+import { streamWindowBytes, waitingMessageBytes } from '../../base/limits.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
@@ -78,7 +78,7 @@ export class Stream {
   /** An additional response header. It must be set before anything is sent. */
   extraHeader: ResponseField | undefined;
   /** The flow-control windows. A SETTINGS change can make the send window negative. */
-  receiveWindow: number;
+  receiveWindow = streamWindowBytes;
   sendWindow: number;
   /** Bytes received but not consumed, and bytes consumed but not yet credited by a WINDOW_UPDATE. */
   unconsumedBytes = 0;
@@ -106,11 +106,10 @@ export class Stream {
   #status: GrpcStatus | undefined;
   #http: HttpOutput | undefined;
 
-  constructor(id: number, owner: StreamOwner, weight: number, receiveWindow: number, sendWindow: number) {
+  constructor(id: number, owner: StreamOwner, weight: number, sendWindow: number) {
     this.id = id;
     this.#owner = owner;
     this.weight = weight;
-    this.receiveWindow = receiveWindow;
     this.sendWindow = sendWindow;
   }
 

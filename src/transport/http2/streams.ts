@@ -103,7 +103,8 @@ export class Streams implements StreamOwner {
     stream.receiveWindow -= length;
     stream.unconsumedBytes += length;
     this.unconsumedBytes += length;
-    const errorCode = validateData(stream, body, endStream);
+    if (stream.remainingBodyBytes !== undefined) stream.remainingBodyBytes -= body;
+    const errorCode = validateData(stream, endStream);
     if (errorCode !== errorCodes.noError) {
       this.#onStreamError(stream, errorCode);
       return;
@@ -126,7 +127,7 @@ export class Streams implements StreamOwner {
       return;
     }
     if (!stream.headersSent) this.#floodGuard.countRapidReset();
-    this.#remove(stream, true);
+    this.#remove(stream, 'aborted');
   }
 
   onWindowUpdate(id: number, increment: number): void {
@@ -176,7 +177,7 @@ export class Streams implements StreamOwner {
     let left = streamsMax;
     for (const stream of this.#open.values()) {
       if (--left < 0) return true;
-      this.#remove(stream, true);
+      this.#remove(stream, 'aborted');
     }
     return false;
   }
@@ -204,7 +205,8 @@ export class Streams implements StreamOwner {
 
   consume(stream: Stream, bytes: number): void {
     stream.unconsumedBytes -= bytes;
-    this.#release(bytes);
+    this.unconsumedBytes -= bytes;
+    this.#refillWindow();
     stream.uncreditedBytes += bytes;
     if (stream.remoteEnded || stream.localEnded || stream.uncreditedBytes < streamWindowBytes / 2) return;
     this.#control.windowUpdate(stream.id, stream.uncreditedBytes);
@@ -214,18 +216,18 @@ export class Streams implements StreamOwner {
   }
 
   onResponseEnd(stream: Stream): void {
-    if (stream.remoteEnded) this.#remove(stream, false);
+    if (stream.remoteEnded) this.#remove(stream, 'completed');
     else if (this.#lingering.push(stream) === 1) this.#host.onLingering();
   }
 
   /** A reset on the server's own initiative. `FloodGuard` must not count it, because only `Connection.read` catches its errors. */
   reset(stream: Stream, code: number): void {
-    this.#remove(stream, true);
+    this.#remove(stream, 'aborted');
     this.#sendReset(stream.id, code);
   }
 
   #onStreamError(stream: Stream, code: number): void {
-    this.#remove(stream, true);
+    this.#remove(stream, 'aborted');
     this.#reject(stream.id, code);
   }
 
@@ -242,7 +244,7 @@ export class Streams implements StreamOwner {
       this.#reject(id, errorCodes.protocol);
     else if (this.#open.size >= this.#max || !this.#account.acquire(weight)) this.#reject(id, errorCodes.refusedStream);
     else {
-      const stream = new Stream(id, this, weight, streamWindowBytes, this.#initialWindowSize);
+      const stream = new Stream(id, this, weight, this.#initialWindowSize);
       stream.remainingBodyBytes = headers.contentLength;
       this.#open.add(id, stream);
       this.#host.onRequest(stream, headers);
@@ -271,13 +273,8 @@ export class Streams implements StreamOwner {
 
   #endRemote(stream: Stream): void {
     stream.remoteEnded = true;
-    if (stream.localEnded) this.#remove(stream, false);
+    if (stream.localEnded) this.#remove(stream, 'completed');
     else stream.handler?.onHalfClose();
-  }
-
-  #release(bytes: number): void {
-    this.unconsumedBytes -= bytes;
-    this.#refillWindow();
   }
 
   /** Adjusts the number of request bytes that wait for admission. `bytes` may be negative. */
@@ -301,13 +298,14 @@ export class Streams implements StreamOwner {
     if (id > this.#lastUsedId || id % 2 === 0) throw protocolError('frame on an idle stream');
   }
 
-  #remove(stream: Stream, aborted: boolean): void {
+  #remove(stream: Stream, outcome: 'completed' | 'aborted'): void {
     if (!this.#open.delete(stream.id)) return;
     this.#account.release(stream.weight);
-    this.#release(stream.unconsumedBytes);
+    this.unconsumedBytes -= stream.unconsumedBytes;
+    this.#refillWindow();
     stream.drop();
-    if (aborted && stream.queued) this.queue.onStreamClosed();
-    if (aborted) stream.handler?.onAbort();
+    if (outcome === 'aborted' && stream.queued) this.queue.onStreamClosed();
+    if (outcome === 'aborted') stream.handler?.onAbort();
     if (this.#open.size === 0) this.#onIdle();
   }
 
@@ -320,13 +318,9 @@ export class Streams implements StreamOwner {
   }
 }
 
-/** Checks a data frame of an open stream. Returns an error code, or `noError`. */
-function validateData(stream: Stream, body: number, endStream: boolean): number {
-  if (stream.remoteEnded) return errorCodes.streamClosed;
-  if (stream.receiveWindow < 0) return errorCodes.flowControl;
-  if (stream.remainingBodyBytes === undefined) return errorCodes.noError;
-  stream.remainingBodyBytes -= body;
-  return stream.remainingBodyBytes < 0 || (endStream && stream.remainingBodyBytes > 0)
-    ? errorCodes.protocol
-    : errorCodes.noError;
+/** Checks an open stream after a DATA frame has been charged to it. Returns an error code, or `noError`. */
+function validateData({ remoteEnded, receiveWindow, remainingBodyBytes = 0 }: Stream, endStream: boolean): number {
+  if (remoteEnded) return errorCodes.streamClosed;
+  if (receiveWindow < 0) return errorCodes.flowControl;
+  return remainingBodyBytes < 0 || (endStream && remainingBodyBytes > 0) ? errorCodes.protocol : errorCodes.noError;
 }

@@ -26,7 +26,7 @@ import {
   type RejectionReason,
   writeRejection,
 } from './handshake/rejection.ts';
-import { checkSecrets, computeProof, readSecrets, selectNewSecrets } from './handshake/secrets.ts';
+import { checkSecrets, computeProof, readSecrets, type SecretMap, selectNewSecrets } from './handshake/secrets.ts';
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex } from './handshake/validate.ts';
 import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
@@ -335,7 +335,7 @@ async function authenticateDialer(
 ): Promise<Rejection | undefined> {
   const store = secrets();
   if (store === undefined) return undefined;
-  const check = (presented?: ReturnType<typeof readSecrets>): Rejection | undefined =>
+  const check = (presented?: SecretMap): Rejection | undefined =>
     checkSecrets(hello, presented, getRemoteHello(hello.member), store, local);
   if (hello.challenge === undefined) return check();
   const frame = await channel.read();

@@ -11,6 +11,10 @@ export interface PeerAddress {
   readonly fixed?: boolean;
 }
 
+export function listUrls({ url, otherUrls = [] }: PeerAddress): readonly string[] {
+  return [url, ...otherUrls];
+}
+
 /** Arguments for connecting with `node:net`. */
 export type DialTarget =
   | { readonly host: string; readonly port: number; readonly secure: boolean }

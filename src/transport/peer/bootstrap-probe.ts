@@ -58,16 +58,16 @@ export function decideStart(
         return { type: 'refuse', flag: 'data-dir', text: `${known}, but its data directory is empty: ${remedy}` };
       }
       if (result.fresh) fresh++;
-    } else if (result?.type === 'rejected' && result.rejection.reason === 'unknownMember') {
-      return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, result.rejection) };
-    } else if (result?.type === 'rejected' && result.rejection.reason === 'clusterMismatch') {
+    } else if (result?.type === 'rejected') {
+      const { reason, text } = result.rejection;
+      if (reason === 'unknownMember')
+        return { type: 'refuse', flag: 'initial-cluster', text: describeFlagMismatch(peer, text) };
       // Keep waiting: when a cluster is replaced in place, one member at a time, this peer may be next.
-      configErrors.add(describeFlagMismatch(peer, result.rejection));
-    } else if (result?.type === 'rejected' && result.rejection.reason === 'removed') {
-      configErrors.add(`${result.rejection.text}; start its replacement with --initial-cluster-state=existing`);
-    } else {
-      missing.push(`${hex(peer)} (${result === undefined ? 'not probed' : describeFailure(result)})`);
-    }
+      if (reason === 'clusterMismatch') configErrors.add(describeFlagMismatch(peer, text));
+      else if (reason === 'removed')
+        configErrors.add(`${text}; start its replacement with --initial-cluster-state=existing`);
+      else missing.push(`${hex(peer)} (${text})`);
+    } else missing.push(`${hex(peer)} (${result?.reason ?? 'not probed'})`);
   }
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
   if (missing.length + configErrors.size === 0)
@@ -79,14 +79,10 @@ export function decideStart(
 }
 
 /** For a member without data, the likely cause is different flags. The rejection's own advice is for members with data, and is dropped. */
-function describeFlagMismatch(peer: MemberId, rejection: Rejection): string {
-  const [cause] = rejection.text.split(';');
+function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
+  const [cause] = rejectionText.split(';');
   const other = `member ${hex(peer)} was started with another --initial-cluster or --initial-cluster-token (${cause})`;
   return `${other}; use identical values on all members, or stop it if another cluster runs there`;
-}
-
-function describeFailure(result: Exclude<ProbeResult, { type: 'response' }>): string {
-  return result.type === 'rejected' ? result.rejection.text : result.reason;
 }
 
 async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {

@@ -109,10 +109,7 @@ export class Channel {
 
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
   read(): Promise<Frame | undefined> {
-    assert(
-      this.#reader === undefined && this.#consume === undefined,
-      'channel: there must be only one reader at a time',
-    );
+    assert(this.#reader === undefined && this.#consume === undefined, 'channel: must have at most one reader');
     if (this.#closeReason !== undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.#reader = resolve;
@@ -122,10 +119,7 @@ export class Channel {
 
   /** Passes all further frames except pings to `consume`, synchronously on arrival. */
   consume(consume: (frame: Frame) => void): void {
-    assert(
-      this.#reader === undefined && this.#consume === undefined,
-      'channel: there must be only one reader at a time',
-    );
+    assert(this.#reader === undefined && this.#consume === undefined, 'channel: must have at most one reader');
     this.#consume = consume;
     this.#direct.readInto((chunk) => this.#onData(chunk));
     this.#deliverFrames();

@@ -5,7 +5,7 @@
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { MemberId } from '../../storage/format/entry.ts';
-import { isPeerUrl, type PeerAddress, peerUrlHost } from './address.ts';
+import { isPeerUrl, listUrls, type PeerAddress, peerUrlHost } from './address.ts';
 
 /** All addresses of a host; rejects if there are none. */
 export type DnsLookup = (host: string) => Promise<readonly LookupAddress[]>;
@@ -23,11 +23,8 @@ export interface Resolver {
 
 export class PeerEndpoints {
   readonly member: MemberId;
-  /** From the membership, or from `--peer-dial`. */
-  readonly url: string;
-  #listed: readonly string[];
-  /** The advertised URL is not dialed. */
-  #fixed: boolean;
+  /** From the member list, or from `--peer-dial`. */
+  #address: PeerAddress;
   readonly #resolver: Resolver;
   /** The URL that the member sent in its last handshake. */
   #advertised: string | undefined;
@@ -37,30 +34,28 @@ export class PeerEndpoints {
   /** The advertised URL is carried over from `previous`. */
   constructor(address: PeerAddress, resolver: Resolver, previous?: PeerEndpoints) {
     this.member = address.member;
-    this.url = address.url;
-    this.#listed = [address.url, ...(address.otherUrls ?? [])];
-    this.#fixed = address.fixed ?? false;
+    this.#address = address;
     this.#resolver = resolver;
     if (previous !== undefined) this.#advertised = previous.#advertised;
   }
 
   /** Updates the URLs without affecting an open connection. Returns false if the first URL differs, which requires a new instance. */
-  update({ url, otherUrls = [], fixed = false }: PeerAddress): boolean {
-    if (url !== this.url) return false;
-    this.#listed = [url, ...otherUrls];
-    this.#fixed = fixed;
+  tryUpdate(address: PeerAddress): boolean {
+    if (address.url !== this.#address.url) return false;
+    this.#address = address;
     return true;
   }
 
   /** URLs to dial, in this order. */
   get urls(): readonly string[] {
-    const advertised = this.#fixed ? undefined : this.#advertised;
-    return advertised === undefined || this.#listed.includes(advertised) ? this.#listed : [...this.#listed, advertised];
+    const listed = listUrls(this.#address);
+    const advertised = this.#address.fixed === true ? undefined : this.#advertised;
+    return advertised === undefined || listed.includes(advertised) ? listed : [...listed, advertised];
   }
 
   /** The hosts in the member list. The advertised URL is excluded, because it is not trusted. */
   get hosts(): readonly string[] {
-    return this.#listed.flatMap((url) => peerUrlHost(url) ?? []);
+    return listUrls(this.#address).flatMap((url) => peerUrlHost(url) ?? []);
   }
 
   /** Ignores an invalid URL. */

@@ -132,7 +132,7 @@ export class Link {
   async close(): Promise<void> {
     const channel = this.#channel;
     if (channel !== undefined) {
-      channel.send(this.#outbox.take(Number.POSITIVE_INFINITY, true));
+      channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
       channel.finish('stopped', this.#dialer.timings.closeMs);
     }
     this.#stop.abort();

@@ -55,7 +55,7 @@ class Lane {
   }
 
   /** Dequeues the next batch or fragment. For a fragment, `messages` is 1 if it completes its message, and otherwise 0. */
-  take(allowFragments: boolean): Batch | undefined {
+  take(allowFragments = true): Batch | undefined {
     const batch = this.#batches[this.#first];
     if (batch === undefined || (batch.fragments !== undefined && !allowFragments)) return undefined;
     const fragment = batch.fragments?.next();
@@ -119,12 +119,12 @@ export class Outbox {
     return true;
   }
 
-  /** Dequeues `bytesMax`, rounded up to whole frames, urgent ones first. Fragmented messages wait unless `allowFragments` is set. */
-  take(bytesMax: number, allowFragments: boolean): readonly FrameBytes[] {
+  /** Dequeues `bytesMax`, rounded up to whole frames, urgent ones first. Fragmented messages wait if `allowFragments` is false. */
+  take(bytesMax: number, allowFragments = true): readonly FrameBytes[] {
     const frames: FrameBytes[] = [];
     let bytes = 0;
     while (bytes < bytesMax) {
-      const batch = this.#urgent.take(true) ?? this.#bulk.take(allowFragments);
+      const batch = this.#urgent.take() ?? this.#bulk.take(allowFragments);
       if (batch === undefined) break;
       frames.push(batch);
       bytes += batch.bytes;

@@ -16,7 +16,7 @@ import type { MemberId } from '../../storage/format/entry.ts';
 import type { MemberDescriptor } from '../../storage/format/membership.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
-import { isPeerUrl, type PeerAddress, parsePeerUrl } from './address.ts';
+import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
 import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
 import { type Dialer, dial, type KnownBoots } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
@@ -232,13 +232,14 @@ export class Peers implements PeersPort {
   setPeers(peers: readonly PeerAddress[]): void {
     const unlisted = [...this.#unlisted.values()].filter(({ member }) => !peers.some((peer) => peer.member === member));
     const all: readonly PeerAddress[] = [...peers, ...unlisted];
-    for (const { url, otherUrls = [] } of all) for (const each of [url, ...otherUrls]) parsePeerUrl(each);
+    // Throws before anything has changed.
+    for (const url of all.flatMap(listUrls)) parsePeerUrl(url);
     this.#listed = peers;
     const previous = this.#endpoints;
     this.#endpoints = new Map();
     for (const peer of all) {
       const old = previous.get(peer.member);
-      this.#endpoints.set(peer.member, old?.update(peer) === true ? old : new PeerEndpoints(peer, this.#resolver, old));
+      this.#endpoints.set(peer.member, old?.tryUpdate(peer) ? old : new PeerEndpoints(peer, this.#resolver, old));
     }
     for (const [member, link] of this.#links) {
       const endpoints = this.#endpoints.get(member);

@@ -102,15 +102,16 @@ async function writeStream(
   const writer = new FrameWriter();
   channel.write('snapshotHead', (out) => writeSnapshotHeader(out, header));
   let records = 0;
+  const isInterrupted = (): boolean => hasResponse || channel.closeReason !== undefined;
   for await (const chunk of chunks) {
     for (const item of chunk) records += countRecords(item);
     for (const frame of encodeChunk(writer, chunk, remoteHello)) {
       channel.send([frame]);
       await yieldToEventLoop();
       if (channel.bufferedBytes >= bufferedBytesMax) await channel.drained();
-      if (hasResponse || channel.closeReason !== undefined) break;
+      if (isInterrupted()) break;
     }
-    if (hasResponse || channel.closeReason !== undefined) break;
+    if (isInterrupted()) break;
   }
   if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, records));
   const timer = setTimeout(() => channel.end('the receiver did not confirm the snapshot in time'), snapshotInstallMs);

@@ -15,7 +15,7 @@ interface Handle {
   useUserBuffer?(readBuffer: Uint8Array): void;
 }
 
-interface SocketInternals {
+interface SocketInternals extends Socket {
   /** Null once the socket is destroyed. */
   readonly _handle?: Handle | null;
   [field: symbol]: unknown;
@@ -39,7 +39,7 @@ export class DirectSocket {
   /** `socket` is connected, and is not handed to TLS later. */
   constructor(socket: Socket) {
     this.#socket = socket;
-    this.#fd = socket instanceof TLSSocket ? -1 : (getInternals(socket)._handle?.fd ?? -1);
+    this.#fd = socket instanceof TLSSocket ? -1 : ((socket as SocketInternals)._handle?.fd ?? -1);
   }
 
   /**
@@ -48,7 +48,7 @@ export class DirectSocket {
    */
   readInto(onData: (chunk: Buffer) => void): boolean {
     const socket = this.#socket;
-    const internals = getInternals(socket);
+    const internals = socket as SocketInternals;
     // These are the fields behind Node's `onread` option, which is not available for accepted sockets.
     const fields = Object.getOwnPropertySymbols(socket);
     const [bufferField, callbackField] = ['kBuffer', 'kBufferCb'].map((name) =>
@@ -84,8 +84,4 @@ export class DirectSocket {
       return 0;
     }
   }
-}
-
-function getInternals(socket: Socket): SocketInternals {
-  return socket as unknown as SocketInternals;
 }

@@ -54,7 +54,7 @@ const algorithms: ReadonlyMap<string, { readonly oid: string; readonly hash: str
 /** A new root CA. */
 export function newAuthority(name: string, days: number, nowMs: number): KeyPair {
   const { keyCertSign, cRLSign } = asn1Packages.x509.KeyUsageFlags;
-  return issue(name, constraints(true, keyCertSign | cRLSign), days, nowMs);
+  return issue(name, constraints({ cA: true }, keyCertSign | cRLSign), days, nowMs);
 }
 
 /** A certificate signed by the first certificate of `ca`. Throws if the type of the CA's key is not supported. */
@@ -66,7 +66,7 @@ export function newCertificate(
   const { x509 } = asn1Packages;
   const usages = [x509.id_kp_clientAuth, ...(purpose === 'host' ? [x509.id_kp_serverAuth] : [])];
   const extensions = [
-    ...constraints(false, x509.KeyUsageFlags.digitalSignature),
+    ...constraints({ cA: false }, x509.KeyUsageFlags.digitalSignature),
     extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(usages)),
     ...alternativeNames(hosts),
   ];
@@ -76,7 +76,10 @@ export function newCertificate(
 /** A self-signed certificate, for connections that are encrypted but not authenticated. */
 export function newSelfSigned(name: string, hosts: readonly string[], days: number, nowMs: number): KeyPair {
   const { digitalSignature, keyCertSign, cRLSign } = asn1Packages.x509.KeyUsageFlags;
-  const extensions = [...constraints(true, digitalSignature | keyCertSign | cRLSign), ...alternativeNames(hosts)];
+  const extensions = [
+    ...constraints({ cA: true }, digitalSignature | keyCertSign | cRLSign),
+    ...alternativeNames(hosts),
+  ];
   return issue(name, extensions, days, nowMs);
 }
 
@@ -141,11 +144,11 @@ function buildSubject(commonName: string): Name {
   return new x509.Name([new x509.RelativeDistinguishedName([attribute])]);
 }
 
-function constraints(isCa: boolean, keyUsage: number): readonly Extension[] {
+function constraints(basic: { readonly cA: boolean }, keyUsage: number): readonly Extension[] {
   const { x509 } = asn1Packages;
   return [
-    extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: isCa }), true),
-    extension(x509.id_ce_keyUsage, new x509.KeyUsage(keyUsage), true),
+    extension(x509.id_ce_basicConstraints, new x509.BasicConstraints(basic), { critical: true }),
+    extension(x509.id_ce_keyUsage, new x509.KeyUsage(keyUsage), { critical: true }),
   ];
 }
 
@@ -163,7 +166,7 @@ function generalName(host: string): GeneralName {
   return new x509.GeneralName({ iPAddress: new URL(`http://[${host.replace(/%.*/, '')}]`).hostname.slice(1, -1) });
 }
 
-function extension(extnID: string, value: object, critical = false): Extension {
+function extension(extnID: string, value: object, { critical } = { critical: false }): Extension {
   const { schema, x509 } = asn1Packages;
   return new x509.Extension({ extnID, critical, extnValue: new schema.OctetString(encode(value)) });
 }

@@ -11,6 +11,8 @@ const rounds = 2_048;
 const saltBytes = 8;
 const hashBytes = 20;
 const blockBytes = 64;
+/** The ID byte of the key derivation, by what is derived (RFC 7292, appendix B.3). */
+const purposeIds = { key: 1, iv: 2, mac: 3 } as const;
 
 const ids = {
   data: '1.2.840.113549.1.7.1',
@@ -45,7 +47,7 @@ export function encodePkcs12({ cert, key }: KeyPair, name: string, password: str
 function macData(content: Buffer, password: string): AsnType {
   const { asn1 } = asn1Packages;
   const salt = randomBytes(saltBytes);
-  const mac = createHmac('sha1', deriveKey(password, salt, 3, hashBytes))
+  const mac = createHmac('sha1', deriveKey(password, salt, 'mac', hashBytes))
     .update(content)
     .digest();
   return sequence(sequence(sequence(objectId(ids.sha1), new asn1.Null()), octets(mac)), octets(salt), integer(rounds));
@@ -60,18 +62,21 @@ function encryptedData(content: Buffer, password: string): AsnType {
 
 function encrypt(text: Buffer, password: string): { readonly algorithm: AsnType; readonly bytes: Buffer } {
   const salt = randomBytes(saltBytes);
-  const cipher = createCipheriv('des-ede3-cbc', deriveKey(password, salt, 1, 24), deriveKey(password, salt, 2, 8));
+  const key = deriveKey(password, salt, 'key', 24);
+  const cipher = createCipheriv('des-ede3-cbc', key, deriveKey(password, salt, 'iv', 8));
   const algorithm = sequence(objectId(ids.tripleDes), sequence(octets(salt), integer(rounds)));
   return { algorithm, bytes: Buffer.concat([cipher.update(text), cipher.final()]) };
 }
 
-/** RFC 7292, appendix B.2, with SHA-1. `purpose`: 1 for a key, 2 for an initial vector, 3 for a MAC. */
-function deriveKey(password: string, salt: Buffer, purpose: number, length: number): Buffer {
+/** RFC 7292, appendix B.2, with SHA-1. */
+function deriveKey(password: string, salt: Buffer, purpose: keyof typeof purposeIds, length: number): Buffer {
   const fillBlocks = (bytes: Buffer): Buffer => Buffer.alloc(Math.ceil(bytes.length / blockBytes) * blockBytes, bytes);
-  const input = Buffer.concat([fillBlocks(salt), fillBlocks(Buffer.concat([utf16(password), Buffer.alloc(2)]))]);
+  // Big-endian UTF-16 with a terminating zero.
+  const passwordBytes = Buffer.from(`${password}\0`, 'utf16le').swap16();
+  const input = Buffer.concat([fillBlocks(salt), fillBlocks(passwordBytes)]);
   const hashes: Buffer[] = [];
   while (hashes.length * hashBytes < length) {
-    let hash = Buffer.concat([Buffer.alloc(blockBytes, purpose), input]);
+    let hash = Buffer.concat([Buffer.alloc(blockBytes, purposeIds[purpose]), input]);
     for (let round = 0; round < rounds; round++) hash = createHash('sha1').update(hash).digest();
     hashes.push(hash);
     const addend = Buffer.alloc(blockBytes, hash);
@@ -85,11 +90,6 @@ function deriveKey(password: string, salt: Buffer, purpose: number, length: numb
     }
   }
   return Buffer.concat(hashes).subarray(0, length);
-}
-
-/** Big-endian. */
-function utf16(text: string): Buffer {
-  return Buffer.from(text, 'utf16le').swap16();
 }
 
 /** The ASN.1 tag `[0]`. */

@@ -312,7 +312,7 @@ describe('response headers', () => {
             else if (step === 'ok') it.writeTrailers(out, 1, { code: 0, text: '' });
             else if (step === 'failed') it.writeTrailers(out, 1, { code: 13, text: long });
             else if (step === 'trailersOnly') it.writeTrailersOnly(out, 1, { code: 12, text: 'no' });
-            else it.writeHttpHeaders(out, 1, 415);
+            else it.writeHttpHeaders(out, 1, 415, [], true);
           }, encoder);
           headersSent ||= step === 'headers';
           expect(read(decoder, block)).toEqual(

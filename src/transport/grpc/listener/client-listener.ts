@@ -193,11 +193,11 @@ export class ClientListener {
       this.#sendBudget.remove(connection);
       this.#connections.delete(socket);
     });
-    this.#dispatch(connection);
+    this.#dispatch(connection, { isSecure: false });
   }
 
   /** Passes the socket to the server for its protocol, once that is detected. */
-  #dispatch(connection: Connection, isSecure = false): void {
+  #dispatch(connection: Connection, { isSecure }: { readonly isSecure: boolean }): void {
     const { socket } = connection;
     const { tls, servers } = this.#options;
     socket.once('end', () => {
@@ -218,7 +218,7 @@ export class ClientListener {
   #onSecure(connection: Connection, secure: Socket): void {
     secure.on('error', () => secure.destroy());
     connection.socket = secure;
-    this.#dispatch(connection, true);
+    this.#dispatch(connection, { isSecure: true });
   }
 
   #checkDeadlines(): void {

@@ -17,7 +17,8 @@ export class CloseQueue {
   }
 
   #end(socket: Socket): void {
-    if (this.#remaining-- === closesPerIterationMax) setImmediate(() => this.#closeNextBatch());
+    if (this.#remaining === closesPerIterationMax) setImmediate(() => this.#closeNextBatch());
+    this.#remaining--;
     socket.end();
   }
 

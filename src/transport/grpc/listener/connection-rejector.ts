@@ -26,6 +26,7 @@ export class ConnectionRejector {
       return;
     }
     this.#sockets.add(socket);
+    const text = `leasehold: too many connections: ${cause}`;
     const timers = [setTimeout(() => socket.destroy(), lingerMsMax)];
     socket.once('close', () => {
       this.#sockets.delete(socket);
@@ -34,8 +35,8 @@ export class ConnectionRejector {
     peek(socket, detectProtocol, (protocol) => {
       // Closing a socket with unread input resets it, which discards the response.
       socket.resume();
-      if (protocol === 'http1') socket.end(formatUnavailable(cause));
-      else if (protocol === 'http2') timers.push(setTimeout(() => socket.end(encodeGoAway(cause)), goAwayAfterMs));
+      if (protocol === 'http1') socket.end(formatUnavailable(`${text}\n`));
+      else if (protocol === 'http2') timers.push(setTimeout(() => socket.end(encodeGoAway(text)), goAwayAfterMs));
       else socket.destroy();
     });
   }
@@ -45,15 +46,14 @@ export class ConnectionRejector {
   }
 }
 
-function formatUnavailable(cause: string): string {
-  const body = `leasehold: too many connections: ${cause}\n`;
+function formatUnavailable(body: string): string {
   const header = ['HTTP/1.1 503 Service Unavailable', 'content-type: text/plain', `content-length: ${body.length}`];
   return `${header.join('\r\n')}\r\nconnection: close\r\n\r\n${body}`;
 }
 
 /** The server preface, a SETTINGS frame, must come first. */
-function encodeGoAway(cause: string): Buffer {
-  const reason = Buffer.from(`leasehold: too many connections: ${cause}`);
+function encodeGoAway(text: string): Buffer {
+  const reason = Buffer.from(text);
   const payloadBytes = 8 + reason.length;
   const out = new FrameWriter(2 * frameHeaderBytes + payloadBytes);
   out.header(0, frameTypes.settings, 0, 0);

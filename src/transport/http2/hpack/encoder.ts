@@ -14,15 +14,16 @@ export interface GrpcStatus {
 /** A lower-case field name and its value. */
 export type ResponseField = readonly [string, string];
 
-/** Indexes in the static table. With the bit 0x80, an index stands for the whole field. */
+/** Indexes in the static table. A literal that refers to an entry takes only its name. */
 const staticContentType = 31;
-const staticStatus = 8;
-const staticStatus200 = 0x80 | staticStatus;
+const staticStatus200 = 8;
 /** Index of the newest entry in the dynamic table. */
 const dynamicFirst = 62;
-/** First octets of a literal with incremental indexing, a literal without indexing, and a table size update to zero. */
+/** The bits that select the representation of a field in its first octet (§6). */
+const indexedField = 0x80;
 const literalWithIndexing = 0x40;
 const literalWithoutIndexing = 0x00;
+/** A dynamic table size update to zero. */
 const tableSizeZero = 0x20;
 const lengthPrefixMax = 127;
 /** The first octet and the two lengths of a literal field. */
@@ -69,8 +70,8 @@ export class HpackEncoder {
     out: FrameWriter,
     stream: number,
     status: number,
-    fields: readonly ResponseField[] = [],
-    endStream = true,
+    fields: readonly ResponseField[],
+    endStream: boolean,
   ): void {
     const block = this.#encodeHttpBlock(status, fields);
     for (let from = 0; from < block.length; from += framePayloadBytesMax) {
@@ -87,7 +88,7 @@ export class HpackEncoder {
       fields.reduce((sum, [name, value]) => sum + name.length + value.length + literalOverheadMax, literalOverheadMax),
     );
     this.#updateTableSize(block);
-    block.byte(literalWithoutIndexing | staticStatus);
+    block.byte(literalWithoutIndexing | staticStatus200);
     writeString(block, String(status));
     for (const field of fields) writeLiteral(block, field);
     return block.written;
@@ -106,14 +107,14 @@ export class HpackEncoder {
   }
 
   #writeResponseFields(out: FrameWriter, field: ResponseField | undefined): void {
-    out.byte(staticStatus200);
+    out.byte(indexedField | staticStatus200);
     this.#writeContentType(out);
     if (field !== undefined) writeLiteral(out, field);
   }
 
   #writeContentType(out: FrameWriter): void {
     if (this.#usesDynamicTable && this.#contentTypeIndexed) {
-      out.byte(0x80 | (this.#statusIndexed ? dynamicFirst + 2 : dynamicFirst));
+      out.byte(indexedField | (this.#statusIndexed ? dynamicFirst + 2 : dynamicFirst));
       return;
     }
     if (this.#usesDynamicTable) out.byte(literalWithIndexing | staticContentType);
@@ -129,8 +130,8 @@ export class HpackEncoder {
   #writeStatus(out: FrameWriter, status: GrpcStatus): void {
     const isOk = status.code === 0 && status.text === '';
     if (isOk && this.#usesDynamicTable && this.#contentTypeIndexed && this.#statusIndexed) {
-      out.byte(0x80 | (dynamicFirst + 1));
-      out.byte(0x80 | dynamicFirst);
+      out.byte(indexedField | (dynamicFirst + 1));
+      out.byte(indexedField | dynamicFirst);
       return;
     }
     const shouldIndex = isOk && this.#usesDynamicTable;

@@ -97,10 +97,7 @@ export class FrameWriter {
     fill(this.#writer);
     const pieces = this.#writer.end();
     const header = pieces[0];
-    assert(
-      header !== undefined && header.byteLength >= frameHeaderBytes,
-      'frame: the header must be in the first piece',
-    );
+    assert(header !== undefined && header.byteLength >= frameHeaderBytes, 'frame: the header must be in one piece');
     let bytes = 0;
     for (const piece of pieces) bytes += piece.byteLength;
     header.writeUInt32LE(bytes - frameHeaderBytes, 4);
@@ -156,8 +153,7 @@ export class FrameParser {
     const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
     const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
     const frame = this.#take(total, isFragment);
-    const checksum = crc32(frame.subarray(4));
-    if (checksum !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
+    if (crc32(frame.subarray(4)) !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
     const type = decodeFrameType(frame[typeOffset]);
     if (type === undefined) return this.#fail('unknown frame type');
     return { type, body: frame.subarray(frameHeaderBytes), owned };
