@@ -2,11 +2,14 @@
 import { spawn } from 'node:child_process';
 import { onAbort } from '../client/abort.ts';
 
-/** A program's failure, with the message that Go would print and the matching exit code. */
+/** A program's failure. `text` follows etcdctl, which prints the errors of Go's `os/exec`. `code` is the exit code for `leasectl lock`. */
 export interface ChildFailure {
   readonly text: string;
   readonly code: number;
 }
+
+/** Go reports the exit code -1 for a program that a signal ended. etcdctl exits with it, which the shell sees as 255. */
+const signalExitCode = 255;
 
 /** Signal names as Go prints them. */
 const signalNames: Readonly<Record<string, string>> = {
@@ -59,6 +62,6 @@ function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoEx
 }
 
 export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {
-  if (signal !== null) return { text: `signal: ${signalNames[signal] ?? signal}`, code: 255 };
+  if (signal !== null) return { text: `signal: ${signalNames[signal] ?? signal}`, code: signalExitCode };
   return code === 0 || code === null ? undefined : { text: `exit status ${code}`, code };
 }

@@ -47,7 +47,7 @@ export const groups: readonly CommandGroup[] = [
 export const allCommands: readonly Command[] = groups.flatMap(({ commands }) => commands);
 
 /** A command and the number of words in its name, or a family of commands with the same first word. */
-export type CommandMatch = { readonly command: Command; readonly words: number } | { readonly family: string };
+export type CommandMatch = { readonly command: Command; readonly wordCount: number } | { readonly family: string };
 
 /** Finds a command by its words or by unambiguous prefixes of them. Throws an `Exit` if there is no match. */
 export function resolveCommand([first = '', second]: readonly string[]): CommandMatch {
@@ -56,15 +56,15 @@ export function resolveCommand([first = '', second]: readonly string[]): Command
   const abbreviable = firstWords.filter((each) => !exactOnly.includes(each));
   const word = exactOnly.includes(first) ? first : matchPrefix(first, abbreviable);
   const family = allCommands.filter(({ name }) => name.split(' ')[0] === word);
-  const [only] = family;
-  if (word === undefined || only === undefined) throw unknownCommandError(first, firstWords);
-  if (!only.name.includes(' ')) return { command: only, words: 1 };
+  const [firstOfFamily] = family;
+  if (word === undefined || firstOfFamily === undefined) throw unknownCommandError(first, firstWords);
+  if (!firstOfFamily.name.includes(' ')) return { command: firstOfFamily, wordCount: 1 };
   if (second === undefined || second === 'help') return { family: word };
   const secondWords = family.map(({ name }) => name.split(' ')[1] ?? '');
   const found = matchPrefix(second, secondWords);
   const command = family.find(({ name }) => name === `${word} ${found}`);
   if (command === undefined) throw unknownCommandError(second, secondWords, `${word} `);
-  return { command, words: 2 };
+  return { command, wordCount: 2 };
 }
 
 /** Returns the exact match, or else the only word with this prefix. */

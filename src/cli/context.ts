@@ -14,8 +14,8 @@ import type { ScreenSize, Style } from './output/style.ts';
 /** Everything that a command may use. `createContext` in leasectl.ts implements it. */
 export interface Context {
   readonly args: readonly string[];
-  /** The part of `args` after `--`. */
-  readonly program: readonly string[];
+  /** The part of `args` after `--`: a program to run, and its arguments. */
+  readonly childArgv: readonly string[];
   /** The values of the command's flags and of the global flags. */
   readonly values: FlagValues;
   readonly sink: Sink;
@@ -46,8 +46,7 @@ export interface Context {
   readonly interrupted: AbortSignal;
   /** From now on, every stop signal fires `interrupted` instead of ending the process: also SIGHUP, SIGQUIT and repeated signals. */
   trapStopSignals(): void;
-  /** Whether stderr is a terminal. */
-  readonly isTerminal: boolean;
+  readonly isStderrTerminal: boolean;
   /** Returns the current size of the terminal. Undefined if stdout is not a terminal. */
   readonly screenSize: (() => ScreenSize) | undefined;
   /** Colours and line width of stdout. */

@@ -51,6 +51,7 @@ export function formatError(error: LeaseError): string {
 /** Returns the reason why no response arrived, if known. It supplements `deadlineExceeded`. */
 export function timeoutReason(error: LeaseError): string | undefined {
   if (error.code !== 'unavailable' || !isClientTimeout(error)) return undefined;
+  // The client library appends the reasons to its message, each after a semicolon.
   return error.message.split('; ').slice(1).join('; ') || undefined;
 }
 

@@ -96,10 +96,10 @@ function matchFlag(word: string, known: readonly Flag[]): FlagMatch | undefined 
 /** `args` are the arguments before the unknown flag. */
 function rejectFlag(word: string, known: readonly Flag[], args: readonly string[]): never {
   const [flag = ''] = word.split('=');
-  const [command, lock, ...program] = args;
-  if (command === 'lock' && program.length > 0)
+  const [command, lockName, ...childArgv] = args;
+  if (command === 'lock' && childArgv.length > 0)
     throw generalError(
-      `unknown flag: ${flag} (put -- before the command: lock ${lock} -- ${program.join(' ')} ${flag} ...)`,
+      `unknown flag: ${flag} (put -- before the command: lock ${lockName} -- ${childArgv.join(' ')} ${flag} ...)`,
     );
   const name = flag.replace(/^--?/, '');
   const visibleNames = known.filter(({ summary }) => summary !== '').map((each) => each.name);
@@ -109,7 +109,7 @@ function rejectFlag(word: string, known: readonly Flag[], args: readonly string[
 
 /** Throws an `Exit` if the flag does not accept the text. */
 export function checkFlag({ name, kind }: Flag, text: string): void {
-  const error = validateValue(kind, text);
+  const error = describeInvalidValue(kind, text);
   if (error === undefined) return;
   throw generalError(`invalid argument ${quoteGo(text)} for "--${name}" flag: ${error}`);
 }
@@ -120,7 +120,7 @@ export function parseSeconds(text: string): bigint {
   return BigInt(ms === undefined ? text : Math.ceil(ms / 1_000));
 }
 
-function validateValue(kind: FlagKind, text: string): string | undefined {
+function describeInvalidValue(kind: FlagKind, text: string): string | undefined {
   if (kind === 'switch' && parseBool(text) === undefined) return 'use true or false';
   if (kind === 'duration' && parseDurationMs(text) === undefined) return 'use a duration such as 5s or 300ms';
   const needsNumber = kind === 'number' || (kind === 'seconds' && parseDurationMs(text) === undefined);

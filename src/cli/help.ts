@@ -7,6 +7,9 @@ import type { Style } from './output/style.ts';
 /** The global flags that the overview lists. */
 const overviewFlags = ['endpoints', 'write-out', 'command-timeout', 'user'];
 
+const firstColumnWidthMax = 30;
+const wrapWidthMin = 20;
+
 const overviewExamples = [
   'put greeting hello',
   'get greeting',
@@ -72,9 +75,9 @@ function usageLine(words: string, style: Style): string {
   return `${style.title('Usage')}  leasectl ${words}`;
 }
 
-/** Two columns under a title. A long first cell moves its text to the right; the second column wraps at the terminal's edge. */
+/** Two columns under a title. A first cell that is too long shifts the second cell of its row, which wraps at the terminal's edge. */
 function section(title: string, rows: readonly Row[], style: Style): string {
-  const width = Math.min(30, Math.max(...rows.map(([left]) => left.length)));
+  const width = Math.min(firstColumnWidthMax, Math.max(...rows.map(([left]) => left.length)));
   const lines = rows.map(([left, right]) => {
     const gap = ' '.repeat(Math.max(2, width + 2 - left.length));
     const indent = 2 + left.length + gap.length;
@@ -84,9 +87,8 @@ function section(title: string, rows: readonly Row[], style: Style): string {
   return `${style.title(title)}\n${lines.join('')}`;
 }
 
-/** Wraps a text at `columns`, unless that is too narrow for words. */
 function wrap(text: string, columns: number): readonly string[] {
-  if (text.length <= columns || columns < 20) return [text];
+  if (text.length <= columns || columns < wrapWidthMin) return [text];
   const at = text.lastIndexOf(' ', columns);
   return at <= 0 ? [text] : [text.slice(0, at), ...wrap(text.slice(at + 1), columns)];
 }

@@ -40,8 +40,8 @@ export async function putRequest(
   };
 }
 
+/** Both lists are indexed by etcd's enum values. */
 const sortOrders: readonly string[] = ['', 'ASCEND', 'DESCEND'];
-/** Indexed by etcd's enum values. */
 const sortTargets: readonly string[] = ['KEY', 'VERSION', 'CREATE', 'MODIFY', 'VALUE'];
 
 export const rangeFlags: readonly Flag[] = [

@@ -82,16 +82,16 @@ interface Invocation extends CommandLine {
 function parseInvocation(argv: readonly string[], style: Style): Invocation | string {
   if (argv[0] === '__complete') return formatCompletions(argv.slice(1), allCommands);
   // The command is not known yet, so this first pass accepts the flags of all commands.
-  const first = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags = [] }) => flags)]);
-  const wantsHelp = first.flags.get('help') === 'true' || first.args[0] === 'help';
-  const words = first.args[0] === 'help' ? first.args.slice(1) : first.args;
+  const firstPass = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags = [] }) => flags)]);
+  const wantsHelp = firstPass.flags.get('help') === 'true' || firstPass.args[0] === 'help';
+  const words = firstPass.args[0] === 'help' ? firstPass.args.slice(1) : firstPass.args;
   if (words.length === 0) return overviewHelp(groups, style);
   const match = resolveCommand(words);
   if ('family' in match) return familyHelp(match.family, allCommands, style);
   const { command } = match;
   if (wantsHelp) return commandHelp(command, style);
   const { flags, args, argsAfterDashes } = parseCommandLine(argv, [...(command.flags ?? []), ...allGlobalFlags]);
-  const commandArgs = args.slice(match.words);
+  const commandArgs = args.slice(match.wordCount);
   return { command, flags, args: commandArgs, argsAfterDashes: Math.min(commandArgs.length, argsAfterDashes) };
 }
 
@@ -128,13 +128,13 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
   };
   const context: Context = {
     args,
-    program: args.slice(args.length - argsAfterDashes),
+    childArgv: args.slice(args.length - argsAfterDashes),
     values,
     sink,
     get output() {
-      const style = { hex: values.isOn('hex'), valueOnly: values.isOn('print-value-only') };
+      const keyStyle = { hex: values.isOn('hex'), valueOnly: values.isOn('print-value-only') };
       const prints = typeof command.prints === 'function' ? command.prints(values) : command.prints;
-      output ??= new Output(sink, values.text('write-out'), style, prints ?? 'responses');
+      output ??= new Output(sink, values.text('write-out'), keyStyle, prints ?? 'responses');
       return output;
     },
     client: () => {
@@ -161,7 +161,7 @@ function createContext({ command, flags, args, argsAfterDashes }: Invocation, ho
     promptSecret,
     interrupted,
     trapStopSignals: () => host.trapStopSignals?.(),
-    isTerminal: host.terminals?.err === true,
+    isStderrTerminal: host.terminals?.err === true,
     screenSize: host.screenSize,
     style: styleOf(host),
     env,

@@ -28,7 +28,7 @@ export class RawWatcher implements Subscriber {
 
   /**
    * `progressNotify` controls only whether progress notifications are yielded. They are always requested, because they advance the revision
-   * from which an idle watcher resumes. Without them, that revision could be compacted by the time it reconnects.
+   * from which an idle watcher resumes. Without them, that revision could be compacted by the time the watcher reconnects.
    */
   constructor(streams: WatchStreamPool, createRequest: CreateRequest) {
     this.#streams = streams;

@@ -11,7 +11,7 @@ import type { Sink } from './output/output.ts';
  */
 export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions | undefined {
   const label = (name: string): string => `--${prefix}${name} ${values.text(`${prefix}${name}`)}`.trim();
-  const file = (name: string): Buffer | undefined => {
+  const readFlagFile = (name: string): Buffer | undefined => {
     const path = values.text(`${prefix}${name}`);
     if (path === '') return undefined;
     try {
@@ -20,7 +20,7 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
       throw badArgs(`--${prefix}${name}: ${formatReadError(error as NodeJS.ErrnoException, path)}`);
     }
   };
-  const [ca, cert, key] = [file('cacert'), file('cert'), file('key')];
+  const [ca, cert, key] = [readFlagFile('cacert'), readFlagFile('cert'), readFlagFile('key')];
   if ((cert === undefined) !== (key === undefined))
     throw badArgs(`--${prefix}cert and --${prefix}key must be given together`);
   const skipVerify = prefix === '' && values.isOn('insecure-skip-tls-verify');
@@ -42,12 +42,12 @@ function formatReadError(error: NodeJS.ErrnoException, path: string): string {
   return error.path === undefined ? `${error.message} '${path}'` : error.message;
 }
 
-const printed = new WeakMap<Sink, string>();
+const printedReasons = new WeakMap<Sink, string>();
 
-/** Prints why connecting failed, unless each of the semicolon-separated causes in `reason` has already been printed. */
+/** Prints why connecting failed, unless each of the semicolon-separated causes in `reason` has already been printedReasons. */
 export function printReason(sink: Sink, reason: string): void {
-  const before = printed.get(sink) ?? '';
+  const before = printedReasons.get(sink) ?? '';
   if (reason.split('; ').every((part) => before.includes(part))) return;
-  printed.set(sink, `${before}${reason}\n`);
+  printedReasons.set(sink, `${before}${reason}\n`);
   sink.err(`${reason}\n`);
 }

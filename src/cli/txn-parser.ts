@@ -31,12 +31,14 @@ export function parseCompare(line: string): Sparse<Compare> {
   const result = operators.indexOf(operator);
   if (result < 0) throw malformed(`unknown operator ${operator}`);
   const shared = { result, key: unquote(key, line) };
+  // VALUE (3) is the only target whose operand is not a number.
   if (target === 'val' || target === 'value') return { ...shared, target: 3, value: unquote(value, line) };
-  const [number, field, base] = targets.get(target) ?? [];
-  if (number === undefined || field === undefined || base === undefined) throw malformed(`unknown target ${target}`);
+  const [targetValue, field, base] = targets.get(target) ?? [];
+  if (targetValue === undefined || field === undefined || base === undefined)
+    throw malformed(`unknown target ${target}`);
   const parsed = parseInt64(Buffer.from(unquote(value, line)).toString(), base);
   if (!parsed.ok) throw badInput(`invalid txn compare request: ${line}`);
-  return { ...shared, target: number, [field]: parsed.value };
+  return { ...shared, target: targetValue, [field]: parsed.value };
 }
 
 /** Parses `put key value`, `get key --prefix` or `del key`, with the flags of these commands. Throws an `Exit`. */

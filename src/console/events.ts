@@ -31,45 +31,42 @@ interface MergedEvent {
   details: string;
   readonly level: string;
   text: string;
-  /** How many times each member logged the event. */
-  readonly by: Map<string, number>;
+  readonly countByMember: Map<string, number>;
 }
 
 /** Returns the events, newest first. `observed` are events that the page detected itself. */
 export function mergeEvents({ members }: ClusterStatus, observed: readonly ClusterEvent[]): readonly ClusterEvent[] {
   const names = new Map(members.map((member) => [member.id, memberName(member)]));
   const lines = members.flatMap((member) =>
-    (member.report?.lines ?? []).map((line) => ({ line, by: memberName(member), atMs: Number(line.time_ms ?? 0) })),
+    (member.report?.lines ?? []).map((line) => ({ line, source: memberName(member), atMs: Number(line.time_ms ?? 0) })),
   );
   const all: MergedEvent[] = [];
   const latest = new Map<string, MergedEvent>();
-  for (const { line, by, atMs } of lines.sort((a, b) => a.atMs - b.atMs)) {
+  for (const { line, source, atMs } of lines.sort((a, b) => a.atMs - b.atMs)) {
     if (routineMessages.test(line.text ?? '')) continue;
     const { text, details } = formatLine(line, names);
     const isChange = stateChanges.test(line.text ?? '');
     const key = isChange ? `${line.text} ${identifyingFields(line)}` : text;
     const existing = latest.get(key);
     // A member that connects later logs the same election later.
-    const isLateReport = line.text === 'elected leader' && existing?.by.has(by) === false;
+    const isLateReport = line.text === 'elected leader' && existing?.countByMember.has(source) === false;
     const windowMs = isChange ? changeWindowMs : repeatWindowMs;
     if (existing === undefined || (atMs - existing.atMs > windowMs && !isLateReport)) {
-      const merged = { atMs, level: line.level ?? '', text, details, by: new Map([[by, 1]]) };
+      const merged = { atMs, level: line.level ?? '', text, details, countByMember: new Map([[source, 1]]) };
       latest.set(key, merged);
       all.push(merged);
       continue;
     }
-    existing.by.set(by, (existing.by.get(by) ?? 0) + 1);
+    existing.countByMember.set(source, (existing.countByMember.get(source) ?? 0) + 1);
     // Prefer the longest text, because only some members know the previous leader and the cause.
     if (text.length > existing.text.length) existing.text = text;
     if (!isChange) Object.assign(existing, { atMs, details });
   }
-  const fromLogs = all.map(({ by, details, ...event }) => {
-    const times = Math.max(...by.values());
+  const fromLogs = all.map(({ countByMember, details, ...event }) => {
+    const times = Math.max(...countByMember.values());
     const repeats = times > 1 ? `${times} times` : '';
-    return {
-      ...event,
-      details: [details, repeats, `logged by ${[...by.keys()].sort().join(', ')}`].filter(Boolean).join(' · '),
-    };
+    const loggedBy = `logged by ${[...countByMember.keys()].sort().join(', ')}`;
+    return { ...event, details: [details, repeats, loggedBy].filter(Boolean).join(' · ') };
   });
   return [...fromLogs, ...observed].sort((a, b) => b.atMs - a.atMs).slice(0, shownMax);
 }

@@ -3,6 +3,7 @@
 /** Formats a duration in at most two units: `0.4 s`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
 export function formatDuration(ms: number): string {
   if (ms < 0) return '0 s';
+  // From 9.95 s, one decimal would round to `10.0 s`. The 0.05 below makes those values `10 s` instead of `9 s`.
   if (ms < 9_950) return `${(ms / 1000).toFixed(1)} s`;
   const seconds = Math.floor(ms / 1000 + 0.05);
   if (seconds < 60) return `${seconds} s`;

@@ -28,7 +28,7 @@ const pollIntervalMs = 1_000;
 const countdownIntervalMs = 100;
 const leasesMax = 25;
 /** The maximum number of leases that are looked up per poll after they have left the table. */
-const checkedMax = 10;
+const lookupsPerPollMax = 10;
 
 const summary = byId('summary');
 const errorBanner = byId('error-banner');
@@ -86,7 +86,7 @@ async function poll(): Promise<void> {
 /** Updates the lease table, records the leases that clients released, and returns those that expired. */
 async function refreshLeases(): Promise<readonly RemovedLease[]> {
   try {
-    const removed = showLeases(await fetchExpiringLeases(leasesMax)).slice(0, checkedMax);
+    const removed = showLeases(await fetchExpiringLeases(leasesMax)).slice(0, lookupsPerPollMax);
     const ended = await Promise.all(removed.map(({ id }) => hasEnded(id)));
     const endedLeases = removed.filter((_lease, index) => ended[index]);
     const causes = await Promise.all(endedLeases.map(({ id }) => fetchCause(id)));

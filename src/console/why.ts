@@ -79,14 +79,14 @@ function callExplain(id: string, options: { origin?: string; timeoutMs?: number 
   return callUnary('/v1/lease/explain', { id }, options);
 }
 
-async function fetchReport(member: MemberStatus, isCurrent: boolean, lease: bigint): Promise<MemberReport> {
+async function fetchReport(member: MemberStatus, isQueriedMember: boolean, lease: bigint): Promise<MemberReport> {
   const identity = { id: BigInt(member.id), name: memberName(member) };
   const unreachable = {
     ...identity,
     failure: member.report === undefined ? 'is not responding' : 'is unreachable from this browser',
   };
   const url = member.client_urls?.find((each) => /^https?:/.test(each));
-  const origin = isCurrent ? currentOrigin() : url && new URL(url).origin;
+  const origin = isQueriedMember ? currentOrigin() : url && new URL(url).origin;
   if (origin === undefined) return unreachable;
   try {
     const response = await callExplain(String(BigInt.asIntN(64, lease)), { origin });
@@ -141,13 +141,13 @@ async function readHolderHistory(name: string, pastMax: number): Promise<HolderH
   // The range covers the key itself and its lock queue, because `0` is the character after `/`.
   const range = { key: encodeBase64(name), range_end: encodeBase64(`${name}0`) };
   const tracker = new HolderTracker(name, pastMax);
-  for (let compacted = 0n; ; ) {
-    compacted = await replay({ ...range, start_revision: String(compacted + 1n) }, tracker);
-    if (compacted === 0n) return tracker.history;
+  for (let compactRevision = 0n; ; ) {
+    compactRevision = await replay({ ...range, start_revision: String(compactRevision + 1n) }, tracker);
+    if (compactRevision === 0n) return tracker.history;
     // Earlier events were compacted, so start from the keys that existed at the compaction revision.
-    const request = { ...range, revision: String(compacted), sort_target: 'CREATE', sort_order: 'ASCEND' };
+    const request = { ...range, revision: String(compactRevision), sort_target: 'CREATE', sort_order: 'ASCEND' };
     const { kvs = [] } = await callUnary<{ readonly kvs?: readonly JsonKey[] }>('/v3/kv/range', request);
-    for (const kv of kvs) tracker.apply({ type: 0, kv: parseKeyValue(kv) }, 0n);
+    for (const kv of kvs) tracker.addExisting(parseKeyValue(kv));
   }
 }
 

@@ -14,8 +14,8 @@ export interface Load {
   /** Calls per second; unlimited by default. */
   readonly perSecond?: number | undefined;
   /** Stop after this many calls, or after this time. */
-  readonly calls?: number;
-  readonly ms?: number;
+  readonly callsMax?: number;
+  readonly durationMs?: number;
   readonly signal: AbortSignal;
 }
 
@@ -29,22 +29,22 @@ export interface LoadReport {
 
 /** Runs the load. After each request, `onProgress` receives the completed fraction, from 0 to 1. */
 export async function runLoad(load: Load, onProgress: (fraction: number) => void): Promise<LoadReport> {
-  const { call, perSecond, calls = Number.POSITIVE_INFINITY, ms = Number.POSITIVE_INFINITY, signal } = load;
+  const { call, perSecond, callsMax = Number.POSITIVE_INFINITY, durationMs = Number.POSITIVE_INFINITY, signal } = load;
   // All workers may wait on the signal at the same time.
   setMaxListeners(0, signal);
   const startMs = performance.now();
   const latenciesS: number[] = [];
   const errors = new Map<string, number>();
   let started = 0;
-  const isDone = (): boolean => signal.aborted || started >= calls || performance.now() - startMs >= ms;
+  const isDone = (): boolean => signal.aborted || started >= callsMax || performance.now() - startMs >= durationMs;
   const wait = (forMs: number): Promise<unknown> =>
-    pause(Math.min(forMs, startMs + ms - performance.now()), undefined, { signal }).catch(() => undefined);
+    pause(Math.min(forMs, startMs + durationMs - performance.now()), undefined, { signal }).catch(() => undefined);
   const worker = async (): Promise<void> => {
     while (!isDone()) {
       const index = started++;
       const waitMs = perSecond === undefined ? 0 : startMs + (index * 1_000) / perSecond - performance.now();
       if (waitMs > 0) await wait(waitMs);
-      if (signal.aborted || performance.now() - startMs >= ms) return;
+      if (signal.aborted || performance.now() - startMs >= durationMs) return;
       const sentMs = performance.now();
       try {
         await call(index);
@@ -55,7 +55,7 @@ export async function runLoad(load: Load, onProgress: (fraction: number) => void
         errors.set(error.message, (errors.get(error.message) ?? 0) + 1);
         await wait(errorBackoffMs);
       }
-      onProgress(Math.min(1, Math.max(started / calls, (performance.now() - startMs) / ms)));
+      onProgress(Math.min(1, Math.max(started / callsMax, (performance.now() - startMs) / durationMs)));
     }
   };
   await Promise.all(Array.from({ length: load.concurrency }, worker));

@@ -30,7 +30,7 @@ const enable: Command = {
     try {
       await context.call('authEnable', {}, 'repeatable');
     } catch (error) {
-      // As in etcdctl: creates the role root if only that is missing.
+      // As in etcdctl: if the user root lacks the role root, create and grant that role.
       if (!(error instanceof LeaseError) || !error.message.includes('root user does not have root role')) throw error;
       await context.call('roleAdd', { name: 'root' }, 'once').catch(() => {});
       await context.call('userGrantRole', { user: 'root', role: 'root' }, 'once');
@@ -84,6 +84,7 @@ const userAdd: Command = {
     const { values } = context;
     const argument = requireOneArgument(context, 'user add command requires user name as its argument');
     const noPassword = values.isOn('no-password');
+    // A colon separates name and password only if no flag determines the password.
     const colon = noPassword || values.text('new-user-password') !== '' ? -1 : argument.indexOf(':');
     const name = colon < 0 ? argument : argument.slice(0, colon);
     if (name === '') throw badArgs('empty user name is not allowed');

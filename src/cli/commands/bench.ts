@@ -28,7 +28,7 @@ const cleanupMs = 60_000;
 const redrawIntervalMs = 100;
 const clearLine = '\r\u001b[K';
 
-interface Workload extends Pick<Load, 'call' | 'calls'> {
+interface Workload extends Pick<Load, 'call' | 'callsMax'> {
   readonly name: string;
 }
 
@@ -51,7 +51,7 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
   async run(context) {
     const { output, sink, style, interrupted } = context;
     const load = parseLoad(context);
-    const leases = new Leases(await context.client(), load.ms);
+    const leases = new Leases(await context.client(), load.durationMs);
     const workloads = createWorkloads(context, leases);
     const results: WorkloadResult[] = [];
     const before = performance.eventLoopUtilization();
@@ -73,11 +73,11 @@ Revokes its leases, and with them its keys, when it ends or is interrupted. Exit
   },
 };
 
-function parseLoad({ values }: Context): Omit<Load, 'call' | 'signal'> & { readonly ms: number } {
+function parseLoad({ values }: Context): Omit<Load, 'call' | 'signal'> & { readonly durationMs: number } {
   const [concurrency, rate] = [Number(values.number('clients')), Number(values.number('rate'))];
   if (concurrency < 1 || concurrency > clientsMax) throw badArgs(`--clients is ${concurrency}; use 1 to ${clientsMax}`);
   if (rate < 0) throw badArgs(`--rate is ${rate}; use 0 for no limit`);
-  return { concurrency, perSecond: rate === 0 ? undefined : rate, ms: values.ms('duration') };
+  return { concurrency, perSecond: rate === 0 ? undefined : rate, durationMs: values.ms('duration') };
 }
 
 function createWorkloads({ values }: Context, leases: Leases): readonly Workload[] {
@@ -87,7 +87,7 @@ function createWorkloads({ values }: Context, leases: Leases): readonly Workload
   if (size < 0) throw badArgs(`--val-size is ${size}; use 0 or more`);
   const value = Buffer.alloc(size);
   return [
-    { name: 'grant a lease', call: () => leases.grant(), calls: leasesMax },
+    { name: 'grant a lease', call: () => leases.grant(), callsMax: leasesMax },
     { name: 'keep it alive', call: (index) => client.keepAliveOnce(leases.at(index)) },
     {
       name: 'put a key with it',
@@ -101,7 +101,10 @@ function createWorkloads({ values }: Context, leases: Leases): readonly Workload
 class Leases {
   readonly client: Client;
   readonly #ttlMs: number;
-  /** IDs count up from this random one. Choosing them here lets a lease be revoked even if its grant got no response. */
+  /**
+   * IDs count up from this random one, whose low 17 bits leave room for `leasesMax` leases. Choosing the IDs here lets a lease be revoked
+   * even if its grant got no response.
+   */
   readonly #firstId = (BigInt(Math.floor(Math.random() * 2 ** 45)) << 17n) + 1n;
   readonly #granted: bigint[] = [];
   #grantsStarted = 0;
@@ -137,7 +140,7 @@ class Leases {
       }
       revoked++;
     };
-    const load = { call, concurrency, calls: this.#grantsStarted, ms: cleanupMs, signal: stop.signal };
+    const load = { call, concurrency, callsMax: this.#grantsStarted, durationMs: cleanupMs, signal: stop.signal };
     await runWithProgress(context, 'revoke the leases', load);
     const remaining = this.#grantsStarted - revoked;
     if (remaining > 0)
@@ -148,18 +151,18 @@ class Leases {
 }
 
 /** Runs a load, and shows a progress line on a terminal meanwhile. */
-async function runWithProgress({ isTerminal, sink }: Context, name: string, load: Load): Promise<LoadReport> {
+async function runWithProgress({ isStderrTerminal, sink }: Context, name: string, load: Load): Promise<LoadReport> {
   const startMs = performance.now();
   let [calls, drawnMs] = [0, startMs];
   const report = await runLoad(load, (fraction) => {
     calls++;
     const nowMs = performance.now();
-    if (!isTerminal || nowMs - drawnMs < redrawIntervalMs) return;
+    if (!isStderrTerminal || nowMs - drawnMs < redrawIntervalMs) return;
     drawnMs = nowMs;
     const rate = formatRate((calls * 1_000) / (nowMs - startMs));
     sink.err(`${clearLine}${name.padEnd(nameWidth)}${rate.padStart(10)}  ${Math.floor(fraction * 100)} %`);
   });
-  if (isTerminal) sink.err(clearLine);
+  if (isStderrTerminal) sink.err(clearLine);
   return report;
 }
 

@@ -12,10 +12,10 @@ import { type Flag, switchFlag, valueFlag } from '../flags.ts';
 import { loadTlsOptions } from '../tls.ts';
 
 const loads = {
-  s: { perSecond: 150, concurrency: 50, keys: 10_000 },
-  m: { perSecond: 1_000, concurrency: 200, keys: 100_000 },
-  l: { perSecond: 8_000, concurrency: 500, keys: 1_000_000 },
-  xl: { perSecond: 15_000, concurrency: 1_000, keys: 3_000_000 },
+  s: { perSecond: 150, concurrency: 50, keyCount: 10_000 },
+  m: { perSecond: 1_000, concurrency: 200, keyCount: 100_000 },
+  l: { perSecond: 8_000, concurrency: 500, keyCount: 1_000_000 },
+  xl: { perSecond: 15_000, concurrency: 1_000, keyCount: 3_000_000 },
 } as const;
 const longNames: Readonly<Record<string, keyof typeof loads>> = { small: 's', medium: 'm', large: 'l', xLarge: 'xl' };
 
@@ -47,14 +47,21 @@ const perf: Command = {
   handlesInterrupt: true,
   async run(context) {
     const { perSecond, concurrency } = parseLoad(context);
-    const sizes = { keyBytes: 256, valueBytes: 1_024 };
-    const report = await measurePuts(context, { ...sizes, perSecond, concurrency, ms: context.values.ms('duration') });
+    const load = {
+      keyBytes: 256,
+      valueBytes: 1_024,
+      perSecond,
+      concurrency,
+      durationMs: context.values.ms('duration'),
+    };
+    const report = await measurePuts(context, load);
     const lines: string[] = [];
     let passed = report.errors.size === 0;
-    const check = (isGood: boolean, good: string, bad: string): void => {
+    const check = (isGood: boolean, passText: string, failText: string): void => {
       passed &&= isGood;
-      lines.push(isGood ? `PASS: ${good}\n` : `${bad}\n`);
+      lines.push(isGood ? `PASS: ${passText}\n` : `${failText}\n`);
     };
+    // etcdctl also adds 1 to the rate that it prints.
     const rate = `${Math.floor(report.perSecond) + 1} writes/s`;
     const [slowestS, stddevS] = [report.latenciesS.at(-1) ?? 0, standardDeviation(report.latenciesS)];
     const [slowest, stddev] = [slowestS.toFixed(6), stddevS.toFixed(6)];
@@ -77,20 +84,20 @@ const datascale: Command = {
   ],
   handlesInterrupt: true,
   async run(context) {
-    const { keys, concurrency } = parseLoad(context);
+    const { keyCount, concurrency } = parseLoad(context);
     const [endpoint = ''] = await context.endpoints();
-    const before = await fetchResidentBytes(context, endpoint);
+    const bytesBefore = await fetchResidentBytes(context, endpoint);
     context.sink.out(
-      `Start data scale check for work load [${keys} key-value pairs, 1024 bytes per key-value, ${concurrency} concurrent clients].\n`,
+      `Start data scale check for work load [${keyCount} key-value pairs, 1024 bytes per key-value, ${concurrency} concurrent clients].\n`,
     );
-    let after = before;
-    const load = { keyBytes: 512, valueBytes: 512, concurrency, calls: keys };
+    let bytesAfter = bytesBefore;
+    const load = { keyBytes: 512, valueBytes: 512, concurrency, callsMax: keyCount };
     const report = await measurePuts(context, load, async () => {
-      after = await fetchResidentBytes(context, endpoint);
+      bytesAfter = await fetchResidentBytes(context, endpoint);
     });
     context.sink.out(errorLines(report).join(''));
     if (report.errors.size > 0) throw generalError();
-    const megabytes = ((after - before) / 1024 ** 2).toFixed(2);
+    const megabytes = ((bytesAfter - bytesBefore) / 1024 ** 2).toFixed(2);
     context.sink.out(`PASS: Approximate system memory used : ${megabytes} MB.\n`);
   },
 };
@@ -121,7 +128,7 @@ async function measurePuts(
   let lastPercent = -1;
   const report = await runLoad({ ...load, call, signal }, (fraction) => {
     const percent = Math.floor(fraction * 100);
-    if (percent === lastPercent || !context.isTerminal) return;
+    if (percent === lastPercent || !context.isStderrTerminal) return;
     lastPercent = percent;
     sink.err(`\r${percent} %${percent === 100 ? '\n' : ''}`);
   });

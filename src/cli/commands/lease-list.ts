@@ -51,7 +51,7 @@ async function showWide({ client, values, output, interrupted }: Context): Promi
   for await (const lease of (await client()).scanLeases(options)) leases.push(lease);
   leases.sort((a, b) => a.remaining - b.remaining);
   output.rows({
-    simple: () => alignColumns([titles, ...leases.map(leaseCells)], 1).map((line) => `${line}\n`),
+    simple: () => alignColumns([titles, ...leases.map(leaseCells)], { leftAligned: 1 }).map((line) => `${line}\n`),
     table: () => formatTable(titles, leases.map(leaseCells)),
     json: () => ({
       leases: leases.map(({ id, ttl, remaining, keyCount, keys, withItsKeys }) => {

@@ -48,14 +48,14 @@ const timeToLive: Command = {
   flags: [switchFlag('keys', 'Also list the attached keys')],
   async run(context) {
     const id = parseLeaseId(requireOneArgument(context, 'lease timetolive command needs lease ID as argument'));
-    const keys = context.values.isOn('keys');
-    const message = await context.call('leaseTimeToLive', { ID: id, keys }, 'read');
+    const withKeys = context.values.isOn('keys');
+    const message = await context.call('leaseTimeToLive', { ID: id, keys: withKeys }, 'read');
     const { ID, TTL, grantedTTL } = message;
     const simple = (): readonly Piece[] => {
       if (grantedTTL === 0n && TTL === -1n) return [`lease ${hex16(ID)} already expired\n`];
       const text = `lease ${hex16(ID)} granted with TTL(${grantedTTL}s), remaining(${TTL}s)`;
       const listed = message.keys.flatMap((key, i) => (i === 0 ? [key] : [' ', key]));
-      return keys ? [`${text}, attached keys([`, ...listed, '])\n'] : [`${text}\n`];
+      return withKeys ? [`${text}, attached keys([`, ...listed, '])\n'] : [`${text}\n`];
     };
     context.output.showLease({
       type: 'LeaseTimeToLiveResponse',

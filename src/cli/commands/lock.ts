@@ -17,7 +17,9 @@ import { rangeView } from '../output/kv.ts';
 /** Time allowed for connecting, however short `--wait` is. */
 const connectMsMin = 2_000;
 /** Minimum timeout for closing a session. The timeout is otherwise capped at the remaining TTL, after which the lease expires anyway. */
-const releaseMsMin = 500;
+const closeMsMin = 500;
+/** Replaces a TTL that is not positive, as in etcd's client. */
+const defaultTtlSeconds = 60n;
 
 const lock: Command = {
   name: 'lock',
@@ -44,14 +46,14 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   ],
   handlesInterrupt: true,
   async run(context) {
-    const [name, ...program] = context.args;
+    const [name, ...argv] = context.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
     await withLock(context, parseLockRequest(name, context.values), async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
       // The fencing token is the revision that created the lock's key.
       if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
-      if (program.length > 0) return await runJob(context, holder, program);
+      if (argv.length > 0) return await runJob(context, holder, argv);
       context.output.show(rangeView(ownKey));
       if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
       context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
@@ -70,7 +72,7 @@ async function withLock(
   const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
   let held: Held | undefined;
   while (held === undefined)
-    await withSession(context, remainingMs(), async (client, session) => {
+    await withSession(context, { waitMs: remainingMs() }, async (client, session) => {
       try {
         const acquisition = acquire(client, request, { session, signal: context.interrupted }, remainingMs());
         held = await awaitAcquisition(session, acquisition);
@@ -106,7 +108,7 @@ const elect: Command = {
 };
 
 async function campaign(context: Context, name: string, proposal: string): Promise<void> {
-  await withSession(context, 0, async (client, session) => {
+  await withSession(context, {}, async (client, session) => {
     const leaderships = client.election(name, { session }).campaign(proposal, { signal: context.interrupted });
     const { value: leadership } = await awaitAcquisition(session, leaderships.next());
     if (leadership === undefined) throw generalError('context canceled');
@@ -137,7 +139,7 @@ function readKey(context: Context, key: Uint8Array): Promise<RangeResponse> {
 /** Runs `body` with a session, and closes it afterwards. A positive `waitMs` replaces the command timeout for creating the session. */
 async function withSession(
   context: Context,
-  waitMs: number,
+  { waitMs = 0 }: { readonly waitMs?: number },
   body: (client: Client, session: Session) => Promise<void>,
 ): Promise<void> {
   const { values, interrupted } = context;
@@ -145,14 +147,15 @@ async function withSession(
   context.trapStopSignals();
   const seconds = parseSeconds(values.text('ttl'));
   const timeout = waitMs > 0 ? Math.max(connectMsMin, waitMs) : undefined;
-  const session = await client.session({ ttl: `${seconds > 0n ? seconds : 60n}s`, signal: interrupted, timeout });
+  const ttl = `${seconds > 0n ? seconds : defaultTtlSeconds}s`;
+  const session = await client.session({ ttl, signal: interrupted, timeout });
   // Name the key as etcd does, because scripts parse the lease ID from it.
   session.nameAsEtcd();
   try {
     await body(client, session);
   } finally {
     const closeTimeoutMs = Math.min(values.ms('command-timeout'), session.lease.remaining);
-    await session.close({ timeout: Math.max(releaseMsMin, Math.ceil(closeTimeoutMs)) });
+    await session.close({ timeout: Math.max(closeMsMin, Math.ceil(closeTimeoutMs)) });
   }
 }
 

@@ -21,23 +21,23 @@ Old entries are missing, because the log is truncated once the backend has store
     const root = requireOneArgument(context, "log expects a member's data directory");
     const format = context.values.text('write-out');
     if (format !== 'simple' && format !== 'json') throw badFeature(`${format} not supported as output format`);
-    const [from, to, last] = [parseBound(context, 'from'), parseBound(context, 'to'), parseBound(context, 'last')];
-    if (last > 0 && from + to > 0) throw badArgs('--last cannot be combined with --from or --to');
+    const [from, to, lastCount] = [parseBound(context, 'from'), parseBound(context, 'to'), parseBound(context, 'last')];
+    if (lastCount > 0 && from + to > 0) throw badArgs('--last cannot be combined with --from or --to');
     const { openOfflineWal } = await import('../../storage/wal/offline-reader.ts');
     const { formatEntry } = await import('../log/format.ts');
     const wal = await openOfflineWal(root).catch(rethrowAsExit);
-    const first = Math.max(wal.first, last > 0 ? wal.last - last + 1 : from);
-    const end = to === 0 ? wal.last : Math.min(to, wal.last);
-    if (first > end && from + to > 0) throw generalError(`${root}: ${describeRange(wal)}`);
+    const first = Math.max(wal.first, lastCount > 0 ? wal.last - lastCount + 1 : from);
+    const last = to === 0 ? wal.last : Math.min(to, wal.last);
+    if (first > last && from + to > 0) throw generalError(`${root}: ${describeRange(wal)}`);
     const hex = context.values.isOn('hex');
-    let unreadable = 0;
-    await wal.read(first, end, (entry) => {
+    let unreadableCount = 0;
+    await wal.read(first, last, (entry) => {
       const formatted = formatEntry(entry, hex);
-      if (formatted.unreadable !== undefined) unreadable += 1;
+      if (formatted.unreadable !== undefined) unreadableCount += 1;
       context.sink.out(`${format === 'json' ? formatJson(formatted.json) : formatted.text}\n`);
     });
     if (wal.damage !== undefined) throw generalError(wal.damage.message);
-    if (unreadable > 0) throw generalError(`${unreadable} of these entries cannot be read`);
+    if (unreadableCount > 0) throw generalError(`${unreadableCount} of these entries cannot be read`);
   },
 };
 

@@ -8,7 +8,7 @@ import { formatDuration, parseInt64 } from '../output/go-format.ts';
 import { clusterFlag } from './endpoint.ts';
 
 /** Values of etcd's AlarmAction enum. */
-const [get, deactivate] = [0, 2];
+const alarmActions = { get: 0, deactivate: 2 } as const;
 /** Names of etcd's alarm types, by number. */
 const alarmNames: readonly string[] = ['NONE', 'NOSPACE', 'CORRUPT'];
 
@@ -34,7 +34,7 @@ const alarmList: Command = {
   summary: 'List alarms: NOSPACE, CORRUPT',
   async run(context) {
     requireNoArguments(context, 'alarm list command accepts no arguments');
-    showAlarms(context, await context.call('alarm', { action: get }, 'read'));
+    showAlarms(context, await context.call('alarm', { action: alarmActions.get }, 'read'));
   },
 };
 
@@ -43,10 +43,10 @@ const alarmDisarm: Command = {
   summary: 'Clear all alarms and print them',
   async run(context) {
     requireNoArguments(context, 'alarm disarm command accepts no arguments');
-    const { alarms } = await context.call('alarm', { action: get }, 'read');
+    const { alarms } = await context.call('alarm', { action: alarmActions.get }, 'read');
     const disarmed: ResponseOf<'alarm'>['alarms'][number][] = [];
     for (const { memberID, alarm } of alarms) {
-      const response = await context.call('alarm', { action: deactivate, memberID, alarm }, 'repeatable');
+      const response = await context.call('alarm', { action: alarmActions.deactivate, memberID, alarm }, 'repeatable');
       disarmed.push(...response.alarms);
     }
     showAlarms(context, { header: null, alarms: disarmed });

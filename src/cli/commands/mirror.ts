@@ -44,7 +44,7 @@ unless it exceeds --max-txn-ops. Exits if the history that it needs has been com
     const auth = await resolveCredentials({ user, password, token: '' }, context.promptSecret);
     const tls = loadTlsOptions(values, 'dest-');
     const mirror = new Mirror(context, await context.clientFor([destination], { auth, tls }));
-    const reportTimer = setInterval(() => context.sink.out(`${mirror.written}\n`), reportIntervalMs);
+    const reportTimer = setInterval(() => context.sink.out(`${mirror.writtenCount}\n`), reportIntervalMs);
     try {
       await mirror.run(await context.client());
     } finally {
@@ -60,7 +60,7 @@ class Mirror {
   readonly #operationsMax: number;
   readonly #startRevision: bigint;
   readonly #signal: AbortSignal;
-  written = 0;
+  writtenCount = 0;
 
   constructor({ values, interrupted }: Context, destination: Client) {
     this.#destination = destination;
@@ -113,7 +113,7 @@ class Mirror {
   /** Safe to repeat, as the destination has no other writer. */
   async #write(success: readonly Sparse<RequestOp>[]): Promise<void> {
     await this.#destination.core.calls.call('txn', { success }, { kind: 'repeatable' }, { signal: this.#signal });
-    this.written += success.length;
+    this.writtenCount += success.length;
   }
 
   #mapKey(key: Uint8Array): Uint8Array {

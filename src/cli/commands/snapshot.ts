@@ -1,6 +1,6 @@
 /**
  * The `leasectl snapshot` commands. A snapshot is written under a temporary name, and renamed once it is synced and its hash
- * is correct, so that the final name always stands for a complete file.
+ * is correct, so that the final name always refers to a complete file.
  */
 import { open, rm } from 'node:fs/promises';
 import { LeaseError } from '../../client/errors.ts';
@@ -37,7 +37,7 @@ const backup: Command = {
     const directory = requireOneArgument(context, 'snapshot backup expects one argument');
     const keep = Number(context.values.number('keep'));
     if (keep < 1) throw badArgs('--keep must be at least 1');
-    // An isolated member still serves snapshots, and its stale ones would replace good backups. This linearizable read fails there.
+    // An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a member.
     await context.call('range', { key: Buffer.from('health') }, 'read');
     const deleted = await addBackup(directory, keep, (file) => saveTo(context, file));
     for (const file of deleted) context.sink.out(`Deleted ${file}\n`);

@@ -37,12 +37,12 @@ in its environment. Without arguments, ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE
   ],
   flags: watchFlags,
   async run(context) {
-    const { args, program, values } = context;
-    const keys = args.slice(0, args.length - program.length);
+    const { args, childArgv, values } = context;
+    const keys = args.slice(0, args.length - childArgv.length);
     if (values.isOn('interactive')) return await runInteractive(context);
     const request = buildWatchRequest(context, keys, values);
     const streams = new WatchStreamPool((await context.client()).core);
-    await follow(context, new RawWatcher(streams, request), program, values.isOn('cause'));
+    await follow(context, new RawWatcher(streams, request), childArgv, values.isOn('cause'));
   },
 };
 
@@ -71,7 +71,7 @@ function buildWatchRequest({ env }: Context, args: readonly string[], values: Fl
 async function follow(
   context: Context,
   watcher: RawWatcher,
-  program: readonly string[],
+  childArgv: readonly string[],
   withCause: boolean,
 ): Promise<void> {
   const { output, sink } = context;
@@ -79,7 +79,8 @@ async function follow(
     if (response.canceled) sink.err(`watch was canceled (${describeCancellation(response)})\n`);
     if (isProgress(response)) sink.out(`progress notify: ${getHeader(response).revision}\n`);
     output.show(watchView(response, { withCause }));
-    for (const event of response.events) if (program.length > 0) await runForEvent(context, program, response, event);
+    for (const event of response.events)
+      if (childArgv.length > 0) await runForEvent(context, childArgv, response, event);
   }
   throw new Exit(exitCodes.interrupted, 'watch is canceled by the server');
 }
@@ -91,7 +92,7 @@ function describeCancellation({ compactRevision, cancelReason }: WatchResponse):
 
 async function runForEvent(
   context: Context,
-  program: readonly string[],
+  childArgv: readonly string[],
   response: WatchResponse,
   event: Event,
 ): Promise<void> {
@@ -101,9 +102,9 @@ async function runForEvent(
     ETCD_WATCH_KEY: quoteGo(event.kv?.key ?? ''),
     ETCD_WATCH_VALUE: quoteGo(event.kv?.value ?? ''),
   };
-  const failure = await startChild(program, { ...context.env, ...env }, context.interrupted).ended;
+  const failure = await startChild(childArgv, { ...context.env, ...env }, context.interrupted).ended;
   if (failure === undefined || context.interrupted.aborted) return;
-  const words = program.map((word) => JSON.stringify(word)).join(' ');
+  const words = childArgv.map((word) => JSON.stringify(word)).join(' ');
   context.sink.err(`command [${words}] error (${failure.text})\n`);
   throw generalError();
 }

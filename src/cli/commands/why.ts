@@ -113,23 +113,23 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
   try {
     for (let startRevision = 1n; ; ) {
       const watcher = new RawWatcher(streams, { ...range, startRevision });
-      let compacted = 0n;
+      let compactRevision = 0n;
       try {
         for await (const response of watcher.responses()) {
           for (const event of response.events) tracker.apply(event);
           if (isProgress(response) && getHeader(response).revision >= currentRevision) return tracker.history;
           if (!response.canceled) continue;
-          compacted = response.compactRevision;
-          if (compacted === 0n) throw generalError(response.cancelReason);
+          compactRevision = response.compactRevision;
+          if (compactRevision === 0n) throw generalError(response.cancelReason);
         }
       } finally {
         watcher.close();
       }
       // Earlier events were compacted, so start from the keys that existed at the compaction revision.
       const oldestFirst = { sortTarget: 2, sortOrder: 1 };
-      const { kvs } = await context.call('range', { ...range, ...oldestFirst, revision: compacted }, 'read');
-      for (const kv of kvs) tracker.apply({ type: 0, kv }, 0n);
-      startRevision = compacted + 1n;
+      const { kvs } = await context.call('range', { ...range, ...oldestFirst, revision: compactRevision }, 'read');
+      for (const kv of kvs) tracker.addExisting(kv);
+      startRevision = compactRevision + 1n;
     }
   } finally {
     clearInterval(progressTimer);

@@ -78,7 +78,7 @@ const formatP99 = (seconds: number): string =>
     ? `p99 within ${formatDuration(Math.ceil(seconds * 1_000))}`
     : 'p99 above the largest bucket';
 const formatUsage = (ratio: number): string => `${Math.round(ratio * 100)} % used`;
-const ratio = (used: string, limit: string) => (metrics: ParsedMetrics) => {
+const measureUsage = (used: string, limit: string) => (metrics: ParsedMetrics) => {
   const [usedValue, limitValue] = [metrics.value(used), metrics.value(limit)];
   return usedValue === undefined || limitValue === undefined || !(limitValue > 0) ? undefined : usedValue / limitValue;
 };
@@ -114,21 +114,21 @@ const metricChecks: readonly MetricCheck[] = [
   },
   {
     check: 'open files',
-    measure: ratio('process_open_fds', 'process_max_fds'),
+    measure: measureUsage('process_open_fds', 'process_max_fds'),
     max: usageMax,
     format: formatUsage,
     fix: 'raise the limit: LimitNOFILE in the unit, or ulimit -n',
   },
   {
     check: 'heap',
-    measure: ratio('space_heap_used_bytes', 'space_heap_limit_bytes'),
+    measure: measureUsage('space_heap_used_bytes', 'space_heap_limit_bytes'),
     max: usageMax,
     format: formatUsage,
     fix: 'reduce watches and connections, or raise the heap limit: NODE_OPTIONS=--max-old-space-size=MEGABYTES',
   },
   {
     check: 'space',
-    measure: ratio('etcd_mvcc_db_total_size_in_bytes', 'etcd_server_quota_backend_bytes'),
+    measure: measureUsage('etcd_mvcc_db_total_size_in_bytes', 'etcd_server_quota_backend_bytes'),
     max: usageMax,
     format: formatUsage,
     fix: 'compact (leasectl compaction REVISION), delete keys, or raise --quota-backend-bytes on all members',

@@ -34,11 +34,11 @@ export async function fetchPage(
   return await new Promise((resolve, reject) => {
     const request = (secure ? requestSecure : requestPlain)(url, options, (response) => {
       const chunks: Buffer[] = [];
-      let bytes = 0;
+      let byteCount = 0;
       response.on('data', (chunk: Buffer) => {
         chunks.push(chunk);
-        bytes += chunk.length;
-        if (bytes > bytesMax) request.destroy(new Error(`${path} is longer than ${bytesMax} bytes`));
+        byteCount += chunk.length;
+        if (byteCount > bytesMax) request.destroy(new Error(`${path} is longer than ${bytesMax} bytes`));
       });
       response.on('error', reject);
       response.on('end', () => {

@@ -27,8 +27,8 @@ export function killMarginMs(ttlMs: number): number {
 }
 
 /**
- * The time between SIGTERM and SIGKILL when renewals fail. It is taken from the end of the TTL, so it is capped to leave most of the TTL
- * for renewing through another member.
+ * The time between SIGTERM and SIGKILL when renewals fail. This time comes out of the TTL, so it is capped to keep most of the TTL
+ * available for renewing through another member.
  */
 export function expiryGraceMs(ttlMs: number, graceMs: number): number {
   return Math.min(graceMs, ttlMs / 5);

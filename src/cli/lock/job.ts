@@ -9,24 +9,24 @@ import type { ChildFailure } from '../child.ts';
 import type { Context } from '../context.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
 import { type Deadline, deadlineIn, expiryGraceMs, killMarginMs, msUntil } from './deadline.ts';
-import { directLauncher, type Launcher, sessionLauncher } from './launcher.ts';
+import { directLauncher, type Launcher, startSessionLauncher } from './launcher.ts';
 import { type Holder, lossReason, notRenewedReason } from './loss.ts';
 import { startProcess } from './subprocess.ts';
 import type { JobEvent, JobState } from './supervision.ts';
-import { Supervisor } from './supervisor.ts';
+import { SupervisorHandle } from './supervisor.ts';
 
 /** How often the supervisor receives the current deadline. */
 const updateIntervalMs = 100;
 const shownPidsMax = 10;
 
 /** Settles when the command's process tree has exited. Throws an `Exit` if the command failed or the lock was lost. */
-export async function runJob(context: Context, holder: Holder, program: readonly string[]): Promise<void> {
-  const supervisor = new Supervisor(await startProcess('supervisor'));
+export async function runJob(context: Context, holder: Holder, argv: readonly string[]): Promise<void> {
+  const supervisor = new SupervisorHandle(await startProcess('supervisor'));
   let launcher = directLauncher;
   try {
     // This is a POSIX session, not the lease session of the lock.
-    if (needsSession()) launcher = await sessionLauncher();
-    await new Job(context, holder, supervisor).run(program, launcher);
+    if (needsSession()) launcher = await startSessionLauncher();
+    await new Job(context, holder, supervisor).run(argv, launcher);
   } finally {
     launcher.close();
     supervisor.close();
@@ -36,12 +36,12 @@ export async function runJob(context: Context, holder: Holder, program: readonly
 class Job {
   readonly #context: Context;
   readonly #holder: Holder;
-  readonly #supervisor: Supervisor;
+  readonly #supervisor: SupervisorHandle;
   #state: JobState;
   /** Set when the lock is lost; resolves when the reason has been printed. */
   #loss: Promise<void> | undefined;
 
-  constructor(context: Context, holder: Holder, supervisor: Supervisor) {
+  constructor(context: Context, holder: Holder, supervisor: SupervisorHandle) {
     this.#context = context;
     this.#holder = holder;
     this.#supervisor = supervisor;
@@ -55,7 +55,7 @@ class Job {
     };
   }
 
-  async run(program: readonly string[], launcher: Launcher): Promise<void> {
+  async run(argv: readonly string[], launcher: Launcher): Promise<void> {
     const tree = { ...this.#state.tree, leader: launcher.leader };
     const env = treeEnvironment(tree.name, this.#environment());
     await this.#waitUntilSafeToStart();
@@ -63,7 +63,7 @@ class Job {
     // can send the PID. Windows has no such lookup.
     this.#update({ tree });
     const startedMs = Date.now();
-    const { pid, ended } = await launcher.start({ program, env });
+    const { pid, ended } = await launcher.start({ argv, env });
     this.#update({ tree: { ...tree, root: pid, startedMs } });
     const failure = await this.#supervise(ended);
     if (this.#loss !== undefined) {
@@ -100,13 +100,13 @@ class Job {
     const sharesTerminal = hasControllingTerminal();
     const stop = (): void => this.#update({ stop: 'interrupted' });
     let delayedStop: NodeJS.Timeout | undefined;
-    const done = this.#supervisor.watch((event) => this.#report(event));
+    const treeExited = this.#supervisor.watch((event) => this.#onEvent(event));
     const timer = setInterval(() => this.#update({}), updateIntervalMs);
     const subscriptions = [
       onAbort(interrupted, () => {
-        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would end the cleanup that it has just begun.
-        const isCleaningUp = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
-        if (isCleaningUp) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
+        // The terminal sends Ctrl-C to the command too. An immediate SIGTERM would cut the command's cleanup short.
+        const commandGotCtrlC = sharesTerminal && interrupted.reason === 'SIGINT' && !this.#state.exited;
+        if (commandGotCtrlC) delayedStop = setTimeout(stop, this.#state.graceMs / 2);
         else stop();
       }),
       onAbort(this.#holder.held.signal, () => {
@@ -118,13 +118,13 @@ class Job {
     clearTimeout(delayedStop);
     if (interrupted.aborted) stop();
     this.#update({ exited: true });
-    await done;
+    await treeExited;
     clearInterval(timer);
     for (const unsubscribe of subscriptions) unsubscribe();
     return failure;
   }
 
-  /** Once the lock is lost, the deadline no longer changes. */
+  /** Sends the changed state to the supervisor, with a new deadline unless the lock is lost. */
   #update(change: Partial<JobState>): void {
     const renewed = this.#holder.held.held() ? { deadline: this.#deadline() } : {};
     this.#state = { ...this.#state, ...renewed, ...change };
@@ -136,7 +136,7 @@ class Job {
     return deadlineIn(() => lease.remaining - killMarginMs(lease.ttl));
   }
 
-  #report({ type, pids }: JobEvent): void {
+  #onEvent({ type, pids }: JobEvent): void {
     const list = `PID ${pids.slice(0, shownPidsMax).join(', ')}${pids.length > shownPidsMax ? ', ...' : ''}`;
     if (type === 'expiring') this.#reportLoss(async () => notRenewedReason);
     if (type === 'killed') this.#print(`killing the command's remaining processes (${list})`);

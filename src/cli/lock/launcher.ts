@@ -6,48 +6,49 @@
 import { type Child, type ChildFailure, exitFailure, startChild } from '../child.ts';
 import { startProcess } from './subprocess.ts';
 
-interface Command {
-  readonly program: readonly string[];
+interface ChildSpec {
+  readonly argv: readonly string[];
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** A message from the session leader to leasectl. */
-type Report =
+/** Sent by the session leader to leasectl. */
+type LeaderMessage =
   | { readonly type: 'started'; readonly pid: number | undefined }
   | { readonly type: 'ended'; readonly failure: ChildFailure | undefined };
 
 export interface Launcher {
   /** The PID of the session leader; undefined if the command runs in leasectl's session. */
   readonly leader: number | undefined;
-  start(command: Command): Promise<Child>;
+  start(spec: ChildSpec): Promise<Child>;
   close(): void;
 }
 
+/** Starts the command as a child of leasectl, without a new session. */
 export const directLauncher: Launcher = {
   leader: undefined,
-  start: async ({ program, env }) => startChild(program, env),
+  start: async ({ argv, env }) => startChild(argv, env),
   close: () => {},
 };
 
-export async function sessionLauncher(): Promise<Launcher> {
-  const child = await startProcess('session');
+export async function startSessionLauncher(): Promise<Launcher> {
+  const leader = await startProcess('session');
   const ended = new Promise<ChildFailure | undefined>((resolve) => {
-    child.on('message', (report: Report) => report.type === 'ended' && resolve(report.failure));
-    child.on('close', (code, signal) => resolve(exitFailure(code, signal)));
+    leader.on('message', (message: LeaderMessage) => message.type === 'ended' && resolve(message.failure));
+    leader.on('close', (code, signal) => resolve(exitFailure(code, signal)));
   });
   const pid = new Promise<number | undefined>((resolve) => {
-    child.on('message', (report: Report) => report.type === 'started' && resolve(report.pid));
-    child.on('close', () => resolve(undefined));
+    leader.on('message', (message: LeaderMessage) => message.type === 'started' && resolve(message.pid));
+    leader.on('close', () => resolve(undefined));
   });
   return {
-    leader: child.pid,
-    async start(command: Command): Promise<Child> {
+    leader: leader.pid,
+    async start(spec: ChildSpec): Promise<Child> {
       // A failed send is followed by the `close` event.
-      child.send(command, () => {});
+      leader.send(spec, () => {});
       return { pid: await pid, ended };
     },
     close(): void {
-      if (child.connected) child.disconnect();
+      if (leader.connected) leader.disconnect();
     },
   };
 }
@@ -65,10 +66,10 @@ const groupSignals: readonly NodeJS.Signals[] = [
 
 /** Runs in the session leader, which exits after the command. */
 export function leadSession(): void {
-  const send = (report: Report): void => void process.send?.(report, () => {});
-  process.once('message', ({ program, env }: Command) => {
+  const send = (message: LeaderMessage): void => void process.send?.(message, () => {});
+  process.once('message', ({ argv, env }: ChildSpec) => {
     for (const signal of groupSignals) process.on(signal, () => {});
-    const { pid, ended } = startChild(program, env);
+    const { pid, ended } = startChild(argv, env);
     send({ type: 'started', pid });
     void ended.then((failure) => {
       process.exitCode = failure?.code ?? 0;

@@ -34,7 +34,7 @@ export interface JobEvent {
   readonly pids: readonly number[];
 }
 
-/** The interval between scans of the process table. It grows with the time since `#changedMs`. */
+/** The interval between scans of the process table. It grows with the time since `#changedAtMs`. */
 const scanMsMin = 10;
 const scanMsMax = 1_000;
 /** Processes are reported as `background` or `unkillable` only after this long. */
@@ -47,7 +47,7 @@ export class Supervision {
   #state: JobState;
   #phase: 'running' | 'terminating' | 'killing' | 'done' = 'running';
   /** The time of the last stop request, exit or phase change. */
-  #changedMs = monotonicMs();
+  #changedAtMs = monotonicMs();
   #graceEndMs = Number.POSITIVE_INFINITY;
   /** Whether the previous scan found no process to wait for. */
   #wasEmpty = false;
@@ -67,7 +67,7 @@ export class Supervision {
     const changed = state.stop !== this.#state.stop || state.exited !== this.#state.exited;
     this.#state = state;
     if (!changed || this.#phase === 'done') return;
-    this.#changedMs = monotonicMs();
+    this.#changedAtMs = monotonicMs();
     this.#schedule(0);
   }
 
@@ -79,23 +79,24 @@ export class Supervision {
 
   #step(): void {
     // Scanning the process table can block for seconds, during which no updated deadline is received. The deadline is therefore checked
-    // before the scan; afterwards it could be stale and stop a command whose lock is still held.
+    // before the scan. After it, a stale deadline could stop a command whose lock is still held.
     if (this.#phase !== 'killing' && msUntil(this.#state.deadline) <= 0) this.#expire();
-    const isDue = this.#msUntilNextPhase() <= 0;
+    const isNextPhaseDue = this.#msUntilNextPhase() <= 0;
     const processes = this.#tree.scan();
     const pids = processes.map(({ pid }) => pid);
     this.#pids = pids;
-    if (isDue && this.#phase === 'running') this.#terminate(pids);
-    else if (isDue) this.#enter('killing');
+    if (isNextPhaseDue && this.#phase === 'running') this.#terminate(pids);
+    else if (isNextPhaseDue) this.#enter('killing');
     if (this.#phase === 'killing') this.#kill(pids);
-    const attached = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
+    const nonDaemons = processes.filter(({ isDaemon }) => !isDaemon).map(({ pid }) => pid);
     // leasectl learns of the command's exit from the leader of its POSIX session (launcher.ts). If that leader is killed, `exited` is set
     // although the command may still run, so keep waiting for its PID.
-    const background = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : attached;
-    this.#waitFor(this.#phase === 'running' ? background : pids);
+    const awaited = this.#state.leaveBackground ? pids.filter((pid) => pid === this.#state.tree.root) : nonDaemons;
+    this.#finishOrScanAgain(this.#phase === 'running' ? awaited : pids);
   }
 
-  #waitFor(pids: readonly number[]): void {
+  /** `pids` are the processes that must still exit. */
+  #finishOrScanAgain(pids: readonly number[]): void {
     const exited = this.#state.exited === true;
     const isEmpty = exited && pids.length === 0;
     // A scan is not atomic: it misses a child whose parent forks and exits meanwhile. The next scan finds that child.
@@ -105,10 +106,10 @@ export class Supervision {
       return;
     }
     this.#wasEmpty = isEmpty;
-    const waitedMs = monotonicMs() - this.#changedMs;
+    const waitedMs = monotonicMs() - this.#changedAtMs;
     if (this.#phase === 'running' && exited && !isEmpty && waitedMs >= reportDelayMs) this.#report('background', pids);
     const scanMs = isEmpty ? scanMsMin : Math.max(scanMsMin, waitedMs / 2);
-    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before they are.
+    // Schedule from an immediate, so that deadlines sent during the scan are received first. A timer could fire before that.
     this.#immediate = setImmediate(() => this.#schedule(Math.min(scanMs, scanMsMax, this.#msUntilNextPhase())));
   }
 
@@ -139,12 +140,12 @@ export class Supervision {
   #kill(pids: readonly number[]): void {
     if (pids.length === 0) return;
     this.#tree.kill();
-    this.#report(monotonicMs() - this.#changedMs < reportDelayMs ? 'killed' : 'unkillable', pids);
+    this.#report(monotonicMs() - this.#changedAtMs < reportDelayMs ? 'killed' : 'unkillable', pids);
   }
 
   #enter(phase: 'terminating' | 'killing' | 'done'): void {
     this.#phase = phase;
-    this.#changedMs = monotonicMs();
+    this.#changedAtMs = monotonicMs();
   }
 
   #report(type: JobEvent['type'], pids: readonly number[]): void {

@@ -8,6 +8,9 @@ import { msUntil } from './deadline.ts';
 import { leadSession } from './launcher.ts';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
+/** `setTimeout` fires immediately for a longer delay. */
+const timerMsMax = 2 ** 31 - 1;
+
 let latest: JobState | undefined;
 let supervision: Supervision | undefined;
 
@@ -23,7 +26,7 @@ function send(message: JobEvent | 'ready'): void {
 
 function listen(): void {
   let timer: NodeJS.Timeout | undefined;
-  // A service manager signals all processes of a service at once. This one must outlive the command.
+  // A service manager signals all processes of a service at once. The supervisor must outlive the command.
   for (const signal of stopSignals) process.on(signal, () => {});
   process.on('message', (state: JobState) => {
     latest = state;
@@ -31,7 +34,7 @@ function listen(): void {
     if (state.tree.root !== undefined || state.exited || supervision !== undefined) supervise(state);
     // The command's PID (`root`) is not known yet. In case leasectl is suspended before sending it, start supervising when SIGTERM is due.
     else if (state.tree.leader !== undefined)
-      timer = setTimeout(() => supervise(state), Math.min(2 ** 31 - 1, msUntil(state.deadline) - state.expiryGraceMs));
+      timer = setTimeout(() => supervise(state), Math.min(timerMsMax, msUntil(state.deadline) - state.expiryGraceMs));
   });
   process.on('disconnect', () => {
     clearTimeout(timer);

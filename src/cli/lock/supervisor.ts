@@ -1,11 +1,11 @@
 /**
- * Communicates with the supervisor, a process that stops the command of `leasectl lock` when the lock is lost. If that
- * process dies, supervision continues inside leasectl.
+ * leasectl's handle to the supervisor, the process that stops the command of `leasectl lock` when the lock is lost
+ * (supervisor-process.ts). If that process dies, the handle falls back to supervising the command inside leasectl.
  */
 import type { ChildProcess } from 'node:child_process';
 import { type JobEvent, type JobState, Supervision } from './supervision.ts';
 
-export class Supervisor {
+export class SupervisorHandle {
   readonly #child: ChildProcess;
   #state: JobState | undefined;
   #fallback: Supervision | undefined;
@@ -14,29 +14,32 @@ export class Supervisor {
   constructor(child: ChildProcess) {
     this.#child = child;
     child.on('message', (event: JobEvent) => this.#listener?.(event));
-    child.on('disconnect', () => this.#deliver());
+    child.on('disconnect', () => this.#sendOrFallBack());
   }
 
   /** Passes events to `listener`, and resolves when the process tree has exited. */
   watch(listener: (event: JobEvent) => void): Promise<void> {
     return new Promise((resolve) => {
       this.#listener = (event) => (event.type === 'done' ? resolve() : listener(event));
-      if (!this.#child.connected) this.#deliver();
+      if (!this.#child.connected) this.#sendOrFallBack();
     });
   }
 
   update(state: JobState): void {
     this.#state = state;
-    this.#deliver();
+    this.#sendOrFallBack();
   }
 
-  /** Lets the process exit. It first stops the tree, unless `watch` has resolved. */
+  /**
+   * Disconnects from the supervisor, which stops the command's process tree unless `watch` has resolved, and then exits. This has no effect
+   * on the fallback, which runs until the tree has exited.
+   */
   close(): void {
     this.#listener = undefined;
     if (this.#child.connected) this.#child.disconnect();
   }
 
-  #deliver(): void {
+  #sendOrFallBack(): void {
     if (this.#state === undefined) return;
     // A failed send is followed by the `disconnect` event.
     if (this.#child.connected) this.#child.send(this.#state, () => {});

@@ -152,7 +152,7 @@ function formatOperation(tuple: Tuple, formatKey: KeyFormatter): Part {
     case 20:
       return commandPart('freeze-left', durationPart('before', tuple.number()), durationPart('left', tuple.number()));
     case 22:
-      // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that has not had one yet.
+      // A bump raises the revision and compacts all history. `only-if-pending` limits it to a restored state that was not bumped yet.
       return commandPart('bump', fieldPart('revision', tuple.number()), fieldPart('only-if-pending', tuple.number()));
     default:
       throw new DecodeError(`a command of kind ${kind}, which this version does not know`);
@@ -176,7 +176,7 @@ function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
     'revoke-permission',
   ]);
   const names = [fieldPart('user', tuple.text()), fieldPart('role', tuple.text())];
-  tuple.bytes();
+  tuple.bytes(); // Skip the password hash or signing key.
   const range = formatKeyRange(tuple, formatKey);
   const access = fieldPart('access', tuple.choice(['read', 'write', 'read-write']));
   const parts = names.filter(({ json }) => !Object.values(json).includes(''));
@@ -187,12 +187,14 @@ function formatAuthChange(tuple: Tuple, formatKey: KeyFormatter): Part {
 
 function formatPut(tuple: Tuple, formatKey: KeyFormatter): Part {
   const [key, value, id, flags] = [tuple.bytes(), tuple.bytes(), tuple.id(), tuple.number()];
+  const options = flagParts(flags, ['prev-kv', 'ignore-value', 'ignore-lease']);
+  const ignoresValue = options.some(({ text }) => text === 'ignore-value');
   return commandPart(
     'put',
     { text: `key=${formatKey(key)}`, json: { key } },
-    { text: (flags & 2) === 0 ? `value=${formatLength(value)}` : '', json: { value } },
+    { text: ignoresValue ? '' : `value=${formatLength(value)}`, json: { value } },
     ...(id === 0n ? [] : [leasePart('lease', id)]),
-    ...flagParts(flags, ['prev-kv', 'ignore-value', 'ignore-lease']),
+    ...options,
   );
 }
 

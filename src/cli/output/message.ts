@@ -16,8 +16,8 @@ const snakeCaseFields = new Set(
 
 /** A field's name in `proto/`. */
 function protoName(message: MessageName, label: string): string {
-  const underscored = snakeCaseFields.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
-  return underscored ? label.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) : label;
+  const isSnakeCase = snakeCaseFields.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
+  return isSnakeCase ? label.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) : label;
 }
 
 /** A message as JSON. `hexIds` prints cluster and member ids as hexadecimal text, even if 0. */

@@ -17,7 +17,7 @@ export interface Sink {
   err(text: string): void;
 }
 
-/** All responses with only a header are encoded alike, so this one stands for them all. */
+/** All responses with only a header are encoded alike, so this type represents any of them. */
 type HeaderOnly = Messages['LeaseRevokeResponse'];
 
 /** A response and how to print it in each format. */

@@ -3,8 +3,7 @@
  * cells, and long cells wrapped at spaces.
  */
 
-/** Wider cells are wrapped at spaces. */
-const cellColumnsMax = 30;
+const cellWidthMax = 30;
 
 /** Draws rows under headers; without rows, only the headers. */
 export function formatTable(headers: readonly string[], rows: readonly (readonly string[])[]): string {
@@ -30,11 +29,11 @@ function centre(text: string, width: number): string {
   return `${' '.repeat(Math.max(0, left))}${text}`.padEnd(width);
 }
 
-/** Wraps a long cell at spaces into lines of at most `cellColumnsMax` characters, or the length of its longest word. */
+/** Wraps a long cell at spaces into lines of at most `cellWidthMax` characters, or the length of its longest word. */
 function wrap(text: string): readonly string[] {
-  if (text.length <= cellColumnsMax) return [text];
+  if (text.length <= cellWidthMax) return [text];
   const words = text.split(' ');
-  const limit = Math.max(cellColumnsMax, ...words.map((word) => word.length));
+  const limit = Math.max(cellWidthMax, ...words.map((word) => word.length));
   const lines: string[] = [];
   let line = '';
   for (const word of words) {
@@ -47,13 +46,16 @@ function wrap(text: string): readonly string[] {
   return [...lines, line];
 }
 
-/** Aligns rows without a frame. The first `left` columns and the last one are left-aligned, and the others right-aligned. */
-export function alignColumns(rows: readonly (readonly string[])[], left: number): readonly string[] {
+/** Aligns rows without a frame. The first `leftAligned` columns and the last one are left-aligned, and the others right-aligned. */
+export function alignColumns(
+  rows: readonly (readonly string[])[],
+  { leftAligned }: { readonly leftAligned: number },
+): readonly string[] {
   const widths = (rows[0] ?? []).map((_, i) => rows.reduce((max, row) => Math.max(max, row[i]?.length ?? 0), 0));
   return rows.map((row) =>
     row
       .map((cell, i) =>
-        i < left || i === row.length - 1 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0),
+        i < leftAligned || i === row.length - 1 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0),
       )
       .join('  ')
       .trimEnd(),

@@ -29,8 +29,8 @@ export function renderScreen(
   style: Style,
 ): readonly string[] {
   const truncate = (line: string): string => [...line].slice(0, size.columns).join('');
-  const section = (titles: readonly string[], rows: readonly Row[], leftAligned: number): readonly string[] => {
-    const aligned = alignColumns([titles, ...rows.map(({ cells }) => cells)], leftAligned);
+  const section = (titles: readonly string[], rows: readonly Row[], leftAligned = 2): readonly string[] => {
+    const aligned = alignColumns([titles, ...rows.map(({ cells }) => cells)], { leftAligned });
     const [header = '', ...lines] = aligned.map(truncate);
     return ['', style.name(header), ...lines.map((line, i) => (rows[i]?.isBad ? style.bad(line) : line))];
   };
@@ -43,11 +43,12 @@ export function renderScreen(
   const upperLines = [
     style.title(truncate(summary(current))),
     ...warnings(members).map((line) => style.bad(truncate(escapeControls(line)))),
-    ...section(memberTitles, memberRows, 2),
-    ...(clientRows.length === 0 ? [] : section(clientTitles, clientRows, 2)),
+    ...section(memberTitles, memberRows),
+    ...(clientRows.length === 0 ? [] : section(clientTitles, clientRows)),
   ];
+  // Reserve rows for the blank line and the titles above the leases, and keep the last row empty.
   const leases = current.soonest?.leases.slice(0, Math.max(1, size.rows - upperLines.length - 3)) ?? [];
-  return [...upperLines, ...section(leaseTitles, leases.map(leaseRow), 4)].slice(0, size.rows);
+  return [...upperLines, ...section(leaseTitles, leases.map(leaseRow), leaseTitles.length)].slice(0, size.rows);
 }
 
 function warnings(members: ClusterSample['members']): readonly string[] {
@@ -58,10 +59,10 @@ function warnings(members: ClusterSample['members']): readonly string[] {
 function summary({ members, soonest }: ClusterSample): string {
   const reports = members.flatMap(({ report }) => report ?? []);
   const term = Math.max(0, ...reports.map((report) => Number(report.term)));
-  const memberCount = members.length === 1 ? '1 member' : `${members.length} members`;
-  const unreachableCount = reports.length < members.length ? `, ${members.length - reports.length} unreachable` : '';
+  const membersText = members.length === 1 ? '1 member' : `${members.length} members`;
+  const unreachableText = reports.length < members.length ? `, ${members.length - reports.length} unreachable` : '';
   const leases = soonest && `${formatCount(soonest.count)} ${soonest.count === 1n ? 'lease' : 'leases'}`;
-  return `${memberCount}${unreachableCount} · term ${term} · ${leases ?? 'leases unavailable'}`;
+  return `${membersText}${unreachableText} · term ${term} · ${leases ?? 'leases unavailable'}`;
 }
 
 const memberTitles = [

@@ -30,7 +30,7 @@ export function snapshotError(message: string): Exit {
   return new Exit(exitCodes.interrupted, message);
 }
 
-/** Throws an `Exit` if the file at `path` does not end with the SHA-256 of the rest. `name` is its name in the error. */
+/** Throws an `Exit` if the file at `path` does not end with the SHA-256 of the rest. The error calls the file `name`. */
 export function checkHash(path: string, name: string): void {
   const file = openFile(path);
   try {

@@ -12,8 +12,9 @@ export type TimeFormatter = (agoMs: number) => string;
  * cost a healthy client its lease.
  */
 const leaderlessTtlFraction = 0.6;
-/** Without a leader change, a lease expires within this many TTLs of its last renewal. */
+/** Without a leader change, a lease expires within this many TTLs of its last renewal, plus `expiryMarginMs`. */
 const expiryTtlsMax = 1.2;
+const expiryMarginMs = 1_000;
 /** A lease with a shorter TTL may not survive a leader change. */
 const safeTtlMsMin = 2_000;
 
@@ -26,7 +27,7 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
   const { renewal, leaderless, isolation } = timeline;
   // An incident is not the cause if the client still renewed one TTL later.
   const couldBeCause = (agoMs: number): boolean => renewal === undefined || renewal.agoMs > agoMs - end.grantedMs;
-  const isLong = ({ fromAgoMs, toAgoMs }: Interval): boolean =>
+  const explainsExpiry = ({ fromAgoMs, toAgoMs }: Interval): boolean =>
     fromAgoMs - toAgoMs >= leaderlessTtlFraction * end.grantedMs && couldBeCause(toAgoMs);
   const failedLeader = findFailedLeader(timeline);
   const leaderFailure =
@@ -34,31 +35,31 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
     `the leader failed: ${failedLeader.name} was the leader until ${formatTime(failedLeader.agoMs)} and ${failedLeader.reason}`;
   const formatInterval = ({ fromAgoMs, toAgoMs }: Interval): string =>
     `from ${formatTime(fromAgoMs)} to ${formatTime(toAgoMs)}`;
-  if (leaderless !== undefined && isLong(leaderless)) {
+  if (leaderless !== undefined && explainsExpiry(leaderless)) {
     const opening = leaderFailure === undefined ? 'no' : `${leaderFailure}. No`;
     return `${opening} leader was available ${formatInterval(leaderless)}, so it could not be renewed`;
   }
-  const isShort = end.grantedMs < safeTtlMsMin;
+  const isTtlShort = end.grantedMs < safeTtlMsMin;
   const tooShort = 'gave up a lease whose TTL is too short for a leader change';
   if (renewal === undefined || isSuperseded(renewal, end, timeline)) {
     if (failedLeader === undefined) return describeMissingRenewal(timeline);
-    const client = `${isShort ? `${tooShort}, ` : ''}knew only ${failedLeader.name}, or stopped with it`;
+    const client = `${isTtlShort ? `${tooShort}, ` : ''}knew only ${failedLeader.name}, or stopped with it`;
     return `${leaderFailure}. No renewal reached another member after that: the client ${client}`;
   }
-  if (isolation !== undefined && isLong(isolation))
+  if (isolation !== undefined && explainsExpiry(isolation))
     return (
       `${renewal.member}, which the client used, was cut off from the others ${formatInterval(isolation)}; ` +
       'another member would have renewed it'
     );
   const wasAbandoned = !renewal.isGrant && renewal.client === 'responsive';
-  if (failedLeader !== undefined && isShort && couldBeCause(failedLeader.agoMs) && wasAbandoned)
+  if (failedLeader !== undefined && isTtlShort && couldBeCause(failedLeader.agoMs) && wasAbandoned)
     return `${leaderFailure}. The client was reachable, but ${tooShort}`;
   return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
 }
 
 function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: LeaseTimeline): string {
-  const holder = renewal === undefined || renewal.address === '' ? undefined : renewal.address;
-  if (holder !== undefined && revokedBy.startsWith(holder)) return 'the client that renewed it revoked it';
+  const renewer = renewal === undefined || renewal.address === '' ? undefined : renewal.address;
+  if (renewer !== undefined && revokedBy.startsWith(renewer)) return 'the client that renewed it revoked it';
   if (revokedBy !== '') return `${revokedBy} revoked it`;
   const [first] = missing;
   const detail =
@@ -69,7 +70,7 @@ function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: Lease
 }
 
 /**
- * Describes the client's state. When a lease expires, the member that received its last renewal pings the client to determine it.
+ * Describes the client's state. When a lease expires, the member that received its last renewal pings the client to find that state.
  * `reappearedAgoMs` is when the client responded again, or tried to renew, after the expiry; 0 if it has done neither.
  */
 function describeClient(
@@ -130,6 +131,6 @@ function isSuperseded({ agoMs }: Renewal, end: LeaseEnd, { leaderChanges, missin
   return (
     missing.length > 0 &&
     leaderChanges.length < 2 &&
-    agoMs > rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs + 1_000, freezes)
+    agoMs > rewindLeaseClock(end.agoMs, expiryTtlsMax * end.grantedMs + expiryMarginMs, freezes)
   );
 }

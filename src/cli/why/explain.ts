@@ -41,9 +41,9 @@ type ExplainResult<R extends MemberReport> = { readonly rows: readonly Row[] } &
 
 export async function explain<R extends MemberReport>(name: string, sources: Sources<R>): Promise<ExplainResult<R>> {
   const digits = leaseIdPattern.exec(name)?.[1];
-  const lease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
-  if (lease !== undefined && (lease.timeline.live ?? lease.timeline.end) !== undefined)
-    return { type: 'lease', explanation: lease, rows: lease.rows };
+  const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
+  if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined)
+    return { type: 'lease', explanation: asLease, rows: asLease.rows };
   const { past, pastCount, present, waiting } = await sources.readHolderHistory(name, pastMax);
   const holders = await Promise.all(
     [...past, ...present].map(async (holder, index) => {
@@ -53,7 +53,7 @@ export async function explain<R extends MemberReport>(name: string, sources: Sou
   );
   if (holders.length === 0) {
     // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
-    const partialRows = lease !== undefined && lease.timeline.missing.length > 0 ? lease.rows : [];
+    const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
     const notFound = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name since the last compaction`;
     return { type: 'nothing', rows: [...partialRows, [name, notFound]] };
   }

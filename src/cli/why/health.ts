@@ -87,7 +87,7 @@ interface MemberClients {
 
 export interface DescribedClient {
   readonly client: string;
-  /** The name of the member that it is connected to. */
+  /** The name of the member that the client is connected to. */
   readonly member: string;
   readonly load: string;
   /** Whether the member rejects the client's requests or delays them significantly. */

@@ -60,29 +60,34 @@ export class HolderTracker {
     this.#pastMax = pastMax;
   }
 
-  /** Applies the next event. Pass 0 as `revision` for a key whose history was compacted. */
+  /** Adds a key that existed at the last compaction, so that its revision of acquisition is unknown. */
+  addExisting(kv: KeyEvent['kv']): void {
+    this.apply({ type: 0, kv }, 0n);
+  }
+
   apply({ type, kv, cause }: KeyEvent, revision = kv?.modRevision ?? 0n): void {
     if (!kv) return;
     const key = utf8.decode(kv.key);
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
     const { createRevision, lease } = kv;
     const previous = this.#live.get(key);
-    if (type === 0 && previous?.lease === lease && previous.createRevision === createRevision) return;
+    const isPut = type === 0;
+    if (isPut && previous?.lease === lease && previous.createRevision === createRevision) return;
     if (previous?.from !== undefined)
       this.#recordRelease({
         key,
         lease: previous.lease,
         from: previous.from,
         to: revision,
-        cause: type === 0 ? 'replaced' : cause,
+        cause: isPut ? 'replaced' : cause,
       });
     // Changing a key's lease does not change its position in the queue.
-    if (type === 0) {
+    if (isPut) {
       const entry = { lease, createRevision, from: previous?.from === undefined ? undefined : revision };
       this.#live.set(key, entry);
       if (key !== this.#name && entry.from === undefined) this.#waiters.set(key, entry);
     } else for (const keys of [this.#live, this.#holders, this.#waiters]) keys.delete(key);
-    this.#admit(revision);
+    this.#updateHolders(revision);
   }
 
   get history(): HolderHistory {
@@ -99,8 +104,8 @@ export class HolderTracker {
     if (this.#past.length > this.#pastMax) this.#past.shift();
   }
 
-  /** Updates the holders. The key `name` itself has no queue and always counts as held. Waiters follow in order while the mode allows. */
-  #admit(revision: bigint): void {
+  /** The key `name` itself has no queue and always counts as held. Waiters become holders in order, as far as the lock mode allows. */
+  #updateHolders(revision: bigint): void {
     const own = this.#live.get(this.#name);
     if (own !== undefined) own.from ??= revision;
     for (const [key, waiter] of this.#waiters) {

@@ -8,7 +8,6 @@ import { ageResponse, type ExplainResponse } from './explain-response.ts';
 export interface MemberReport {
   readonly id?: bigint;
   readonly name: string;
-  /** Its `remembersMs` is the member's uptime, and its `life` is set if the lease still exists. */
   readonly response?: ExplainResponse;
   /** When the response arrived, according to `Date.now`. */
   readonly receivedAtMs?: number;
@@ -134,7 +133,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     };
   });
   // Prefer the shortest outage, because an isolated member sees no leader even when there is one.
-  const [best] = [...views].sort(
+  const [mostReliable] = [...views].sort(
     (a, b) =>
       Number(a.mayHaveMissedEvents) - Number(b.mayHaveMissedEvents) ||
       lengthMs(a.outage) - lengthMs(b.outage) ||
@@ -143,7 +142,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
   const unreachable = reports.flatMap(({ name, failure }) =>
     failure === undefined ? [] : [{ name, reason: failure }],
   );
-  const leaderChanges = best?.leaderChanges ?? [];
+  const leaderChanges = mostReliable?.leaderChanges ?? [];
   // The uptime below which a restart may have erased a member's record of the last renewal. The member must have been running since
   // `lastTtlAgoMs`. If it lost leadership earlier, it must have been running since that leader change, which its crash may have caused.
   const requiredUptimeMs = (name: string): number =>
@@ -165,7 +164,7 @@ export function buildTimeline(reports: readonly MemberReport[], nowMs = 0): Leas
     renewal,
     reappearedAgoMs: Math.max(0, ...received.map(({ response: { renewals } }) => Number(renewals?.backAgoMs ?? 0n))),
     leaderChanges,
-    leaderless: best?.outage,
+    leaderless: mostReliable?.outage,
     isolation: views.find(({ name }) => name === renewal?.member)?.outage,
     freezes:
       (life ?? end) === undefined
@@ -204,6 +203,7 @@ function findFreezes(reports: readonly SuccessfulReport[]): readonly Interval[] 
   const incidents = longestRunning?.response.incidents ?? [];
   const changes = incidents.filter(({ kind }) => kind === incidentKinds.frozen || kind === incidentKinds.thawed);
   return changes.flatMap(({ kind, agoMs, lastedMs }, index) => {
+    // A finished freeze ends at least 1 ms ago, because 0 marks an active one.
     if (kind === incidentKinds.thawed)
       return [{ fromAgoMs: Number(agoMs + lastedMs), toAgoMs: Math.max(1, Number(agoMs)) }];
     return index === changes.length - 1 ? [{ fromAgoMs: Number(agoMs), toAgoMs: 0 }] : [];

@@ -16,7 +16,7 @@ const releasesMax = 10;
 /** Leases that clients ended, by revoking them or by deleting their last key. */
 const releases: ClusterEvent[] = [];
 let renderedState = '';
-let leader: string | undefined;
+let lastLeaderName: string | undefined;
 
 /** Records the leases that expired since the last poll. `listed` are those that were in the lease table. */
 export function recordExpiries({ expired, lagMs }: Rates, listed: readonly RemovedLease[]): void {
@@ -63,9 +63,9 @@ export function showEvents(status: ClusterStatus): void {
   const hasLogLines = status.members.some(({ report }) => (report?.lines ?? []).length > 0);
   const currentLeader = findLeader(status);
   const leaderName = currentLeader === undefined ? 'none' : memberName(currentLeader);
-  if (!hasLogLines && leader !== undefined && leader !== leaderName)
-    record(observed, observedMax, { text: `Leader changed from ${leader} to ${leaderName}`, details: '' });
-  leader = leaderName;
+  if (!hasLogLines && lastLeaderName !== undefined && lastLeaderName !== leaderName)
+    record(observed, observedMax, { text: `Leader changed from ${lastLeaderName} to ${leaderName}`, details: '' });
+  lastLeaderName = leaderName;
   const events = mergeEvents(status, [...observed, ...releases]);
   const state = JSON.stringify(events);
   if (state === renderedState) return;

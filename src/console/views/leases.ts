@@ -80,7 +80,7 @@ function newRow({ id, granted_ttl_ms }: ExpiringLease): Row {
   bar.setAttribute('aria-hidden', 'true');
   const ttl = formatDuration(Number(granted_ttl_ms)).replace('.0', '');
   const row = element('tr');
-  row.append(element('td', 'left', remaining, bar), element('td', 'id', formatId(id)));
+  row.append(element('td', 'remaining', remaining, bar), element('td', 'id', formatId(id)));
   row.append(element('td', 'keys'), element('td', 'ttl', ttl));
   return { row, remaining, bar, ttl, keys: '', expiresAtMs: 0 };
 }

@@ -54,12 +54,12 @@ export function showMembers(status: ClusterStatus): void {
 
 function detailRows({ header, members }: ClusterStatus, id: string, report: Report): readonly HTMLElement[] {
   const applied = Number(report.applied_index ?? 0);
-  const behind = Math.max(...members.map((member) => Number(member.report?.commit_index ?? 0))) - applied;
+  const entriesBehind = Math.max(...members.map((member) => Number(member.report?.commit_index ?? 0))) - applied;
   const queried = members.find((member) => member.id === header.member_id);
   const roundTripUs = queried?.report?.round_trips?.find(({ member }) => member === id)?.microseconds;
   const roundTrip = roundTripUs === undefined ? '–' : `${(Number(roundTripUs) / 1000).toFixed(1)} ms`;
   return Object.entries({
-    Log: `${formatCount(applied)}${behind > 0 ? `, ${formatCount(behind)} behind` : ''}`,
+    Log: `${formatCount(applied)}${entriesBehind > 0 ? `, ${formatCount(entriesBehind)} behind` : ''}`,
     'Round trip': id === header.member_id ? 'this member' : roundTrip,
     'DB size': formatBytes(Number(report.size_bytes ?? 0)),
     Version: report.release ?? '–',

@@ -27,7 +27,7 @@ export async function showWhy(): Promise<void> {
     const rows = await fetchExplanation(name, await fetchStatus());
     if (search !== latestSearch) return;
     for (const [label, text] of rows)
-      lines.append(element('dt', label.startsWith(' ') ? 'below' : '', label.trim()), element('dd', '', text));
+      lines.append(element('dt', label.startsWith(' ') ? 'indented' : '', label.trim()), element('dd', '', text));
     setText(note, `As of ${new Date().toLocaleTimeString('en-GB')}`);
   } catch (error) {
     if (search === latestSearch) setText(note, `Search failed: ${formatError(error)}`);
