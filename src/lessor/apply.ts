@@ -68,9 +68,7 @@ export function validateGrant(lessor: Lessor, { id, ttlMs }: NewLease, count = 1
   return lessor.count + count > leasesMax ? 'noSpace' : undefined;
 }
 
-/**
- * Applies a client's revoke, regardless of the stamp: deletes the lease and its keys in one revision. Returns steps if there are many keys.
- */
+/** Applies a client's revoke, regardless of the stamp: deletes the lease and its keys in one revision, in steps if it has many. */
 export function applyRevoke(
   lessor: Lessor,
   kv: KvStore,
@@ -85,7 +83,7 @@ export function applyRevoke(
 }
 
 /** The cost of removing a lease, relative to that of deleting a key. */
-const leaseWork = 1 / 16;
+const leaseRemovalCost = 1 / 16;
 
 /** Revokes the leases that the primary found expired, each in its own revision. */
 export function* applyExpire(lessor: Lessor, kv: KvStore, { leases }: Expire, observer: Observer): Steps<DoneResult> {
@@ -94,11 +92,11 @@ export function* applyExpire(lessor: Lessor, kv: KvStore, { leases }: Expire, ob
   for (const lease of leases) {
     const slot = findStampedSlot(lessor, lease);
     if (slot === NO_SLOT) continue;
-    const keys = lessor.keyCountAt(slot);
-    if (keys > kv.changesPerStep) yield* revokeLeaseInSteps(lessor, kv, slot, 'expired', observer);
+    const keyCount = lessor.keyCountAt(slot);
+    if (keyCount > kv.changesPerStep) yield* revokeLeaseInSteps(lessor, kv, slot, 'expired', observer);
     else revokeLease(lessor, kv, slot, 'expired', observer);
     touched += 1;
-    if (pauses.due(leaseWork + keys)) yield;
+    if (pauses.due(leaseRemovalCost + keyCount)) yield;
   }
   return { type: 'done', touched };
 }

@@ -105,7 +105,7 @@ export class Lessor {
     return this.#lastStamp;
   }
 
-  /** The slot of a live lease, or -1. */
+  /** The slot of a live lease, or `NO_SLOT`. */
   slotOf(id: LeaseId): number {
     return this.#ids.find(id);
   }
@@ -156,6 +156,16 @@ export class Lessor {
   newestKeysOf(id: LeaseId, countMax: number): KeyVersion[] {
     const slot = this.slotOf(id);
     return slot === NO_SLOT ? [] : this.#attached.newestAt(slot, countMax);
+  }
+
+  /** The newest versions of the keys attached to a live lease, in byte order: the order of a revoke's deletes (L5). */
+  keysAt(slot: number): Sequence<KeyVersion> {
+    return this.keyCountAt(slot) > 1 ? runToCompletion(this.readKeysInSteps(slot)) : this.#attached.newestAt(slot, 1);
+  }
+
+  /** Like `keysAt`, but yields periodically so that other work can run. No key may be attached or detached meanwhile. */
+  readKeysInSteps(slot: number): Steps<Sequence<KeyVersion>> {
+    return this.#attached.readSorted(slot);
   }
 
   // ── changes, called only while a command is applied ──
@@ -218,16 +228,6 @@ export class Lessor {
   /** Returns the key-bound leases that lost their last key since the previous call. They may have gained another since. */
   takeEmptied(): readonly LeaseId[] {
     return this.#emptied.length === 0 ? this.#emptied : this.#emptied.splice(0);
-  }
-
-  /** The newest versions of the keys attached to a live lease, in byte order: the order of a revoke's deletes (L5). */
-  keysAt(slot: number): Sequence<KeyVersion> {
-    return this.keyCountAt(slot) > 1 ? runToCompletion(this.readKeysInSteps(slot)) : this.#attached.newestAt(slot, 1);
-  }
-
-  /** Like `keysAt`, but yields periodically so that other work can run. No key may be attached or detached meanwhile. */
-  readKeysInSteps(slot: number): Steps<Sequence<KeyVersion>> {
-    return this.#attached.readSorted(slot);
   }
 
   // ── persistence and digest ──

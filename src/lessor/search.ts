@@ -1,6 +1,6 @@
 /**
- * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, in steps between which leases may be granted and
- * revoked. A lease that exists throughout keeps its slot (its row in `Lessor`) and id, so it is returned exactly once.
+ * Searches leases page by page, ordered by unsigned id. Each page is a separate scan, which yields so that leases can be granted and
+ * revoked meanwhile. A lease that is never revoked keeps its slot (its row in `Lessor`) and id, so it is returned exactly once.
  * Invariants (docs/internals/invariants.md): L15 (each lease is listed once).
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
@@ -27,7 +27,7 @@ export interface FoundLease {
   readonly keyCount: number;
   /** Whether the lease is key-bound, that is, revoked with its last key. The field has the name used in the API. */
   readonly withItsKeys: boolean;
-  /** Some of its keys, or of those in the interval; ascending. */
+  /** Up to `keysMax` of the lease's keys, in ascending order. If the search has an interval, only keys in that interval. */
   readonly keys: readonly KeyVersion[];
 }
 
@@ -39,34 +39,36 @@ export interface FoundLeases {
 
 /** A scan yields to other work after this many slots, which take about 0.1 ms. */
 const slotsPerStep = 8_192;
-/** The cost of collecting an id, relative to that of skipping a slot. */
-const collectWork = 32;
-/** A page ends with the lease whose keys bring it to this size. */
+/** Collecting one id costs about as much as skipping this many slots. */
+const slotsPerCollectedId = 32;
+/** A page ends early once the total size of its keys reaches this limit. */
 const keyBytesMax = 1024 * 1024;
 
 export function* searchLeases(lessor: Lessor, index: KeyIndex, search: LeaseSearch): Steps<FoundLeases> {
-  const { keys, withoutKeys, keysMax } = search;
+  const { keys: interval, withoutKeys, keysMax } = search;
   const smallest = new SmallestIds(search.after, search.countMax);
-  yield* keys === undefined ? scanLeases(lessor, withoutKeys, smallest) : scanKeys(index, keys, smallest);
+  yield* interval === undefined ? scanLeases(lessor, withoutKeys, smallest) : scanKeys(index, interval, smallest);
   yield* smallest.trim();
   const { ids, next } = smallest.result();
-  const keysByLease = keys === undefined ? undefined : yield* listKeysByLease(index, keys, ids, keysMax);
+  const keysByLease = interval === undefined ? undefined : yield* listKeysByLease(index, interval, ids, keysMax);
   const pauses = new PauseCounter(keysPerStep);
   const leases: FoundLease[] = [];
   let remainingBytes = keyBytesMax;
   for (const id of ids) {
     if (pauses.due(1 + keysMax)) yield;
+    // Since the scan, the lease may have been revoked, gained a key, or lost its keys in the interval.
     const slot = lessor.slotOf(id);
-    const found = keysByLease?.get(id) ?? lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1));
-    const keyCount = slot === NO_SLOT ? 0 : lessor.keyCountAt(slot);
-    if (slot === NO_SLOT || (withoutKeys && keyCount > 0) || (keysByLease !== undefined && found.length === 0))
-      continue;
-    const includedKeys = found.filter(({ keyLength }) => {
-      const fits = remainingBytes > 0;
-      if (fits) remainingBytes -= keyLength;
-      return fits;
-    });
-    leases.push({ id, keyCount, withItsKeys: lessor.isKeyBoundAt(slot), keys: includedKeys });
+    if (slot === NO_SLOT) continue;
+    const keyCount = lessor.keyCountAt(slot);
+    const keysInInterval = keysByLease?.get(id);
+    if ((withoutKeys && keyCount > 0) || keysInInterval?.length === 0) continue;
+    const keys: KeyVersion[] = [];
+    for (const version of keysInInterval ?? lessor.newestKeysOf(id, keysMax).sort((a, b) => (a.key < b.key ? -1 : 1))) {
+      if (remainingBytes <= 0) break;
+      remainingBytes -= version.keyLength;
+      keys.push(version);
+    }
+    leases.push({ id, keyCount, withItsKeys: lessor.isKeyBoundAt(slot), keys });
     if (remainingBytes <= 0) return { leases, next: id };
   }
   return { leases, next };
@@ -80,12 +82,12 @@ function* scanLeases(lessor: Lessor, withoutKeys: boolean, smallest: SmallestIds
     if (!smallest.mayInclude(lessor.idPrefixAt(slot))) continue;
     smallest.add(lessor.idAt(slot));
     if (smallest.isFull) yield* smallest.trim();
-    if (pauses.due(collectWork)) yield;
+    if (pauses.due(slotsPerCollectedId)) yield;
   }
 }
 
-function* scanKeys(index: KeyIndex, keys: Interval, smallest: SmallestIds): Steps<void> {
-  for (const { versions } of iteratePages(index, keys)) {
+function* scanKeys(index: KeyIndex, interval: Interval, smallest: SmallestIds): Steps<void> {
+  for (const { versions } of iteratePages(index, interval)) {
     for (const version of versions) {
       if (version.hasLease) smallest.add(version.lease);
       if (smallest.isFull) yield* smallest.trim();
@@ -97,13 +99,13 @@ function* scanKeys(index: KeyIndex, keys: Interval, smallest: SmallestIds): Step
 /** Returns up to `keysMax` keys in the interval for each of the leases. */
 function* listKeysByLease(
   index: KeyIndex,
-  keys: Interval,
+  interval: Interval,
   ids: BigInt64Array,
   keysMax: number,
 ): Steps<ReadonlyMap<LeaseId, readonly KeyVersion[]>> {
   const found = new Map<LeaseId, KeyVersion[]>();
   for (const id of ids) found.set(id, []);
-  for (const { versions } of iteratePages(index, keys)) {
+  for (const { versions } of iteratePages(index, interval)) {
     for (const version of versions) {
       const list = version.hasLease ? found.get(version.lease) : undefined;
       if (list !== undefined && list.length < keysMax) list.push(version);
@@ -113,8 +115,8 @@ function* listKeysByLease(
   return found;
 }
 
-function* iteratePages(index: KeyIndex, keys: Interval): Generator<Page> {
-  let rest: Interval | undefined = keys;
+function* iteratePages(index: KeyIndex, interval: Interval): Generator<Page> {
+  let rest: Interval | undefined = interval;
   while (rest !== undefined) {
     const page: Page = index.livePage(rest, keysPerStep);
     yield page;
@@ -122,7 +124,7 @@ function* iteratePages(index: KeyIndex, keys: Interval): Generator<Page> {
   }
 }
 
-/** Collects the smallest ids greater than a given one from an unordered stream. */
+/** Collects the `countMax` smallest ids greater than `after`, from ids that arrive in any order. */
 class SmallestIds {
   readonly #after: bigint;
   readonly #countMax: number;
@@ -143,7 +145,7 @@ class SmallestIds {
     this.#found = new BigUint64Array(2 * countMax);
   }
 
-  /** A cheap filter that avoids allocating a bigint for most ids. */
+  /** Whether `add` may accept an id with this prefix. Checking first avoids allocating a bigint for most ids. */
   mayInclude(prefix: number): boolean {
     return prefix >= this.#afterPrefix && prefix <= this.#lastPrefix;
   }
@@ -166,7 +168,7 @@ class SmallestIds {
     return { ids, next: this.#hasMore ? (ids.at(-1) ?? 0n) : 0n };
   }
 
-  /** Sorts the ids, removes duplicates and keeps the smallest. */
+  /** Sorts the ids, removes duplicates and keeps the `countMax` smallest. */
   *trim(): Steps<void> {
     const found = this.#found.subarray(0, this.#length).sort();
     let length = 0;

@@ -20,9 +20,7 @@ import type { Ports } from './ports.ts';
 
 /** The log is no longer retained for a member that has been silent this long. Loading a snapshot can take seconds. */
 const silentTicksMax = 100;
-/**
- * The log is retained for a lagging member up to this fraction of the state's size, because replaying it is much faster than a snapshot.
- */
+/** Entries up to this fraction of the state's size are retained for a lagging member. They catch it up much faster than a snapshot. */
 const retainedLogRatio = 1 / 8;
 /** The minimum size counted per entry, because small entries use far more memory than their payload. */
 const entryBytesMin = 1_024;
@@ -44,9 +42,9 @@ export class BackendWriter {
   #waiters: { readonly index: Index; readonly reply: () => void }[] = [];
   /** The progress of invalidating a backend that was written from a corrupt state. */
   #invalidation: 'none' | 'wanted' | 'done' = 'none';
-  /** The index of each snapshot being sent. The log after it must be retained. */
+  /** The index of each snapshot being sent. The entries above that index must be retained. */
   readonly #pins = new Map<MemberId, Index>();
-  /** The index of each delivered snapshot. Its receiver needs the log after it once it has loaded it. */
+  /** The index of each delivered snapshot. After loading the snapshot, its receiver needs the entries above that index. */
   readonly #delivered = new Map<MemberId, Index>();
 
   constructor(raft: Raft, ports: Ports, backendIndex: Index, trailingEntriesMax = logTrailingEntriesMax) {
@@ -165,11 +163,11 @@ export class BackendWriter {
 
   #compactLog(diskLow: boolean): void {
     const bytesMax = diskLow ? 0 : logTrailingBytesMax;
-    const tail = Math.min(this.#backendIndex, this.#raft.indexBeforeTail(this.#trailingEntriesMax, bytesMax));
+    const tailBase = Math.min(this.#backendIndex, this.#raft.indexBeforeTail(this.#trailingEntriesMax, bytesMax));
     if (diskLow) this.#delivered.clear();
-    const retained = diskLow ? tail : this.#retainForLagging(tail);
-    this.#isRetaining = retained < tail;
-    let upTo = this.#delivered.size === 0 ? retained : Math.min(retained, this.#retainForSnapshots(tail));
+    const retained = diskLow ? tailBase : this.#retainForLagging(tailBase);
+    this.#isRetaining = retained < tailBase;
+    let upTo = this.#delivered.size === 0 ? retained : Math.min(retained, this.#retainForSnapshots(tailBase));
     for (const pinned of this.#pins.values()) upTo = Math.min(upTo, pinned);
     if (upTo <= this.#raft.base.index) return;
     this.#raft.compact(upTo);
@@ -177,27 +175,27 @@ export class BackendWriter {
   }
 
   /** Returns the index after which the log is retained so that restarting or slow members need no snapshot of a large state. */
-  #retainForLagging(tail: Index): Index {
+  #retainForLagging(tailBase: Index): Index {
     const bytesMax = Math.min(logWaitingBytesMax, this.#stateBytes * retainedLogRatio);
     const lowestIndex = this.#raft.indexBeforeTail(Math.floor(bytesMax / entryBytesMin), bytesMax);
-    if (lowestIndex >= tail) return tail;
+    if (lowestIndex >= tailBase) return tailBase;
     const { followers } = this.#raft.status();
-    return Math.min(tail, ...followers.flatMap(({ match }) => (match >= lowestIndex ? match : [])));
+    return Math.min(tailBase, ...followers.flatMap(({ match }) => (match >= lowestIndex ? match : [])));
   }
 
   /**
    * Returns the index after which the log is retained for members that received a snapshot. Otherwise a member that loads for longer than
-   * the tail lasts would need one snapshot after another.
+   * the tail lasts would need one snapshot after another. Forgets the members that are down, have caught up or are too far behind.
    */
-  #retainForSnapshots(tail: Index): Index {
+  #retainForSnapshots(tailBase: Index): Index {
     const { followers } = this.#raft.status();
     const lowestIndex = this.#raft.indexBeforeTail(logWaitingEntriesMax, logWaitingBytesMax);
-    let from = tail;
+    let from = tailBase;
     for (const [member, index] of this.#delivered) {
       const follower = followers.find((each) => each.member === member);
       const reachedIndex = Math.max(index, follower?.match ?? 0);
       const isAlive = follower !== undefined && follower.silentTicks <= silentTicksMax;
-      if (!isAlive || reachedIndex >= tail || reachedIndex < lowestIndex) this.#delivered.delete(member);
+      if (!isAlive || reachedIndex >= tailBase || reachedIndex < lowestIndex) this.#delivered.delete(member);
       else from = Math.min(from, reachedIndex);
     }
     return from;

@@ -30,7 +30,7 @@ export interface DecodedMessage {
 export class CommandDecoder {
   readonly #valueBytes: (key: Uint8Array) => number;
   #cache = new Map<Index, CachedEntry>();
-  #bytes = 0;
+  #cachedBytes = 0;
   #waiting: (Append | ForwardCommands)[] = [];
   #steps: Steps<DecodedMessage | undefined> | undefined;
 
@@ -46,10 +46,13 @@ export class CommandDecoder {
 
   /**
    * Queues `message`, or continues without one, and returns the messages that are now fully decoded. An append with an invalid command is
-   * dropped as if lost, because once committed it would crash every member at every start.
+   * dropped as if lost, because a committed invalid command would crash every member at every start.
    */
   decode(message?: Append | ForwardCommands): readonly DecodedMessage[] {
-    if (message !== undefined && this.#waiting.push(message) > 1) return [];
+    if (message !== undefined) {
+      this.#waiting.push(message);
+      if (this.#waiting.length > 1) return [];
+    }
     const messages: DecodedMessage[] = [];
     for (let budget = stepsPerTurnMax; budget > 0; ) {
       const next = this.#waiting[0];
@@ -76,7 +79,7 @@ export class CommandDecoder {
     return commands;
   }
 
-  /** Also computes how much each large transaction adds to the state, so that the quota check does not block the loop doing so. */
+  /** Also computes how much each large transaction adds to the state, so that the quota check need not do that in one step. */
   *#decodeForwarded(message: ForwardCommands): Steps<DecodedMessage> {
     const commands = yield* decodeForwarded(message.commands);
     for (let i = 0; i < commands.length; i++) {
@@ -101,17 +104,17 @@ export class CommandDecoder {
   #store({ index, payload }: Entry, commands: readonly OriginatedCommand[]): void {
     const before = this.#cache.get(index);
     if (before !== undefined) this.#evict(index, before);
-    if (this.#bytes + payload.length > decodedBytesMax) {
+    if (this.#cachedBytes + payload.length > decodedBytesMax) {
       this.#cache = new Map();
-      this.#bytes = 0;
+      this.#cachedBytes = 0;
     }
     this.#cache.set(index, { payload, commands });
-    this.#bytes += payload.length;
+    this.#cachedBytes += payload.length;
   }
 
   #evict(index: Index, decoded: CachedEntry): void {
     this.#cache.delete(index);
-    this.#bytes -= decoded.payload.length;
+    this.#cachedBytes -= decoded.payload.length;
     decoded.payload = emptyBytes;
     decoded.commands = undefined;
   }

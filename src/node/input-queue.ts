@@ -10,10 +10,7 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** The cost of a command or read, and of each transaction operation, relative to a renewal. */
 const commandWork = 6;
 const operationWork = 6;
-/**
- * The cost multiplier for requests that a long command blocked. They all complete at once, and slowly, because their code has not run for a
- * while.
- */
+/** The cost multiplier for requests that a long command blocked. They all complete at once, and slowly, because their code is cold. */
 const blockedWeight = 5;
 /** The size from which a write counts as large. */
 export const largeBytesMin = 16 * 1024;

@@ -158,8 +158,8 @@ export class Node {
   }
 
   /**
-   * Queues an input and requests a turn. The exception is a leader's WAL fsync that completes before any follower has acknowledged the
-   * entries. It cannot commit anything by itself, so it is handled in the turn that the acknowledgement causes.
+   * Queues an input and requests a turn. No turn is requested for a leader's WAL fsync that completes before the followers' responses. That
+   * fsync cannot commit anything by itself, so it is handled in the turn that a response causes.
    */
   enqueue(input: Input): void {
     this.queue.push(input);
@@ -190,7 +190,7 @@ export class Node {
   /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
-    // Some renewals wait for a large command, or behind the requests that queued up during it. Pause expiry until both are done (L12).
+    // Renewals may be waiting behind a large command, or behind the requests that it blocked. Pause expiry until both are done (L12).
     const renewalsWait = busy || this.queue.hasBlocked;
     const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
@@ -207,8 +207,9 @@ export class Node {
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
+    const didApply = busy || (ready !== undefined && ready.committed.length > 0);
     if (this.#applier.busy) this.#wake();
-    else this.#finishTurn(busy || (ready !== undefined && ready.committed.length > 0), nowMs);
+    else this.#finishTurn(didApply, nowMs);
   }
 
   /** Queues a client's command, unless this member rejects all requests or has no space for it. */
@@ -228,7 +229,7 @@ export class Node {
     const { leaderTerm } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
-    this.#proposer.membershipChanges.turn(this.#machine);
+    this.#proposer.membershipChanges.advance(this.#machine);
     // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.
     this.#installer.proceed(this.#backendWriter.writing);
   }
@@ -240,7 +241,7 @@ export class Node {
       this.#ports.peers.send(message.to, message);
     }
     if (ready.write !== undefined) {
-      this.health.disk.writeStarted(nowMs);
+      this.health.wal.writeStarted(nowMs);
       this.#ports.wal.write(ready.write);
     }
     if (ready.roundsLost) this.#clients.reads.onRoundsLost(nowMs);
@@ -274,7 +275,7 @@ export class Node {
       if (outcome.ok) quota.onCommandApplied(command, machine, nowMs);
     }
     if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
-    leaderTasks.onEntryApplied(entry, termBefore);
+    leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
     yield* this.watchHub.advanceInSteps();
   }
 
@@ -353,7 +354,7 @@ export class Node {
         break;
       case 'persisted':
         this.raft.persisted();
-        this.health.disk.writeFinished(nowMs);
+        this.health.wal.writeFinished(nowMs);
         break;
       case 'backendWritten':
         this.health.backend.writeFinished(nowMs);
@@ -391,7 +392,7 @@ export class Node {
   }
 
   #handleMessage(message: PeerMessage, nowMs: number): void {
-    if (!this.health.accepts(message)) return;
+    if (!this.health.admit(message)) return;
     switch (message.type) {
       case 'health':
         this.health.receive(message);
@@ -452,14 +453,19 @@ export class Node {
 
   /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
   #syncLeadership(nowMs: number): void {
-    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    this.#syncRole(nowMs);
     if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
     if (this.#clients.syncLeader(this.raft, nowMs)) this.#proposer.forwards.clear();
   }
 
+  /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
+  #syncRole(nowMs: number): void {
+    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+  }
+
   /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */
   #respondToLeaseQueries(nowMs: number): void {
-    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    this.#syncRole(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
@@ -482,7 +488,7 @@ export class Node {
 
   #replaceMachine(machine: StateMachine, nowMs: number): void {
     this.#machine = this.#applier.attach(machine);
-    this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
+    this.#syncRole(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();
     this.watchHub.replaceHistory(machine.history, this.corruptionChecker.suspendReason !== undefined);
   }

@@ -54,7 +54,7 @@ export interface Leadership {
   readonly termStart: Index;
   /** Ticks since the election. */
   ticks: number;
-  /** The two latest samples of the last log index, taken every `electionTicks`. A follower that has reached the older is in sync. */
+  /** The two latest samples of the last log index, taken every `electionTicks`. A follower that has the older index is in sync. */
   syncGoals: readonly [Index, Index];
   heartbeatElapsed: number;
   uncommittedBytes: number;
@@ -100,7 +100,7 @@ interface PendingMessage {
   readonly message: Message;
   /** The sender's term; the message is dropped once that term is over. */
   readonly term: Term;
-  /** The number of changes of term or vote that must be durable first. */
+  /** The version of the term and vote that must be durable first. */
   readonly hardVersion: number;
   /** The highest log index that must be on disk first; 0 for none. */
   readonly requiredIndex: Index;
@@ -141,7 +141,7 @@ export class Core {
   leadership: Leadership | undefined = undefined;
   readonly tickets = new ReadTickets();
 
-  /** Counts of the changes of term or vote: made, submitted to the WAL, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
+  /** Versions of the term and vote: current, submitted to the WAL, and synced. #hardDurable <= #hardWritten <= #hardVersion. */
   #hardVersion = 0;
   #hardWritten = 0;
   #hardDurable = 0;
@@ -264,8 +264,8 @@ export class Core {
       : this.electionTicks + Math.floor(this.random() * this.electionTicks);
   }
 
-  /** Enters `term`, voting for `vote`; both go to disk as one record. */
-  enterTerm(term: Term, vote: MemberId): void {
+  /** Enters a newer term, or casts the vote of the current one. Both values go to disk as one record. */
+  setTermAndVote(term: Term, vote: MemberId): void {
     assert(
       term > this.term || (term === this.term && this.vote === NO_MEMBER),
       'R1: a member must not vote twice in a term',
@@ -275,15 +275,12 @@ export class Core {
     this.#hardVersion++;
   }
 
-  /**
-   * Becomes a follower, in a newer term or the current one. `leader` may be unknown. A follower without a known leader keeps its running
-   * timer.
-   */
+  /** Becomes a follower, in a newer term or the current one. If it already was one and `leader` is unknown, its timer keeps running. */
   becomeFollower(term: Term, leader: MemberId): void {
     const wasFollower = this.role === 'follower';
     if (term > this.term) {
       this.setLeader(NO_MEMBER);
-      this.enterTerm(term, NO_MEMBER);
+      this.setTermAndVote(term, NO_MEMBER);
     }
     this.role = 'follower';
     this.votes = undefined;
@@ -340,10 +337,10 @@ export class Core {
     const hardState: HardState | undefined =
       hardChanged || commit > this.#commitWritten ? { term: this.term, vote: this.vote, commit } : undefined;
     this.#commitWritten = Math.max(this.#commitWritten, commit);
-    // A large entry goes into a new WAL segment file, which is zero-filled first, so twice its size is written.
-    const writesMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
+    // Allow one election timeout per WAL segment written. A large entry counts twice, because its new segment is zero-filled first.
+    const timeoutsMax = Math.max(1, (2 * (entries[0]?.payload.length ?? 0)) / walSegmentBytes);
     this.#hardWritten = this.#hardVersion;
-    this.#writing = { hardVersion: this.#hardVersion, ticksMax: writesMax * this.electionTicks };
+    this.#writing = { hardVersion: this.#hardVersion, ticksMax: timeoutsMax * this.electionTicks };
     this.writeTicks = 0;
     return { hardState, entries };
   }

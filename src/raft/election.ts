@@ -4,7 +4,7 @@
  * once its own vote is durable. A broken connection to the leader starts a pre-vote immediately (docs/decisions/0025).
  * Invariants (docs/internals/invariants.md): R1, R4, R6, R10, V1, V5, V11.
  */
-import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
+import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
 import { becomeLeader } from './leader.ts';
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './message.ts';
@@ -44,7 +44,7 @@ export function handlePreVote(core: Core, message: PreVote): void {
   if (granted && shouldYieldTo(core, message)) yieldCampaign(core);
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
-  // The sender's log is older. It may have ignored our request while it still had a leader, so repeat the request.
+  // The sender's log is older than ours. The sender may have ignored our pre-vote while it still had a leader, so repeat the pre-vote.
   const unanswered = core.role === 'preCandidate' && core.votes?.has(message.from) === false;
   if (!granted && message.term === core.term + 1 && unanswered) sendPreVote(core, message.from);
 }
@@ -62,7 +62,7 @@ export function handleVote(core: Core, message: Vote): void {
   const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
   const granted = (core.vote === message.from || canVote) && core.log.isUpToDate(message.lastIndex, message.lastTerm);
   if (granted) {
-    if (core.vote === NO_MEMBER) core.enterTerm(core.term, message.from);
+    if (core.vote === NO_MEMBER) core.setTermAndVote(core.term, message.from);
     core.resetElectionTimer();
   }
   core.send({ type: 'voteReply', from: core.id, to: message.from, term: core.term, granted });
@@ -80,12 +80,13 @@ export function handleVoteReply(core: Core, message: VoteReply): void {
   if (!isDuplicate) votes.set(message.from, message.granted);
   tallyVotes(core);
   // Two candidates in one term may both lose: retry sooner than after a whole election timeout.
-  if (!isDuplicate && !message.granted && core.votes === votes) campaignSoon(core);
+  const isStillCandidate = core.votes === votes;
+  if (!isDuplicate && !message.granted && isStillCandidate) campaignSoon(core);
 }
 
 /** Campaigns at the leader's request (Raft thesis §3.10). There is no pre-vote, and members may vote despite an active leader. */
 export function handleTimeoutNow(core: Core, message: TimeoutNow): void {
-  if (core.role === 'follower' && core.leader === message.from && core.promotable) becomeCandidate(core, true);
+  if (core.role === 'follower' && core.leader === message.from && core.promotable) becomeCandidate(core, 'transfer');
 }
 
 /** Counts a candidate's vote for itself once that vote is durable. Called after each WAL write. */
@@ -108,8 +109,7 @@ function becomePreCandidate(core: Core): void {
 
 function sendPreVote(core: Core, to: MemberId): void {
   const { lastIndex, lastTerm } = core.log;
-  const term: Term = core.term + 1;
-  core.send({ type: 'preVote', from: core.id, to, term, lastIndex, lastTerm });
+  core.send({ type: 'preVote', from: core.id, to, term: core.term + 1, lastIndex, lastTerm });
 }
 
 /** Schedules the next pre-vote within a third of an election timeout, at random so that members do not campaign simultaneously. */
@@ -134,9 +134,10 @@ function yieldCampaign(core: Core): void {
   core.randomizedElectionTimeout++;
 }
 
-function becomeCandidate(core: Core, transfer: boolean): void {
+function becomeCandidate(core: Core, campaign: 'election' | 'transfer'): void {
+  const transfer = campaign === 'transfer';
   core.setLeader(NO_MEMBER);
-  core.enterTerm(core.term + 1, core.id);
+  core.setTermAndVote(core.term + 1, core.id);
   core.role = 'candidate';
   core.votes = new Map();
   core.resetElectionTimer();
@@ -151,7 +152,7 @@ function tallyVotes(core: Core): void {
   const result = voteResult(core.configuration, core.votes);
   if (result === 'open') return;
   if (result === 'lost') core.becomeFollower(core.term, NO_MEMBER);
-  else if (core.role === 'preCandidate') becomeCandidate(core, false);
+  else if (core.role === 'preCandidate') becomeCandidate(core, 'election');
   else becomeLeader(core);
 }
 

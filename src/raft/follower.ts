@@ -29,12 +29,13 @@ export function handleAppendEntries(core: Core, message: Append): void {
   }
   const firstNew = aboveBase.findIndex((entry) => log.term(entry.index) !== entry.term);
   if (firstNew >= 0) {
-    if ((aboveBase[firstNew] as Entry).index <= core.commit) {
+    const { index } = aboveBase[firstNew] as Entry;
+    if (index <= core.commit) {
       core.dropInvalid('an append that conflicts with a committed entry');
       return;
     }
     // Treat the message as lost. The leader keeps probing at this index until a snapshot has been installed.
-    if ((aboveBase[firstNew] as Entry).index > log.lastIndex && core.logFull) return;
+    if (index > log.lastIndex && core.logFull) return;
     core.append(aboveBase.slice(firstNew));
   }
   const lastNew = prevIndex + aboveBase.length;

@@ -59,20 +59,17 @@ export function propose(core: Core, kind: EntryKind, payload: Uint8Array): Propo
   if (leadership === undefined) return { type: 'notLeader', leader: core.leader };
   if (leadership.leadTransferee !== NO_MEMBER || core.diskStuck) return { type: 'busy' };
   if (kind === 'configuration' && !canChangeConfiguration(core)) return { type: 'busy' };
-  const bytes = leadership.uncommittedBytes + payload.length;
-  if (leadership.uncommittedBytes > 0 && bytes > uncommittedBytesMax) return { type: 'busy' };
+  const bytesAfter = leadership.uncommittedBytes + payload.length;
+  if (leadership.uncommittedBytes > 0 && bytesAfter > uncommittedBytesMax) return { type: 'busy' };
   const index = core.log.lastIndex + 1;
   const before = core.configuration;
   core.append([{ index, term: core.term, kind, payload }]);
-  leadership.uncommittedBytes = bytes;
+  leadership.uncommittedBytes = bytesAfter;
   if (kind === 'configuration') switchToConfig(core, leadership, before);
   return { type: 'accepted', term: core.term, index };
 }
 
-/**
- * Updates the tracked followers for a configuration that was just appended. It differs by at most one voter, so the old and new majorities
- * overlap.
- */
+/** Updates the followers for a newly appended configuration. At most one voter changes, so the old and new majorities overlap. */
 function switchToConfig(core: Core, leadership: Leadership, before: Configuration): void {
   const { configuration, log } = core;
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
@@ -141,7 +138,7 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
   }
 }
 
-/** Marks the follower active. Retries if an append from before the last heartbeat is still unacknowledged, because it may be lost. */
+/** Marks the follower active. Retries an append from before the last heartbeat that is still unacknowledged, since it may be lost. */
 export function handleHeartbeatReply(core: Core, leadership: Leadership, message: HeartbeatReply): void {
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
@@ -160,7 +157,7 @@ export function handleFollowerUnreachable(leadership: Leadership, member: Member
   if (progress !== undefined && progress.state !== 'snapshot') progress.becomeProbe(progress.match + 1);
 }
 
-/** Members that need a snapshot stream; each is returned once. */
+/** Returns the members that need a snapshot, and marks their snapshots as in flight. */
 export function takeSnapshotsWanted(leadership: Leadership): MemberId[] {
   const wanted: MemberId[] = [];
   for (const [member, progress] of leadership.followers) {
@@ -176,7 +173,8 @@ export function reportSnapshot(core: Core, to: MemberId, index: Index, ok: boole
   const progress = core.leadership?.followers.get(to);
   if (progress === undefined || progress.stream !== 'inFlight') return;
   if (progress.state !== 'snapshot' && !progress.needsSnapshot) progress.stream = 'none';
-  else progress.finishStream(ok ? index : 0, ok ? core.electionTicks : core.heartbeatTicks + 1);
+  else if (ok) progress.finishStream(index, core.electionTicks);
+  else progress.finishStream(0, core.heartbeatTicks + 1);
 }
 
 /** Commits the highest own-term index that a quorum has on disk (R7, R8). */
@@ -193,9 +191,9 @@ export function maybeCommit(core: Core, leadership: Leadership): void {
 export function canDeferPersisted(core: Core): boolean {
   const { leadership, log, commit } = core;
   if (leadership === undefined || log.written < log.lastIndex || commit > log.persisted) return false;
-  const hasMore = (voter: MemberId): boolean =>
+  const hasUncommitted = (voter: MemberId): boolean =>
     voter === core.id || (leadership.followers.get(voter)?.match ?? 0) > commit;
-  return !hasQuorum(core.configuration, hasMore);
+  return !hasQuorum(core.configuration, hasUncommitted);
 }
 
 /** A follower that was silent for more than this many ticks may have restarted. */

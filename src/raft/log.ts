@@ -57,10 +57,7 @@ export class RaftLog {
     return this.#entries[index - this.#base.index - 1]?.term;
   }
 
-  /**
-   * Whether a log that ends at (`lastTerm`, `lastIndex`) is at least as up to date as this one: by term, then by index (Raft thesis
-   * §3.6.1).
-   */
+  /** Whether a log with this last entry is at least as up to date as this log: by term, then by index (Raft thesis §3.6.1). */
   isUpToDate(lastIndex: Index, lastTerm: Term): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
@@ -83,7 +80,7 @@ export class RaftLog {
     return low;
   }
 
-  /** Entries `from` … `to`, up to `bytesMax` payload bytes but at least one if there is any. `from` is above the base. */
+  /** Returns the entries `from` … `to` that fit in `bytesMax` payload bytes, and always the first. `from` must be above the base. */
   slice(from: Index, to = this.lastIndex, bytesMax = Number.POSITIVE_INFINITY): Entry[] {
     assert(from > this.#base.index, 'a slice must begin above the compacted entries');
     const start = from - this.#base.index - 1;
@@ -128,7 +125,7 @@ export class RaftLog {
     }
   }
 
-  /** Removes all entries from `index` on; replacements follow at once, so the next write overwrites them on disk too. */
+  /** Removes all entries from `index` on. The caller appends their replacements at once, which overwrite them on disk too. */
   truncateFrom(index: Index): void {
     assert(index > this.#base.index && index <= this.lastIndex, 'a truncation must begin within the log');
     this.#bytes -= totalPayloadBytes(this.#entries.splice(index - this.#base.index - 1));

@@ -159,7 +159,7 @@ export class Progress {
     this.settleTicks = ticks;
   }
 
-  /** Counts a tick of `settling`; at its end a probe finds the follower's position. */
+  /** Counts down the `settling` pause. When it ends, probes for the follower's position or requests another snapshot. */
   tickStream(): void {
     if (this.stream !== 'settling' || --this.settleTicks > 0) return;
     this.stream = 'none';

@@ -163,7 +163,7 @@ export class Raft {
     const core = this.#core;
     const rejection = validateMessage(message, core.id);
     if (rejection !== undefined) core.dropInvalid(rejection);
-    else if (this.#checkTerm(message)) this.#dispatch(message);
+    else if (this.#handleTerm(message)) this.#dispatch(message);
   }
 
   /** Reports that the connection to `member` broke. This is only a hint: an election still requires a pre-vote. */
@@ -244,10 +244,7 @@ export class Raft {
     return peerHasState(this.#core);
   }
 
-  /**
-   * Declares the applied state invalid (D6). The member steps down and applies nothing until it installs a snapshot that is at least as
-   * new.
-   */
+  /** Declares the applied state invalid (D6). The member steps down, and applies nothing until a snapshot covers all applied entries. */
   discardState(): void {
     discardState(this.#core);
   }
@@ -273,10 +270,7 @@ export class Raft {
     return this.#core.hasCommitted;
   }
 
-  /**
-   * Returns the pending work, if any. Call it once per iteration of the Raft loop. Committed entries are held back unless `mayApply` is
-   * set.
-   */
+  /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per iteration of the Raft loop. */
   takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {
     const core = this.#core;
     const roundsLost = takeTicketsLost(core.tickets);
@@ -299,7 +293,7 @@ export class Raft {
   }
 
   /** Adopts a newer term, and responds to an older one with ours (Raft thesis §3.3). Returns true if the message should be handled. */
-  #checkTerm(message: Message): boolean {
+  #handleTerm(message: Message): boolean {
     const core = this.#core;
     // A pre-vote names a future term; neither the request nor a grant changes any member's term.
     if (message.type === 'preVote' || (message.type === 'preVoteReply' && message.granted)) return true;

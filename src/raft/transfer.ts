@@ -56,6 +56,7 @@ export function pickTransferee(core: Core, leadership: Leadership): MemberId | u
   let bestRank = -1;
   for (const [member, progress] of leadership.followers) {
     const preference = (progress.state === 'replicate' ? 2 : 0) + (progress.isSlow ? 0 : 1);
+    // The factor exceeds every match index, so the length of the log only breaks ties.
     const rank = preference * (core.log.lastIndex + 1) + progress.match;
     if (!isVoter(core.configuration, member) || !canTakeOver(core, progress) || rank <= bestRank) continue;
     best = member;

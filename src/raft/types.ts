@@ -29,10 +29,7 @@ export interface RaftInitialState extends LoadedLog {
   readonly configuration: Configuration;
   /** The backend's applied index. Invariant: applied >= base.index, unless `needsSnapshot`. */
   readonly applied: Index;
-  /**
-   * Set if the backend is lost and the log does not begin at 1. The member neither campaigns nor applies entries until it installs a
-   * snapshot.
-   */
+  /** Set if the backend is lost and the log does not begin at 1. The member then needs a snapshot to campaign or apply entries. */
   readonly needsSnapshot: boolean;
 }
 
@@ -45,7 +42,7 @@ export type ProposeResult =
 
 /**
  * Confirms every ticket (a number returned by `Raft.readIndex` in `raft.ts`) up to and including `upTo`: a quorum was in the leader's term
- * after each was issued.
+ * after each of these tickets was issued.
  */
 export interface ReadState {
   readonly upTo: number;

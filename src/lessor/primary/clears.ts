@@ -7,6 +7,7 @@
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
+import { NO_SLOT } from '../../base/collections/id-table.ts';
 import type { Clear } from '../../state/commands/command.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';
 import type { PendingDecisions } from './decisions.ts';
@@ -63,7 +64,7 @@ export class ClearBatcher {
       if (next === undefined || next.index > index) return;
       for (const { id, stamp } of next.command.leases) {
         const slot = this.#table.slotOf(id);
-        if (slot >= 0 && this.#decisions.commitClear(slot, stamp)) unblock(slot);
+        if (slot !== NO_SLOT && this.#decisions.commitClear(slot, stamp)) unblock(slot);
       }
     }
   }
@@ -91,6 +92,7 @@ export class ClearBatcher {
       const stamp = this.#table.stampAt(slot);
       this.#decisions.add(slot, 'clear', stamp);
       leases.push({ id: this.#table.idAt(slot), stamp });
+      // A command is created with its first lease, and shares the array that receives the others.
       if (leases.length === 1) {
         this.#inFlight++;
         commands.push({ type: 'clear', term, leases });

@@ -69,9 +69,9 @@ export class PendingDecisions {
   /** Discards the decisions about a revoked lease. Returns true if its expiry was pending. */
   onRevoked(slot: number): boolean {
     if (!this.has(slot)) return false;
-    const expired = this.#codes.get(slot) === CODES.expire;
+    const wasExpiring = this.#codes.get(slot) === CODES.expire;
     this.#codes.set(slot, NONE);
-    return expired;
+    return wasExpiring;
   }
 }
 

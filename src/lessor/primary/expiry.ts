@@ -1,6 +1,6 @@
 /**
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
- * promotion, only ever extended, and discarded at demotion (L3).
+ * a promotion or grant, only ever extended, and discarded at demotion (L3).
  * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L14 (deadline order, bounded batches).
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
@@ -15,7 +15,7 @@ import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
 
-/** How late the result of `nextDueMs` may be if it has to skip too many renewed leases, which keep their old position in the wheel. */
+/** A renewed lease keeps its old position in the wheel. If `nextDueMs` has to skip too many of them, its result may be this late. */
 const lateMsMax = 20;
 
 /** The deadlines of one term. */
@@ -122,7 +122,7 @@ export class Expiry {
   /** Selects slots for one command, in deadline order; a lease with more keys than a command may delete gets its own. */
   #takeBatch(nowMs: number, limits: PrimaryLimits): number[] {
     const slots: number[] = [];
-    let keys = 0;
+    let keyCount = 0;
     while (slots.length < limits.leasesPerCommandMax) {
       const slot = this.#wheel.peekDue(nowMs);
       if (slot < 0) break;
@@ -131,8 +131,8 @@ export class Expiry {
         this.#wheel.take(slot);
         continue;
       }
-      keys += this.#table.keyCountAt(slot);
-      if (slots.length > 0 && keys > limits.expireKeysPerCommandMax) break;
+      keyCount += this.#table.keyCountAt(slot);
+      if (slots.length > 0 && keyCount > limits.expireKeysPerCommandMax) break;
       const deadlineMs = this.#wheel.dueAt(slot);
       assert(deadlineMs > 0 && deadlineMs <= nowMs, 'L1: a lease must not expire before its deadline');
       this.#wheel.take(slot);

@@ -10,7 +10,7 @@ import type { Keyed } from '../list.ts';
 export interface LeaseTable {
   /** Every live slot is below this. */
   readonly slotCount: number;
-  /** The slot of a live lease, or -1. */
+  /** The slot of a live lease, or `NO_SLOT`. */
   slotOf(id: LeaseId): number;
   isLive(slot: number): boolean;
   /** This and the following accessors require a live slot. */

@@ -6,10 +6,7 @@ import type { LeaseTable } from './lease-table.ts';
 /** The scan yields to other work after this many slots, which take about 0.1 ms. */
 const slotsPerStep = 8_192;
 
-/**
- * Returns up to `countMax` leases in deadline order. Leases without a known deadline come last, ordered by their largest possible remaining
- * TTL.
- */
+/** Returns up to `countMax` leases in deadline order. Those without a known deadline come last, by checkpointed or else granted TTL. */
 export function* findNextToExpire(
   table: LeaseTable,
   primary: { deadlineMsOf(slot: number): number },

@@ -1,6 +1,6 @@
 /**
  * Tracks the keys that this leader's unapplied entries may put or delete. A key-bound lease is revoked with its last key (L18), so those
- * entries could revoke it. If one of its keys is untouched, it survives, and its renewal need not wait for them (L2, L19).
+ * entries could revoke it. If one of its keys is untouched, the lease survives, and its renewal need not wait (L2, L19).
  * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L18 (transaction-created leases end with their keys),
  * L19 (unrelated entries never delay renewals).
  */
@@ -11,10 +11,7 @@ import type { Command, DeleteRange, Put, TxnOp } from '../../state/commands/comm
 import { type Interval, toInterval } from '../../state/mvcc/key-index.ts';
 import type { Index } from '../../storage/format/entry.ts';
 
-/**
- * The limit on tracked operations, which bounds memory and sorting time. A long key counts as several. Above it, every key counts as
- * written.
- */
+/** Limits the tracked operations to bound memory and sorting time; a long key counts as several. Beyond it, all keys count as written. */
 export const pendingWritesMax = 2_000;
 
 interface Write {

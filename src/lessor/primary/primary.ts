@@ -3,7 +3,7 @@
  *
  * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains `remainingTtls`, from
  * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
- * `decide` returns.
+ * `decide` returns. A parameter named `nowMs` is a reading of `LessorClock.leaseMs` (`clock.ts`), not of `LessorClock.nowMs`.
  *
  * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query
  * delays no other lease), L19.
@@ -13,6 +13,7 @@
  * *stamp* is its version number. A *key-bound* lease is revoked with its last key.
  */
 import { assert } from '../../base/assert.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
 import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../state/commands/command.ts';
 import type { Index, Term } from '../../storage/format/entry.ts';
@@ -79,7 +80,7 @@ interface LeaderState {
   readonly unvisited: { start: number; readonly end: number };
 }
 
-/** A key-bound lease survives the unapplied entries if they leave one of its keys alone. This many of its keys are checked. */
+/** A key-bound lease survives the unapplied entries if one of its keys is not written by them. This many keys are checked. */
 const keysExaminedMax = 8;
 
 /** One per node. `Key` identifies the caller and is opaque here. */
@@ -148,7 +149,7 @@ export class Primary<Key> {
     return unvisited !== undefined && unvisited.start < unvisited.end;
   }
 
-  /** Sets a lease's deadline at promotion; a later one from a renewal or an earlier call stays. */
+  /** Sets a lease's deadline at promotion, unless a renewal or an earlier call has already set a later deadline. */
   #initDeadline(slot: number, nowMs: number): void {
     const { expiry, checkpoints } = this.#requirePromoted();
     const transferredMs = this.remainingTtls.transferredDeadlineMs(slot);
@@ -230,7 +231,7 @@ export class Primary<Key> {
     const { decisions, expiry } = this.#requirePromoted();
     for (const { id, stamp } of leases) {
       const slot = this.#table.slotOf(id);
-      if (slot < 0 || !decisions.remove(slot, type, stamp)) continue;
+      if (slot === NO_SLOT || !decisions.remove(slot, type, stamp)) continue;
       expiry.requeue(slot);
       this.#queries.unblock(slot);
     }
@@ -258,7 +259,7 @@ export class Primary<Key> {
     if (this.#leaderState === undefined) return;
     this.#revokes.onApplied(id);
     const slot = this.#table.slotOf(id);
-    if (slot >= 0) this.#queries.unblock(slot);
+    if (slot !== NO_SLOT) this.#queries.unblock(slot);
   }
 
   /** Advances the applied index at the end of a turn. The table may also reflect part of the next entry. */
@@ -271,7 +272,7 @@ export class Primary<Key> {
 
   /**
    * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
-   * it has committed another entry, which invalidates them. The successor could otherwise use a TTL from before the renewal (L7).
+   * it has committed another entry, which invalidates the TTLs. The successor could otherwise use a TTL from before the renewal (L7).
    */
   *exportTtls(nowMs: number): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
@@ -282,7 +283,7 @@ export class Primary<Key> {
     }
   }
 
-  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the time since. */
+  /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the elapsed time. */
   repeatCheckpoints(dueMs: number): void {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
@@ -303,7 +304,7 @@ export class Primary<Key> {
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return;
     const slot = this.#table.slotOf(query.id);
-    if (slot < 0) return;
+    if (slot === NO_SLOT) return;
     const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (Number.isFinite(deadlineMs)) {
@@ -343,7 +344,7 @@ export class Primary<Key> {
       this.#queries.defer(query);
       return undefined;
     }
-    if (slot < 0) return gone;
+    if (slot === NO_SLOT) return gone;
     if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, nowMs);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (kind === 'timeToLive' && !this.#queries.isBlocked(slot)) {
@@ -369,7 +370,7 @@ export class Primary<Key> {
 
   /** Whether the response may depend on unapplied entries other than those that `#mayRenew` waits for. */
   #needsReadIndex({ kind, id }: LeaseQuery<Key>, slot: number): boolean {
-    if (kind === 'timeToLive' || slot < 0 || this.#queries.hasDeferredRenewal(id)) return true;
+    if (kind === 'timeToLive' || slot === NO_SLOT || this.#queries.hasDeferredRenewal(id)) return true;
     if (!this.#table.isKeyBoundAt(slot)) return false;
     return this.#table.newestKeysOf(id, keysExaminedMax).every(({ key }) => this.#writes.mayWrite(key));
   }

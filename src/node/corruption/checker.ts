@@ -40,8 +40,8 @@ export class CorruptionChecker {
   #suspendReason: SuspendReason | undefined;
   readonly #memoryCheck: MemoryCheckScheduler;
   #isMemoryCorrupt = false;
-  /** The members whose alarm must be raised, and whether a proposal for it is in flight. */
-  readonly #alarms = new Map<MemberId, boolean>();
+  /** The members whose CORRUPT alarm has yet to be raised. */
+  readonly #alarms = new Map<MemberId, 'wanted' | 'inFlight'>();
   #disputeLoggedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -65,12 +65,12 @@ export class CorruptionChecker {
   }
 
   tick(machine: StateMachine, nowMs: number): void {
-    if (this.#ownReport !== undefined) this.#reportMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
+    if (this.#ownReport !== undefined) this.#handleMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
     this.#ownReport = undefined;
     this.#raiseAlarms(machine, nowMs);
     if (this.#suspendReason !== undefined) return;
     this.#checkMemory(machine, nowMs);
-    this.#reportDispute(nowMs);
+    this.#handleDispute(nowMs);
     const index = this.#comparison.maybeBeginRound(nowMs);
     if (index === undefined) return;
     const { id: from, term, configuration } = this.#raft;
@@ -84,12 +84,14 @@ export class CorruptionChecker {
     const { type, from, term } = message;
     if (term !== this.#raft.term || this.#suspendReason !== undefined) return;
     if (type === 'digestResponse') {
-      if (this.#raft.role === 'leader') this.#reportMismatches(this.#comparison.record(from, message));
-    } else if (this.#raft.leader !== from) return;
-    else if (type === 'digestRequest') {
+      if (this.#raft.role === 'leader') this.#handleMismatches(this.#comparison.record(from, message));
+      return;
+    }
+    if (this.#raft.leader !== from) return;
+    if (type === 'digestRequest') {
       this.#request = message;
       this.#maybeReportDigest(machine);
-    } else if (type === 'digestMismatch') this.#handleMismatch(message);
+    } else this.#verifyOwnMismatch(message);
   }
 
   /** Whether this member's state is trusted enough to be sent as a snapshot. */
@@ -97,7 +99,7 @@ export class CorruptionChecker {
     return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
   }
 
-  /** Starts a memory check, because a backend that fails verification may have been written from corrupt memory. */
+  /** Only schedules a memory check, since a backend that fails verification may have been written from corrupt memory. */
   onBackendCorrupt(): void {
     this.#memoryCheck.scheduleNow();
   }
@@ -136,8 +138,8 @@ export class CorruptionChecker {
     else this.#ports.peers.send(to, { type: 'digestResponse', from: this.#raft.id, to, term, ...report });
   }
 
-  /** Handles a reported mismatch. It is ignored unless we sent a different digest for the same index and term. */
-  #handleMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
+  /** Handles the leader's notice that our digest differs. It is ignored unless we sent a different digest for the same index and term. */
+  #verifyOwnMismatch({ term, index, digest: other, agreed }: DigestMismatch): void {
     const report = this.#lastReport;
     if (report === undefined || report.term !== term || report.index !== index || report.digest === other) return;
     const mismatch = { member: this.#raft.id, index, digest: report.digest, majority: other };
@@ -145,11 +147,11 @@ export class CorruptionChecker {
     else this.#memoryCheck.scheduleNow();
   }
 
-  #reportMismatches(mismatches: readonly Mismatch[]): void {
+  #handleMismatches(mismatches: readonly Mismatch[]): void {
     const { id: from, term } = this.#raft;
     for (const mismatch of mismatches) {
       const { member: to, index, majority: digest } = mismatch;
-      if (!this.#alarms.has(to)) this.#alarms.set(to, false);
+      if (!this.#alarms.has(to)) this.#alarms.set(to, 'wanted');
       if (to === from) this.#discardState({ type: 'localMismatch', ...mismatch });
       else {
         this.#ports.report({ type: 'peerMismatch', ...mismatch });
@@ -159,8 +161,8 @@ export class CorruptionChecker {
   }
 
   /**
-   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a comparison. It
-   * raises no alarm. The state is kept, even if corrupt, when no other member has one.
+   * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a comparison. A
+   * failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
    */
   #checkMemory(machine: StateMachine, nowMs: number): void {
     if (!this.#isMemoryCorrupt) {
@@ -198,12 +200,12 @@ export class CorruptionChecker {
   /** Proposes the alarms through the current leader; retries until each is raised. */
   #raiseAlarms(machine: StateMachine, nowMs: number): void {
     this.#pruneRaisedAlarms(machine);
-    for (const [member, inFlight] of this.#alarms) {
-      if (inFlight) continue;
-      this.#alarms.set(member, true);
+    for (const [member, state] of this.#alarms) {
+      if (state === 'inFlight') continue;
+      this.#alarms.set(member, 'inFlight');
       const onResponse = ({ type }: ProposalResponse): void => {
         if (type === 'outcome') this.#alarms.delete(member);
-        else if (this.#alarms.has(member)) this.#alarms.set(member, false);
+        else if (this.#alarms.has(member)) this.#alarms.set(member, 'wanted');
       };
       const alarm = { type: 'alarm', action: 'activate', member, kind: 'corrupt' } as const;
       const caller = machine.authorizer.proposalCaller(internalCaller);
@@ -212,7 +214,7 @@ export class CorruptionChecker {
   }
 
   /** Handles a comparison in which the digests differ and none has a majority. */
-  #reportDispute(nowMs: number): void {
+  #handleDispute(nowMs: number): void {
     const dispute = this.#comparison.takeDispute(nowMs);
     if (dispute === undefined) return;
     const { index, digests } = dispute;

@@ -50,16 +50,13 @@ interface Round {
   disputed: boolean;
 }
 
-/** The state for one term as leader. */
 interface TermState {
   readonly term: Term;
   /** The time of the first tick as leader of `term`. */
   readonly sinceMs: number;
   /** Start of the last round; undefined before the first. */
   roundStartMs: number | undefined;
-  /**
-   * Our own digest: `agreed` if a majority has the same, `contradicted` if digests differ and ours has no majority, and otherwise `open`.
-   */
+  /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, and otherwise `open`. */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
   readonly dissenters: Set<MemberId>;
@@ -133,10 +130,10 @@ export class DigestComparison {
   }
 
   /**
-   * Whether snapshots may be sent without risking that a corrupt state spreads to a majority. They may if a majority has our digest, or if
-   * none has contradicted it and we have led for `unverifiedSnapshotDelayMs`. That timeout is needed because a majority may never report:
-   * release 0.1 sends no digests, and neither does a member that waits for a snapshot. During a dispute they may only if no competing
-   * state is left.
+   * Whether a snapshot can be sent without risking that a corrupt state spreads to a majority. That requires that a majority has our
+   * digest, or that we have led for `unverifiedSnapshotDelayMs`. The timeout is needed because a majority may never report: release 0.1
+   * sends no digests, and neither does a member that waits for a snapshot. While our digest is contradicted, the timeout counts only if
+   * no competing state is left.
    */
   maySendSnapshot(nowMs: number): boolean {
     const termState = this.#termState;

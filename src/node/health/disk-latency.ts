@@ -1,6 +1,4 @@
-/**
- * Measures the latency of a sequence of writes, including the unfinished one. `Health` (`health.ts`) calls `sample` for each health report.
- */
+/** Measures the latency of a sequence of writes, including the unfinished one. `Health` (`health.ts`) samples it for each report. */
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
 const recentWrites = 3;
@@ -14,7 +12,7 @@ export class DiskLatency {
   /** The durations of the last writes, as a ring. */
   readonly #recentMs = new Float64Array(recentWrites);
   #writes = 0;
-  /** The longest write that finished since the last call of `sample`. */
+  /** The longest write that finished since the last call of `takeSample`. */
   #longestMs = 0;
 
   /** Does nothing while a write is unfinished. */
@@ -35,7 +33,7 @@ export class DiskLatency {
     return nowMs - (this.#startedMs ?? nowMs);
   }
 
-  /** Whether nothing was written since the last call of `sample`. */
+  /** Whether nothing was written since the last call of `takeSample`. */
   get isIdle(): boolean {
     return this.#startedMs === undefined && this.#longestMs === 0;
   }
@@ -44,7 +42,7 @@ export class DiskLatency {
    * Returns the largest of three durations: the longest write since the previous call, the age of the unfinished write, and the shortest of
    * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle.
    */
-  sample(nowMs: number): number {
+  takeSample(nowMs: number): number {
     const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? Math.min(...this.#recentMs) : 0;
     const latencyMs = Math.max(this.#longestMs, this.pendingMs(nowMs), sustainedMs);
     this.#longestMs = 0;

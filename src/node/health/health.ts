@@ -42,7 +42,7 @@ type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
 
 export class Health {
   /** The latency of WAL writes, and of backend writes. */
-  readonly disk = new DiskLatency();
+  readonly wal = new DiskLatency();
   readonly backend = new DiskLatency();
   readonly slowLeader: SlowLeaderDetector;
   readonly #leaderMonitor: LeaderMonitor;
@@ -51,7 +51,7 @@ export class Health {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
-  readonly #carryMsMax: number;
+  readonly #latenessMsMax: number;
   readonly #diskSlowness: SlownessDetector;
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
@@ -68,7 +68,7 @@ export class Health {
     this.#timeoutMs = options.electionTicks * options.ticksPerRaftTick * options.tickMs;
     // Unless an interval is a whole number of ticks, it ends up to a tick late.
     const isWholeTicks = (options.electionTicks * options.ticksPerRaftTick) % reportsPerTimeout === 0;
-    this.#carryMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
+    this.#latenessMsMax = Math.max(this.#timeoutMs / reportsPerTimeout / 4, isWholeTicks ? 0 : options.tickMs);
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeaderDetector(raft, ports, this.#timeoutMs);
@@ -93,16 +93,16 @@ export class Health {
     if (hostMs < this.#intervalEndMs) return;
     // Ticks are not counted, because a busy host delivers fewer. A pause of any length ends only one interval.
     const intervalMs = this.#timeoutMs / reportsPerTimeout;
-    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - this.#carryMsMax) + intervalMs;
+    this.#intervalEndMs = Math.max(this.#intervalEndMs, hostMs - this.#latenessMsMax) + intervalMs;
     this.#syncPeers();
     for (const peer of this.#peers.values()) peer.endInterval();
-    const { isIdle } = this.disk;
-    this.#latency = { diskMs: Math.round(this.disk.sample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
+    const { isIdle } = this.wal;
+    this.#latency = { diskMs: Math.round(this.wal.takeSample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
     this.#diskSlowness.add(this.#latency.diskMs);
     if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers);
     this.#leaderMonitor.check(this.#peers);
     this.#updateCutOff();
-    for (const [member, peer] of this.#peers) this.#send(member, peer, !peer.isReachable);
+    for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });
   }
 
   receive(report: HealthReport): void {
@@ -112,11 +112,11 @@ export class Health {
     peer.receive(report, this.#clock.hostMs, this.#latency.linkMs);
     this.#leaderMonitor.receive(report);
     this.#updateCutOff();
-    if (report.wantsResponse) this.#send(from, peer, false);
+    if (report.wantsResponse) this.#send(from, peer, { wantsResponse: false });
   }
 
-  /** Call for every message from a peer. Returns false if it must be dropped. */
-  accepts(message: PeerMessage): boolean {
+  /** Reacts to any message from a peer, which may send a probe or start a pre-vote. Returns false if the message must be dropped. */
+  admit(message: PeerMessage): boolean {
     if (this.isCutOff) this.#probe(message.from);
     if (message.type === 'preVote') this.#leaderMonitor.onPreVote(this.#peers);
     return !this.#leaderMonitor.ignores(message);
@@ -127,7 +127,7 @@ export class Health {
     const peer = this.#peers.get(member);
     if (peer === undefined || peer.isFast || peer.isProbed) return;
     peer.isProbed = true;
-    this.#send(member, peer, true);
+    this.#send(member, peer, { wantsResponse: true });
   }
 
   problems(): Problem[] {
@@ -147,7 +147,7 @@ export class Health {
   /** The ages of the unfinished writes. */
   get pendingMs(): { readonly wal: number; readonly backend: number } {
     const { nowMs } = this.#clock;
-    return { wal: this.disk.pendingMs(nowMs), backend: this.backend.pendingMs(nowMs) };
+    return { wal: this.wal.pendingMs(nowMs), backend: this.backend.pendingMs(nowMs) };
   }
 
   #diskPendingMs(): number {
@@ -174,7 +174,7 @@ export class Health {
   /** The round-trip time within which a majority of the voters, this member included, responds. */
   #majorityRoundTripMs(): number {
     const times = this.#raft.configuration.voters.map((voter) => this.#peers.get(voter)?.roundTripMs ?? 0);
-    return Math.round(times.sort((a, b) => a - b)[times.length >> 1] ?? 0);
+    return Math.round(times.sort((a, b) => a - b)[Math.floor(times.length / 2)] ?? 0);
   }
 
   #updateCutOff(): void {
@@ -210,10 +210,10 @@ export class Health {
   #hasHungDisk(): boolean {
     const leader = this.#peers.get(this.#raft.leader);
     if (leader === undefined || leader.peakLatencyMs > this.#timeoutMs) return false;
-    return this.disk.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;
+    return this.wal.pendingMs(this.#clock.nowMs) > hungFollowerTimeouts * this.#timeoutMs;
   }
 
-  #send(to: MemberId, peer: PeerHealth, wantsResponse: boolean): void {
+  #send(to: MemberId, peer: PeerHealth, { wantsResponse }: { wantsResponse: boolean }): void {
     const { id, term, leader } = this.#raft;
     const { hostMs } = this.#clock;
     this.#ports.peers.send(to, {

@@ -12,7 +12,7 @@ import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 
 /** Without a new leader after this many calls of `check`, a follower accepts the old one again, before its clients' requests fail. */
 const ignoreIntervals = 3;
-/** The further calls of `check` before it tries again. */
+/** The further calls of `check` before the follower tries again to replace the leader. */
 const retryIntervals = reportsPerTimeout;
 
 export class LeaderMonitor {
@@ -36,9 +36,7 @@ export class LeaderMonitor {
     if (from === this.#raft.leader && term === this.#raft.term && leader !== from) this.#raft.reportUnreachable(from);
   }
 
-  /**
-   * Joins another follower's attempt if our own timeout is near. Followers time out at different times, and their attempts must overlap.
-   */
+  /** Joins another follower's attempt if our own timeout is near. Followers time out at different times, but must act together. */
   onPreVote(peers: ReadonlyMap<MemberId, PeerHealth>): void {
     if (peers.get(this.#raft.leader)?.isTimely === false) this.#attemptIfAgreed(peers);
   }

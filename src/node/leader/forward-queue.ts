@@ -4,8 +4,8 @@
  * `src/node/requests/proposals.ts`). Invariants (docs/internals/invariants.md): K3 (commands apply at most once).
  *
  * Only the leader of that term can safely reject a batch. A member never leads the same term again after a restart, so the leader remembers
- * what it accepted, and a batch number that is new to it was certainly not proposed in the term. Any other member might be seeing a
- * duplicate of a proposed batch.
+ * every batch that it accepted, and knows that a new batch was not proposed in the term. Any other member could reject a duplicate of a
+ * batch that was proposed.
  */
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../base/limits.ts';
 import { runToCompletion } from '../../base/steps.ts';

@@ -64,11 +64,11 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 /** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
 const repeatIntervalMs = 1_000;
 /**
- * The interval between turns while the expiry clock (`LessorClock.dueMs`), which pauses in a process stall, catches up. The time between
- * the last turn and the next stall counts as stalled, so with rare turns an often stalled host would never catch up (L4).
+ * The interval between turns while the expiry clock (`LessorClock.dueMs`), which pauses in a process stall, catches up. A stall is measured
+ * from the last turn before it, so if turns were rare, that clock would never catch up on a host that stalls often (L4).
  */
 const catchUpIntervalMs = 20;
-/** Above this number, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
+/** With more leases, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
 /** How often the remaining duration of a freeze is logged. A restarted member may end the freeze late by up to this much. */
 const freezeCheckpointIntervalMs = 10_000;
@@ -89,8 +89,8 @@ export class LeaderTasks {
   readonly #leaseHistory: LeaseHistory;
   /** The last log index when TTLs were sent to a successor. No renewal is acknowledged until a later entry is committed (L7). */
   #ttlsSentAt: Index | undefined;
-  /** `Raft.rejoinCount` at the last repeat of checkpoints. */
-  #rejoinCount = 0;
+  /** `Raft.rejoinCount` at the last repeat of checkpoints, or undefined if they have not been repeated since the promotion. */
+  #rejoinCount: number | undefined;
   #nextRepeatMs = 0;
   /**
    * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may name an existing
@@ -177,16 +177,16 @@ export class LeaderTasks {
     return [...waiting, ...unticketed];
   }
 
-  /** Promotes the primary if `entry` is the first of the term that this member leads (L3). `termBefore` is the previous entry's term. */
-  onEntryApplied(entry: Entry, termBefore: Term): void {
+  /** Call after every entry. The primary is promoted at the first entry of its term (L3). `termBefore` is the previous entry's term. */
+  finishEntryAndMaybePromote(entry: Entry, termBefore: Term): void {
     this.#stampBefore = this.#machine.lessor.lastStamp;
     if (this.leaderTerm === undefined || entry.term !== this.leaderTerm || this.primary.term === this.leaderTerm)
       return;
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
-    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the time since. Repeat them once.
-    this.#rejoinCount = -1;
+    // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time. Repeat them all once.
+    this.#rejoinCount = undefined;
     this.#nextRepeatMs = dueMs;
   }
 

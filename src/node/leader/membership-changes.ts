@@ -32,7 +32,7 @@ import type { Proposal, Proposals } from '../requests/proposals.ts';
 /** Requests beyond this number are rejected. */
 const queuedMax = 64;
 
-interface Request {
+interface ChangeRequest {
   readonly change: MemberChange;
   readonly origin: ChangeOrigin;
   readonly caller: Caller | undefined;
@@ -47,12 +47,12 @@ export class MembershipChanges {
   readonly #raft: Raft;
   readonly #peers: PeersPort;
   readonly #proposals: Proposals;
-  #queue: Request[] = [];
+  #queue: ChangeRequest[] = [];
   /** A data format that every member is known to support. */
   #commonFormat = oldestDataFormat;
-  /** Commands to reject in the next call of `turn`, because a member cannot decode them. */
-  #unsupported: Pick<Request, 'origin' | 'term'>[] = [];
-  /** As of the last call of `turn`: the latest configuration in the log, and the applied membership, encoded and decoded. */
+  /** Commands to reject in the next call of `advance`, because a member cannot decode them. */
+  #unsupported: Pick<ChangeRequest, 'origin' | 'term'>[] = [];
+  /** As of the last call of `advance`: the latest configuration in the log, and the applied membership, encoded and decoded. */
   #latest: Configuration | undefined;
   #appliedBytes: Uint8Array | undefined;
   #applied: Membership | undefined;
@@ -72,7 +72,7 @@ export class MembershipChanges {
     this.#queue.push({ change, origin, caller, term: this.#raft.term, transferAttempted: false });
   }
 
-  /** Fails the first command of a forwarded batch if `leader` is too old to decode it, because it would drop the command silently. */
+  /** Fails the first command of a forwarded batch if `leader` is too old to decode it. The leader would drop the command silently. */
   onForwarded({ command, seq, sentTerm }: Proposal, leader: MemberId): void {
     if (this.#lacksFormat(leader, dataFormatOfCommand(command))) this.#proposals.reject([seq], sentTerm, 'oldMember');
   }
@@ -82,7 +82,7 @@ export class MembershipChanges {
     return command.type === 'changeMember' || dataFormatOfCommand(command) > this.#commonFormat;
   }
 
-  /** Returns true if a member cannot decode the command, which then must not enter the log. `turn` sends the rejection. */
+  /** Returns true if a member cannot decode the command, which then must not enter the log. `advance` sends the rejection. */
   rejectIfUnsupported(command: Command, encoded: Uint8Array): boolean {
     if (!this.needsFormatCheck(command)) return false;
     const format = dataFormatOfCommand(command);
@@ -94,7 +94,7 @@ export class MembershipChanges {
   }
 
   /** Proposes the next change if this member is the leader, and updates the peer list. Call it once per iteration of the Raft loop. */
-  turn(machine: StateMachine): void {
+  advance(machine: StateMachine): void {
     this.#commonFormat = Math.max(oldestDataFormat, machine.scalars.get('format'));
     if (machine.configuration !== this.#appliedBytes) this.#applied = decodeMembership(machine.configuration);
     for (const request of this.#unsupported.splice(0)) this.#reject(request, 'oldMember');
@@ -122,10 +122,10 @@ export class MembershipChanges {
     for (const request of this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) !== undefined))
       this.#reject(request, 'permissionDenied');
     this.#queue = this.#queue.filter(({ caller }) => authorizer.checkRoot(caller) === undefined);
-    const raft = this.#raft.status();
-    const latest = raft.membership ?? this.#applied;
-    if (!raft.canChangeConfiguration || raft.leadTransferee !== NO_MEMBER || latest === undefined) return;
-    const context = this.#changeContext(raft);
+    const status = this.#raft.status();
+    const latest = status.membership ?? this.#applied;
+    if (!status.canChangeConfiguration || status.leadTransferee !== NO_MEMBER || latest === undefined) return;
+    const context = this.#changeContext(status);
     const promotion = nextAutoPromotion(latest, context);
     if (promotion !== undefined)
       this.#propose(applyConfChange(latest, promotion, context, { member: this.#raft.id, boot: 0, seq: 0 }));
@@ -136,7 +136,7 @@ export class MembershipChanges {
   #proposeNext(latest: Membership, context: ChangeContext): void {
     for (let request = this.#queue[0]; request !== undefined; request = this.#queue[0]) {
       const { change, origin } = request;
-      const next = latest.members.some(({ id }) => this.#lacksFormat(id))
+      const next = latest.members.some(({ id }) => this.#lacksFormat(id, membershipDataFormat))
         ? 'oldMember'
         : applyConfChange(latest, change, context, origin);
       // A new leader does not yet know which followers are healthy.
@@ -161,7 +161,7 @@ export class MembershipChanges {
     return this.#raft.propose('configuration', encodeMembership(next)).type === 'accepted';
   }
 
-  #reject({ origin, term }: Pick<Request, 'origin' | 'term'>, reason: ChangeRejection | 'overloaded'): void {
+  #reject({ origin, term }: Pick<ChangeRequest, 'origin' | 'term'>, reason: ChangeRejection | 'overloaded'): void {
     const { member: to, boot, seq } = origin;
     const from = this.#raft.id;
     if (to === from) this.#proposals.reject([seq], term, reason);
@@ -180,7 +180,7 @@ export class MembershipChanges {
     };
   }
 
-  #lacksFormat(member: MemberId, format = membershipDataFormat): boolean {
+  #lacksFormat(member: MemberId, format: number): boolean {
     return (this.#peers.supportedFormat?.(member) ?? format) < format;
   }
 

@@ -64,7 +64,7 @@ export class ClientRequests {
     if (term === this.#term && leader === this.#leader) return false;
     this.#term = term;
     this.#leader = leader;
-    this.leaseQueries.onLeaderChanged(leader === NO_MEMBER ? -1 : term, nowMs);
+    this.leaseQueries.onLeaderChanged(leader === NO_MEMBER ? undefined : term, nowMs);
     return true;
   }
 
@@ -102,7 +102,7 @@ export class ClientRequests {
     this.compactionWaits.expire(nowMs);
   }
 
-  /** Fails the requests that clients can safely retry on another member, because this one has been unable to serve for `cutOffMs`. */
+  /** Fails the requests that clients can safely retry elsewhere, because this member has been unable to serve for `cutOffMs`. */
   failWhileCutOff(cutOffMs: number, nowMs: number): void {
     this.reads.failWhileCutOff(nowMs);
     this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);

@@ -50,10 +50,12 @@ export class CompactionWaits {
 
   #complete(responseFor: (waiter: Waiter) => BarrierResponse | undefined): void {
     if (this.#waiting.length === 0) return;
-    this.#waiting = this.#waiting.filter((waiter) => {
+    const remaining: Waiter[] = [];
+    for (const waiter of this.#waiting) {
       const response = responseFor(waiter);
-      if (response !== undefined) waiter.reply(response);
-      return response === undefined;
-    });
+      if (response === undefined) remaining.push(waiter);
+      else waiter.reply(response);
+    }
+    this.#waiting = remaining;
   }
 }

@@ -108,11 +108,11 @@ export class LeaseQueries {
     this.#rejected.push(query);
   }
 
-  /** Requeues the queries that were sent in a term other than `term`. */
-  onLeaderChanged(term: Term, nowMs: number): void {
+  /** Requeues the queries that were not sent in `leaderTerm`, which is undefined if no leader is known. */
+  onLeaderChanged(leaderTerm: Term | undefined, nowMs: number): void {
     this.#unsent.push(...this.#rejected.splice(0));
     for (const query of this.#pending.values())
-      if (query.sentTerm !== 0 && query.sentTerm !== term) this.#requeue(query, nowMs);
+      if (query.sentTerm !== 0 && query.sentTerm !== leaderTerm) this.#requeue(query, nowMs);
     this.#unsent.sort((a, b) => a.seq - b.seq);
   }
 
@@ -140,7 +140,7 @@ export class LeaseQueries {
   }
 
   /**
-   * Fails the queries that get no prompt response, so that their clients try another member (V13). This one has been cut off from the
+   * Fails the queries that get no prompt response, so that their clients try another member (V13). This member has been cut off from the
    * cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election timeouts, because that error ends the
    * sessions of Go clients that require a leader.
    */

@@ -27,8 +27,8 @@ export interface Proposal {
   readonly seq: number;
   readonly command: Command;
   readonly encoded: Uint8Array;
-  /** Bytes counted against `waitingBytesMax`. */
-  readonly bytes: number;
+  /** The size counted against `waitingBytesMax`. The encoded size is capped, so that one huge command does not fill the queue. */
+  readonly countedBytes: number;
   readonly reply: (response: ProposalResponse) => void;
   deadlineMs: number;
   sentTerm: Term;
@@ -81,14 +81,14 @@ export class Proposals {
       seq,
       command,
       encoded,
-      bytes: Math.min(encoded.length, waitingBytesMax / 4) + rewrittenBytes,
+      countedBytes: Math.min(encoded.length, waitingBytesMax / 4) + rewrittenBytes,
       reply,
       deadlineMs: nowMs + timeoutMs,
       sentTerm: UNSENT,
       queuedAtMs: nowMs,
     };
     this.#waiting.add(seq, proposal);
-    this.#waitingBytes += proposal.bytes;
+    this.#waitingBytes += proposal.countedBytes;
     this.#unsent.push(proposal);
   }
 
@@ -180,7 +180,7 @@ export class Proposals {
 
   #complete(proposal: Proposal, response: ProposalResponse): void {
     this.#waiting.delete(proposal.seq);
-    this.#waitingBytes -= proposal.bytes;
+    this.#waitingBytes -= proposal.countedBytes;
     proposal.reply(response);
   }
 }

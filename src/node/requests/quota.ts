@@ -36,7 +36,7 @@ export class Quota {
 
   /**
    * Handles a measurement of free space. A briefly full disk raises no alarm, because alarms persist and compacting the log may free
-   * enough. Low memory raises it at once, because the host has already confirmed it with a second measurement.
+   * enough. Low memory raises the alarm at once, because the host has already measured it twice.
    */
   onSpaceReport(report: SpaceReport, machine: StateMachine, nowMs: number): void {
     const { freeBytes, reserveBytes, memoryLow = false } = report;

@@ -24,10 +24,7 @@ type FailureCheck = (barrier: Barrier) => 'timedOut' | 'noLeader' | undefined;
 
 export class ReadBarriers {
   readonly #electionTimeoutMs: number;
-  /**
-   * Barriers that have no ticket yet. A ticket is an increasing number from `Raft.readIndex` (`src/raft/raft.ts`), which a later round
-   * confirms.
-   */
+  /** Barriers without a ticket, the increasing number from `Raft.readIndex` (`src/raft/raft.ts`) that a later round confirms. */
   #queued: Barrier[] = [];
   /** Barriers with a ticket, ascending. */
   #inFlight: TicketedBarriers[] = [];
@@ -118,11 +115,13 @@ export class ReadBarriers {
 
   /** Fails the barriers for which `check` returns a reason, and returns the others. */
   #failSome(barriers: readonly Barrier[], check: FailureCheck): Barrier[] {
-    return barriers.filter((barrier) => {
+    const remaining: Barrier[] = [];
+    for (const barrier of barriers) {
       const reason = check(barrier);
-      if (reason !== undefined) this.#complete(barrier, { type: 'unavailable', reason });
-      return reason === undefined;
-    });
+      if (reason === undefined) remaining.push(barrier);
+      else this.#complete(barrier, { type: 'unavailable', reason });
+    }
+    return remaining;
   }
 
   #all(): readonly Barrier[] {

@@ -100,8 +100,9 @@ function validateChange(
     if (members.some((member) => member.id !== id && member.peerUrls.some((url) => peerUrls.includes(url))))
       return 'peerUrlExists';
   }
-  const known = isMember(configuration, id);
-  if (known === isAdd) return known ? 'memberExists' : 'memberNotFound';
+  const exists = isMember(configuration, id);
+  if (isAdd && exists) return 'memberExists';
+  if (!isAdd && !exists) return 'memberNotFound';
   switch (action) {
     case 'addLearner': {
       const manualLearners = configuration.learners.length - (membership.change?.autoPromote.length ?? 0);
@@ -116,9 +117,8 @@ function validateChange(
       const rest = configuration.voters.filter((voter) => voter !== id);
       if (rest.length === 0) return 'notEnoughStarted';
       const isActive = id === context.leader || context.isHealthy(id);
-      return hasAvailableQuorum(rest, context, isActive ? context.isStable : context.isHealthy)
-        ? undefined
-        : 'unhealthy';
+      const isAvailable = isActive ? context.isStable : context.isHealthy;
+      return hasAvailableQuorum(rest, context, isAvailable) ? undefined : 'unhealthy';
     }
     case 'add':
     case 'update':

@@ -194,7 +194,7 @@ export class LeaseModel {
       const { appliedTerm } = member.machine;
       for (const { command } of member.machine.apply(entry, member.leaderTasks.observer))
         member.leaderTasks.onCommandApplied(command);
-      member.leaderTasks.onEntryApplied(entry, appliedTerm);
+      member.leaderTasks.finishEntryAndMaybePromote(entry, appliedTerm);
       member.leaderTasks.continuePromotion();
     }
     member.leaderTasks.appliedTo(member.machine.appliedIndex);
