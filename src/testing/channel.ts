@@ -40,7 +40,7 @@ export class MemoryChannel implements Channel {
   #connection: ConnectionEnd | undefined;
   #failures = 0;
   /** Number of the current attempt; results of older ones are ignored. */
-  #attempts = 0;
+  #attemptNumber = 0;
   #timer: Timer | undefined;
   readonly #calls = new Set<ClientCall>();
   /** Callers that wait for a connection. */
@@ -152,8 +152,8 @@ export class MemoryChannel implements Channel {
 
   #dial(): void {
     this.#state = 'connecting';
-    const attempt = ++this.#attempts;
-    const isCurrent = (): boolean => this.#attempts === attempt && this.#state === 'connecting';
+    const attempt = ++this.#attemptNumber;
+    const isCurrent = (): boolean => this.#attemptNumber === attempt && this.#state === 'connecting';
     const { pingMs, pingTimeoutMs = Math.min(pingMs, pingTimeoutMsDefault) } = this.#settings;
     const pings = {
       client: { intervalMs: pingMs, timeoutMs: pingTimeoutMs },

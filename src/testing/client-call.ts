@@ -62,8 +62,8 @@ export class ClientCall implements StreamCall, Caller {
     this.#read();
   }
 
-  onWindowUpdate(bytes: number): void {
-    this.#requests.applyUpdate(bytes);
+  onWindowUpdate(increment: number): void {
+    this.#requests.applyUpdate(increment);
   }
 
   #read(): void {
@@ -81,7 +81,7 @@ export class ClientCall implements StreamCall, Caller {
     if (this.#finished) return true;
     // A copy, as over a socket: neither end may see later changes of the other's buffer.
     const copy = Buffer.from(bytes);
-    this.#send((server) => server.message(copy));
+    this.#send((server) => server.onMessage(copy));
     return this.#requests.recordSent(bytes.length);
   }
 

@@ -65,26 +65,26 @@ export class ConnectionEnd {
   /** Closes the connection from this end, also when its process exits. Only the other end's listener is notified. */
   close(): void {
     if (!this.#up) return;
-    this.markDown();
+    this.#markDown();
     this.#sendClose();
   }
 
   /** Drops the connection without a message to the other end. This end's listener is notified. */
   drop(): void {
     if (!this.#up) return;
-    this.markDown();
+    this.#markDown();
     this.#listener?.();
   }
 
   /** Breaks this end immediately. Its listener is notified once its process is running. */
   break(): void {
     if (!this.#up) return;
-    this.markDown();
+    this.#markDown();
     this.host.receive(() => this.#listener?.());
   }
 
   /** Marks this end as down without notifying any listener. */
-  markDown(): void {
+  #markDown(): void {
     this.#up = false;
     this.#pingTimer?.cancel();
   }

@@ -12,7 +12,7 @@ export type ResumeOrder = 'timers' | 'messages';
 /** Start of all wall clocks, about 2026-01-01. */
 const wallStartMs = 1_767_225_600_000;
 
-/** Maximum number of cancelled timers in the list; most are cancelled, so they are removed in batches. */
+/** Up to this many cancelled timers always stay in the list. Most timers are cancelled, so they are removed in batches. */
 const cancelledKeptMax = 64;
 
 interface PendingTimer {
@@ -23,7 +23,7 @@ interface PendingTimer {
 
 export class Host implements Clock {
   /**
-   * Set for the hosts of clients, because `client.close()` may send requests. Those need virtual time to pass, even if the test does not
+   * Set for the hosts of clients, because `client.close()` may send requests. Virtual time must then pass, even if the test does not
    * advance it.
    */
   advanceUntil?: (work: Promise<void>, withinMs: number) => Promise<void>;
@@ -43,7 +43,7 @@ export class Host implements Clock {
   /** Earliest first. */
   #timers: PendingTimer[] = [];
   /** Approximate number of cancelled timers still in the list. */
-  #cancelled = 0;
+  #cancelledCount = 0;
   /** The callback on the timeline that will run the earliest timer. */
   #nextStep: Step | undefined;
   #inbox: (() => void)[] = [];
@@ -86,8 +86,9 @@ export class Host implements Clock {
       cancel: () => {
         if (timer.callback === undefined) return;
         timer.callback = undefined;
-        this.#cancelled++;
-        if (this.#cancelled > cancelledKeptMax && this.#cancelled > this.#timers.length / 2) this.#removeCancelled();
+        this.#cancelledCount++;
+        if (this.#cancelledCount > cancelledKeptMax && this.#cancelledCount > this.#timers.length / 2)
+          this.#removeCancelled();
       },
     };
   }
@@ -177,7 +178,7 @@ export class Host implements Clock {
 
   #removeCancelled(): void {
     this.#timers = this.#timers.filter(({ callback }) => callback !== undefined);
-    this.#cancelled = 0;
+    this.#cancelledCount = 0;
     this.#scheduleNextStep();
   }
 

@@ -113,7 +113,7 @@ export class TestMember implements Acceptor {
     const restored = this.disks.open();
     this.host.start();
     const { boot, host } = this;
-    const seed = new Prng(this.#environment.seed, `node ${this.plan.name} ${boot}`);
+    const nodePrng = new Prng(this.#environment.seed, `node ${this.plan.name} ${boot}`);
     const onEffect = (): void => {
       this.#hadEffects = true;
     };
@@ -124,7 +124,7 @@ export class TestMember implements Acceptor {
       ticksPerRaftTick,
       electionTicks: electionMs / heartbeatMs,
       isNew: boot === 1,
-      seed: seed.uint64(),
+      seed: nodePrng.uint64(),
       quotaBytes,
       logTrailingEntriesMax,
       observe: onEffect,
@@ -149,7 +149,7 @@ export class TestMember implements Acceptor {
         every: (ms, callback) => host.every(ms, callback),
         random: () => host.random(),
       },
-      firstLeaseNumber: seed.uint64() & 0xffff_ffff_ffffn,
+      firstLeaseNumber: nodePrng.uint64() & 0xffff_ffff_ffffn,
       onUnavailable: () => {},
     });
     const { onBug } = this.#environment;
@@ -225,7 +225,7 @@ export class TestMember implements Acceptor {
     return call;
   }
 
-  /** Publishes its name and address, and retries until that succeeds. */
+  /** Publishes the member's name and address, and retries until that succeeds. */
   async #publish(member: LocalMember, boot: number): Promise<void> {
     const { name, endpoint, memberId } = this.plan;
     const clientUrls = [`http://${endpoint}`];

@@ -16,7 +16,7 @@ export class Link {
   readonly #timeline: Timeline;
   readonly #prng: Prng;
   /** The virtual time at which the last message sent arrives. Later messages must arrive after it. */
-  #lastMs = 0;
+  #lastArrivalMs = 0;
   #cut = false;
   #extraDelayMs = 0;
   readonly #queued: (() => void)[] = [];
@@ -56,8 +56,8 @@ export class Link {
   }
 
   #send(delayMs: number, deliver: () => void): void {
-    this.#lastMs = Math.max(this.#timeline.nowMs + delayMs, this.#lastMs + 0.001);
-    this.#timeline.at(this.#lastMs, () => {
+    this.#lastArrivalMs = Math.max(this.#timeline.nowMs + delayMs, this.#lastArrivalMs + 0.001);
+    this.#timeline.at(this.#lastArrivalMs, () => {
       if (this.#cut) this.#queued.push(deliver);
       else deliver();
     });

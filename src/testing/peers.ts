@@ -24,7 +24,7 @@ interface Pair {
   readonly b: TestMember;
   up: boolean;
   /** Number of the connection; messages of older ones are dropped. */
-  connection: number;
+  connectionNumber: number;
   /** When messages stopped getting through; undefined while they do. */
   silentSinceMs?: number | undefined;
 }
@@ -43,7 +43,8 @@ export class Peers {
   }
 
   add(member: TestMember): void {
-    for (const other of this.#members.values()) this.#pairs.push({ a: other, b: member, up: false, connection: 0 });
+    for (const other of this.#members.values())
+      this.#pairs.push({ a: other, b: member, up: false, connectionNumber: 0 });
     this.#members.set(member.id, member);
   }
 
@@ -51,10 +52,10 @@ export class Peers {
     const target = this.#members.get(to);
     const pair = this.#pairs.find(({ a, b }) => (a === from && b === target) || (b === from && a === target));
     if (pair === undefined || target === undefined || !pair.up) return;
-    const { connection } = pair;
+    const { connectionNumber } = pair;
     const { boot } = target;
     this.#network.link(from.host, target.host).transmit(() => {
-      if (pair.up && pair.connection === connection) target.enqueue(boot, { type: 'message', message });
+      if (pair.up && pair.connectionNumber === connectionNumber) target.enqueue(boot, { type: 'message', message });
     });
   }
 
@@ -121,7 +122,7 @@ export class Peers {
     this.#timeline.after(delayMs, () => {
       if (!pair.up && pair.a.up && pair.b.up && !this.#isSilent(pair)) {
         pair.up = true;
-        pair.connection++;
+        pair.connectionNumber++;
         pair.silentSinceMs = undefined;
       }
     });
@@ -130,10 +131,10 @@ export class Peers {
   #disconnect(pair: Pair, detectionMs: number): void {
     if (!pair.up) return;
     pair.up = false;
-    const { a, b, connection } = pair;
+    const { a, b, connectionNumber } = pair;
     const boots = [a.boot, b.boot] as const;
     this.#timeline.after(detectionMs, () => {
-      if (pair.connection !== connection) return;
+      if (pair.connectionNumber !== connectionNumber) return;
       a.enqueue(boots[0], { type: 'linkLost', member: b.id });
       b.enqueue(boots[1], { type: 'linkLost', member: a.id });
     });

@@ -32,7 +32,7 @@ export interface ServerContext {
 
 /** The client's end (`ClientCall` in testing/client-call.ts), called over the connection. */
 export interface Caller {
-  onMessage(bytes: Uint8Array): void;
+  onMessage(message: Uint8Array): void;
   /** Undefined if the status is OK. */
   onEnd(failure: CallFailure | undefined): void;
   /** The member has read this many bytes of the client's messages. */
@@ -107,15 +107,15 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
     if (method.kind === 'bidi') this.#runGuarded(() => method.call(this, this, this));
   }
 
-  message(bytes: Uint8Array): void {
+  onMessage(message: Uint8Array): void {
     if (this.#finished) return;
     const bytesMax = this.#server.member.options.maxRequestBytes + receiveSlackBytes;
-    if (bytes.length > bytesMax) {
-      const details = `grpc: received message larger than max (${bytes.length} vs. ${bytesMax})`;
+    if (message.length > bytesMax) {
+      const details = `grpc: received message larger than max (${message.length} vs. ${bytesMax})`;
       this.#sendStatus(codes.ResourceExhausted, details);
       return;
     }
-    this.#unread.push(bytes);
+    this.#unread.push(message);
     this.#deliverRequests();
   }
 
@@ -162,11 +162,11 @@ export class ServerCall implements CallContext, Outgoing, Incoming {
       return;
     }
     while (!this.#paused && !this.#finished) {
-      const bytes = this.#unread.shift();
-      if (bytes === undefined) break;
-      const increment = this.#requests.recordRead(bytes.length);
+      const message = this.#unread.shift();
+      if (message === undefined) break;
+      const increment = this.#requests.recordRead(message.length);
       if (increment > 0) this.#connection.send(() => this.#caller.onWindowUpdate(increment));
-      this.#runGuarded(() => this.#sink?.message(bytes));
+      this.#runGuarded(() => this.#sink?.message(message));
     }
     if (!this.#halfClosed || this.#endDelivered || this.#unread.length > 0 || this.#finished) return;
     this.#endDelivered = true;

@@ -34,7 +34,7 @@ function outcome(decode: () => RequestHeaders): string | undefined {
       headers.path,
       headers.contentType,
       headers.get('token'),
-      headers.bytes,
+      headers.listBytes,
       headers.wellFormed,
     ].join();
     if (headers.wellFormed) assert.doesNotMatch(text, /[\0\r\n]/);

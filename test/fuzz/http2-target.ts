@@ -48,7 +48,7 @@ function checkOutput(output: Buffer): void {
     if (type !== frameTypes.data && type !== frameTypes.headers) continue;
     assert.notEqual(states.get(id), 'closed', 'a frame after the end of its stream');
     if (type === frameTypes.data) assert(states.has(id), 'DATA before HEADERS');
-    else decoder.read(output, offset + 9, end, { field() {} });
+    else decoder.read(output, offset + 9, end, { onField() {} });
     states.set(id, frameFlags & flags.endStream ? 'closed' : 'open');
   }
 }

@@ -54,13 +54,13 @@ export function fuzz(input: Buffer): Promise<void> {
     const socket = new MemorySocket();
     const channel = new Channel(socket);
     channel.onRoundTrip = (ms) => assert(ms >= 0 && ms <= performance.now(), `impossible round-trip time: ${ms} ms`);
-    if (mode % 2 === 0) channel.open(defaultTimings);
+    if (mode % 2 === 0) channel.establish(defaultTimings);
     channel.consume((frame) => decoders[frame.type]?.(frame));
     const readBytes = mode >> 1 || bytes.length;
     for (let offset = 0; offset < bytes.length; offset += readBytes)
       socket.push(bytes.subarray(offset, offset + readBytes));
     await nextTurn();
-    channel.end('end of input');
+    channel.destroy('end of input');
   });
 }
 

@@ -43,7 +43,7 @@ export interface CallConnection {
   readonly options: CallOptions;
   readonly deadlines: Deadlines;
   /** When the chunk being read arrived, by `performance.now()`. */
-  readonly nowMs: number;
+  readonly lastReadMs: number;
   /** When the client was last active, for diagnosing lost leases. It stays valid after the connection closes. */
   readonly liveness: ConnectionLiveness;
   /** Charges `bytes` to the send budget, plus an overhead for each of the `pieces` that hold them. Returns false if they do not fit. */
@@ -51,10 +51,10 @@ export interface CallConnection {
   /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
   addPartialBytes(bytes: number): void;
   /**
-   * Whether an RPC may be refused so that the client retries it elsewhere. False shortly after such a refusal, because a client that
-   * returns so soon probably has no other endpoint.
+   * Records that an RPC is refused so that the client retries it elsewhere. Returns false instead shortly after such a refusal, because a
+   * client that returns so soon probably has no other endpoint.
    */
-  mayRedirect(): boolean;
+  tryRedirect(): boolean;
   /**
    * Adjusts the number of request bytes that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). `bytes`
    * may be negative.
@@ -82,7 +82,7 @@ export class Call
   timeoutMs: number | undefined;
   readonly #arrivedMs: number;
   /** The client compresses its messages, so responses are compressed too. */
-  readonly #compresses: boolean;
+  readonly #usesGzip: boolean;
   /** Identifies its entry in `Deadlines`. */
   #deadlineSlot = noSlot;
   #abort: AbortController | undefined;
@@ -111,8 +111,8 @@ export class Call
     this.#stream = stream;
     this.connection = connection;
     this.metadata = headers;
-    this.#compresses = !isIdentityEncoding(headers.grpcEncoding);
-    this.#arrivedMs = connection.nowMs;
+    this.#usesGzip = !isIdentityEncoding(headers.grpcEncoding);
+    this.#arrivedMs = connection.lastReadMs;
     this.timeoutMs = headers.grpcTimeout === undefined ? undefined : parseTimeoutMs(headers.grpcTimeout);
     if (this.timeoutMs !== undefined && this.timeoutMs < deadlineMsMax)
       this.#deadlineSlot = connection.deadlines.add(this, this.#arrivedMs + this.timeoutMs);
@@ -134,7 +134,7 @@ export class Call
 
   /** Invokes a bidirectional method at once. Other methods run when their request has arrived. */
   begin(method: Method): void {
-    if (this.#compresses) this.#stream.extraHeader = ['grpc-encoding', 'gzip'];
+    if (this.#usesGzip) this.#stream.extraHeader = ['grpc-encoding', 'gzip'];
     const header = this.metadata.grpcTimeout;
     this.#method = method;
     if (header !== undefined && this.timeoutMs === undefined)
@@ -155,7 +155,7 @@ export class Call
   }
 
   done(response: UnaryResponse): void {
-    if (response instanceof Uint8Array && !this.#compresses) {
+    if (response instanceof Uint8Array && !this.#usesGzip) {
       // The response counts against the budget but is never rejected, because the command has already been applied.
       this.tryReserve(response.length);
       if (!this.#finished) this.#stream.sendMessage(response);
@@ -179,22 +179,23 @@ export class Call
   // Outgoing, Incoming
 
   write(message: Uint8Array): boolean {
-    if (this.#compresses && canCompressSync(message)) return this.writeFramed([compressSync(message)]);
-    if (this.#mayWrite(message.length)) this.#stream.sendMessage(message);
+    if (this.#usesGzip && canCompressSync(message)) return this.writeFramed([compressSync(message)]);
+    if (this.#reserveOrFail(message.length)) this.#stream.sendMessage(message);
     return this.#isWritable();
   }
 
   writeFramed(pieces: readonly Uint8Array[]): boolean {
-    if (this.#mayWrite(totalLength(pieces), pieces.length)) for (const piece of pieces) this.#stream.sendRaw(piece);
+    if (this.#reserveOrFail(totalLength(pieces), pieces.length))
+      for (const piece of pieces) this.#stream.sendRaw(piece);
     return this.#isWritable();
   }
 
   trySend(framed: DataView, bytes: number): boolean {
-    return this.#mayWrite(bytes) && this.#stream.trySend(framed, bytes);
+    return this.#reserveOrFail(bytes) && this.#stream.trySend(framed, bytes);
   }
 
   writeLarge(message: UnaryResponse): Promise<void> {
-    return sendLargeResponse(message, this, this.#stream, this.#compresses);
+    return sendLargeResponse(message, this, this.#stream, this.#usesGzip);
   }
 
   #isWritable(): boolean {
@@ -205,7 +206,8 @@ export class Call
     return this.connection.tryReserve(bytes);
   }
 
-  #mayWrite(bytes: number, pieces = 1): boolean {
+  /** Fails the RPC if the send budget is exceeded. Returns whether the RPC is still open. */
+  #reserveOrFail(bytes: number, pieces = 1): boolean {
     if (!this.#finished && !this.connection.tryReserve(bytes, pieces)) this.fail(rpcError('tooManyRequests'));
     return !this.#finished;
   }
@@ -227,7 +229,7 @@ export class Call
     if (this.isMidMessage)
       this.#stream.reset(error.code === 'ResourceExhausted' ? errorCodes.enhanceYourCalm : errorCodes.cancel);
     // gRPC clients retry a refused stream transparently, at the next endpoint of their load balancer.
-    else if (error instanceof TryAnotherMember && this.connection.mayRedirect())
+    else if (error instanceof TryAnotherMember && this.connection.tryRedirect())
       this.#stream.reset(errorCodes.refusedStream);
     else this.#stream.end({ code: codes[error.code], text: this.connection.encodeStatusMessage(error.message) });
     this.#finish(error);
@@ -249,11 +251,11 @@ export class Call
 
   // StreamHandler, DeadlineListener, MessageSink
 
-  onData(bytes: Uint8Array, from: number, to: number): void {
+  onData(chunk: Uint8Array, from: number, to: number): void {
     const offset =
-      this.#finished || this.#paused || this.#pausedInput !== undefined ? from : this.#read(bytes, from, to);
+      this.#finished || this.#paused || this.#pausedInput !== undefined ? from : this.#read(chunk, from, to);
     if (this.#finished) this.#stream.consume(to - offset);
-    else if (offset < to) this.#pausedInput = (this.#pausedInput ?? new InputBuffer()).add(bytes, offset, to);
+    else if (offset < to) this.#pausedInput = (this.#pausedInput ?? new InputBuffer()).add(chunk, offset, to);
   }
 
   onHalfClose(): void {
@@ -278,29 +280,29 @@ export class Call
     this.fail(rpcError('deadlineExceeded'));
   }
 
-  message(bytes: Uint8Array, from: number, to: number): boolean {
+  message(chunk: Uint8Array, from: number, to: number): boolean {
     if (this.#finished) return true;
     if (this.#method?.kind === 'bidi') {
-      if (this.#sink !== undefined) deliver(this.#sink, bytes, from, to);
+      if (this.#sink !== undefined) deliver(this.#sink, chunk, from, to);
       return !this.#paused;
     }
     // Only the first request counts.
     if (!this.#requestReceived) {
       this.#requestReceived = true;
-      this.#request = bytes.subarray(from, to);
+      this.#request = chunk.subarray(from, to);
       this.connection.scheduleRun(this);
     }
     return true;
   }
 
   /** Returns the offset at which it stopped: `to`, unless the call was paused. */
-  #read(bytes: Uint8Array, from: number, to: number): number {
+  #read(chunk: Uint8Array, from: number, to: number): number {
     // `#reader` is cleared if a message ends the call.
-    const reader = this.#reader ?? new MessageReader(this.connection.options.receiveBytesMax, this, this.#compresses);
+    const reader = this.#reader ?? new MessageReader(this.connection.options.receiveBytesMax, this, this.#usesGzip);
     this.#reader = reader;
     let offset = to;
     try {
-      offset = reader.push(bytes, from, to);
+      offset = reader.push(chunk, from, to);
     } catch (error) {
       this.failed(error);
     }
@@ -323,7 +325,7 @@ export class Call
   /** Parses buffered input until the next pause. */
   #readBuffered(): void {
     while (this.#pausedInput !== undefined && !this.#paused && !this.#finished)
-      if (this.#pausedInput.read((bytes, from, to) => this.#read(bytes, from, to))) this.#pausedInput = undefined;
+      if (this.#pausedInput.read((chunk, from, to) => this.#read(chunk, from, to))) this.#pausedInput = undefined;
     if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
   }
 

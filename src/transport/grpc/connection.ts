@@ -60,7 +60,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   readonly deadlines: Deadlines;
   readonly http2: Connection;
   readonly #host: GrpcHost;
-  #redirectedMs = Number.NEGATIVE_INFINITY;
+  #lastRedirectMs = Number.NEGATIVE_INFINITY;
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
   #name: string | undefined;
@@ -73,8 +73,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** Buffered bytes of incomplete requests. */
   #partialBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
-  nowMs: number;
-  pingedMs: number;
+  lastReadMs: number;
+  lastPingMs: number;
   /** When the last stream ended. `shutdownIdle` sets it to Infinity, so that the idle timeout does not expire again. */
   idleSinceMs: number;
 
@@ -86,9 +86,9 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     this.#host = host;
     this.options = host.options;
     this.deadlines = host.deadlines;
-    this.nowMs = performance.now();
-    this.pingedMs = this.nowMs;
-    this.idleSinceMs = this.nowMs;
+    this.lastReadMs = performance.now();
+    this.lastPingMs = this.lastReadMs;
+    this.idleSinceMs = this.lastReadMs;
     const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
     this.http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
     accepted.trackBufferedBytes(() => this.#countBufferedBytes());
@@ -96,8 +96,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
 
   listen(): void {
     const onData = (chunk: Buffer): void => {
-      this.nowMs = performance.now();
-      this.#host.recordRead(chunk.length, this.nowMs);
+      this.lastReadMs = performance.now();
+      this.#host.recordRead(chunk.length, this.lastReadMs);
       const isComplete = this.#read(chunk);
       if (isComplete && chunk.length >= largeChunkBytesMin && this.#host.isReadBudgetSpent) this.#deferReading();
     };
@@ -121,9 +121,9 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
-  mayRedirect(): boolean {
-    if (this.nowMs - this.#redirectedMs < retryMsMax) return false;
-    this.#redirectedMs = this.nowMs;
+  tryRedirect(): boolean {
+    if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
+    this.#lastRedirectMs = this.lastReadMs;
     return true;
   }
 
@@ -147,7 +147,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   }
 
   ping(nowMs: number): void {
-    this.pingedMs = nowMs;
+    this.lastPingMs = nowMs;
     this.http2.ping();
   }
 
@@ -190,11 +190,11 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     socket.destroySoon();
   }
 
-  /** Copies only what the kernel does not accept at once. With TLS, large output is passed to an empty socket by reference. */
+  /** Copies only what the kernel does not accept at once. With TLS, large output is passed by reference if the socket buffers nothing. */
   #write(writer: FrameWriter): void {
     const socket = this.#socket;
     if (this.#direct.canWrite) {
-      const written = this.#direct.tryWrite(writer.bytes, writer.length);
+      const written = this.#direct.tryWrite(writer.buffer, writer.length);
       if (written === writer.length) writer.clear();
       else socket.write(writer.take(written));
       return;
@@ -208,7 +208,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       writer.clear();
       return;
     }
-    this.#pinnedBytes = writer.bytes.length - socket.writableLength;
+    this.#pinnedBytes = writer.buffer.length - socket.writableLength;
     writer.detach();
     // The result is ignored, because the output itself was already charged to the send budget.
     this.accepted.tryReserve(this.#pinnedBytes);
@@ -249,12 +249,12 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #read(chunk: Buffer): boolean {
     const { streams } = this.http2;
     const { unconsumedBytes } = streams;
-    const read = this.http2.read(chunk, this.nowMs, frameWorkMax);
+    const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
     // The result is ignored, because flow control has allowed these bytes.
     if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);
-    if (read < chunk.length) this.#deferReading(chunk.subarray(read));
+    if (consumed < chunk.length) this.#deferReading(chunk.subarray(consumed));
     if (this.#readyCalls.length > 0) this.#runReadyCalls();
-    return read === chunk.length;
+    return consumed === chunk.length;
   }
 
   /** Pauses reading until the next event loop iteration, which starts with the `remainder` of a chunk. */
@@ -264,7 +264,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
       if (this.#socket.destroyed) return;
       this.#socket.resume();
       if (remainder === undefined) return;
-      this.nowMs = performance.now();
+      this.lastReadMs = performance.now();
       this.#read(remainder);
     });
   }

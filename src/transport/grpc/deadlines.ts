@@ -14,7 +14,7 @@ const movesPerTickMax = 100_000;
 
 export class Deadlines {
   readonly #wheel = new TimingWheel(performance.now());
-  /** By slot, the number that identifies a deadline in the wheel. Slots in `#free` are reused. */
+  /** Indexed by slot, which is the number that identifies a deadline in the wheel. Slots in `#free` are reused. */
   readonly #calls: (DeadlineListener | undefined)[] = [];
   readonly #free: number[] = [];
   #timer: NodeJS.Timeout | undefined;

@@ -65,22 +65,22 @@ export class MessageReader {
 
   /** Adds to the incomplete message, and passes it on when complete. Returns whether more is wanted. */
   #append(chunk: Uint8Array, from: number, to: number): boolean {
-    const bytes = this.#partialBytes + to - from;
+    const length = this.#partialBytes + to - from;
     let partial = this.#partial;
-    if (partial === undefined || bytes > partial.length) {
-      partial = Buffer.allocUnsafe(Math.max(bytes, Math.min(this.#needed, 2 * bytes)));
+    if (partial === undefined || length > partial.length) {
+      partial = Buffer.allocUnsafe(Math.max(length, Math.min(this.#needed, 2 * length)));
       this.#partial?.copy(partial, 0, 0, this.#partialBytes);
       this.#partial = partial;
     }
     partial.set(chunk.subarray(from, to), this.#partialBytes);
-    this.#partialBytes = bytes;
-    if (bytes < this.#needed) return true;
+    this.#partialBytes = length;
+    if (length < this.#needed) return true;
     this.#needed = prefixBytes + this.#readLength(partial, 0);
-    if (bytes < this.#needed) return true;
+    if (length < this.#needed) return true;
     this.#partial = undefined;
     this.#partialBytes = 0;
     this.#needed = prefixBytes;
-    return this.#emit(partial, 0, bytes);
+    return this.#emit(partial, 0, length);
   }
 
   /** `from` is the offset of the prefix. */

@@ -63,6 +63,7 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
     // The stream copies chunks into frames in order, after which they can be reused.
     while (queued.length > stream.unsentMessages) recycleChunk(queued.shift() as Uint8Array);
   }
+  // If the RPC has ended, the message may be incomplete.
   call.isMidMessage = call.hasEnded;
 }
 

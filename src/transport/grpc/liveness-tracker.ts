@@ -1,15 +1,14 @@
 /**
- * Tracks when a client's connection was last active, which helps to explain why a lease was lost. The record outlives the connection, so it
- * holds very little.
+ * Tracks when a client's connection was last active, which helps to explain why a lease was lost. A tracker outlives its connection, so
+ * it releases the connection on close.
  */
 import type { Socket } from 'node:net';
 import type { ConnectionLiveness } from '../../api/wire/transport.ts';
 
 interface OpenConnection {
   /** When input was last read, by `performance.now()`. */
-  readonly nowMs: number;
-  /** `alive` means that the client has acknowledged the last PING. */
-  readonly http2: { readonly alive: boolean };
+  readonly lastReadMs: number;
+  readonly http2: { readonly isPingOutstanding: boolean };
   ping(nowMs: number): void;
 }
 
@@ -17,6 +16,7 @@ export class LivenessTracker implements ConnectionLiveness {
   readonly ports: ConnectionLiveness['ports'];
   #connection: OpenConnection | undefined;
   #lastReceivedMs = 0;
+  /** The time of the close, by `performance.now()`. */
   closedMs: number | undefined;
 
   constructor(connection: OpenConnection, { localPort, remotePort }: Socket) {
@@ -26,17 +26,17 @@ export class LivenessTracker implements ConnectionLiveness {
   }
 
   get lastReceivedMs(): number {
-    return this.#connection?.nowMs ?? this.#lastReceivedMs;
+    return this.#connection?.lastReadMs ?? this.#lastReceivedMs;
   }
 
   /** Does nothing while a PING is outstanding, because a second one would postpone the keepalive timeout. */
   ping(): void {
-    if (this.#connection?.http2.alive === true) this.#connection.ping(performance.now());
+    if (this.#connection?.http2.isPingOutstanding === false) this.#connection.ping(performance.now());
   }
 
   markClosed(): void {
     if (this.#connection === undefined) return;
-    this.#lastReceivedMs = this.#connection.nowMs;
+    this.#lastReceivedMs = this.#connection.lastReadMs;
     this.closedMs = performance.now();
     this.#connection = undefined;
   }

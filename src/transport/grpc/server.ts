@@ -50,7 +50,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   readonly #connections = new Set<GrpcConnection>();
   readonly #writer = new FrameWriter(writerBytes);
   /** Connections with pending output, written together at the end of this event loop iteration. */
-  #sendable: GrpcConnection[] = [];
+  #pendingSends: GrpcConnection[] = [];
   /** Output waits until all sockets have been read. Batching reads and then writes keeps the TLS code in the CPU caches. */
   #isReading = false;
   #readingSinceMs = 0;
@@ -99,7 +99,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   // GrpcHost
 
   scheduleSend(connection: GrpcConnection): void {
-    if (this.#sendable.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());
+    if (this.#pendingSends.push(connection) === 1 && !this.#isReading) process.nextTick(() => this.#send());
   }
 
   recordRead(bytes: number, nowMs: number): void {
@@ -153,8 +153,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
   }
 
   #send(): void {
-    const connections = this.#sendable;
-    this.#sendable = [];
+    const connections = this.#pendingSends;
+    this.#pendingSends = [];
     for (const connection of connections) connection.send(this.#writer);
   }
 
@@ -162,9 +162,9 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     for (const connection of this.#connections) {
       if (connection.http2.streams.count === 0 && nowMs - connection.idleSinceMs >= this.#idleMs) {
         connection.shutdownIdle();
-      } else if (!connection.http2.alive) {
-        if (nowMs - connection.pingedMs >= this.#ping.timeoutMs) connection.destroy();
-      } else if (nowMs - connection.pingedMs >= this.#ping.everyMs) connection.ping(nowMs);
+      } else if (connection.http2.isPingOutstanding) {
+        if (nowMs - connection.lastPingMs >= this.#ping.timeoutMs) connection.destroy();
+      } else if (nowMs - connection.lastPingMs >= this.#ping.everyMs) connection.ping(nowMs);
     }
   }
 }

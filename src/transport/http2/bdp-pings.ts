@@ -7,6 +7,7 @@ import type { ControlFrames } from './control-frames.ts';
 import { hasPayload } from './frame-reader.ts';
 import { flags } from './protocol.ts';
 
+/** The fixed payload of grpc-go's BDP PING, by which it is recognized. */
 const bdpPayload = Buffer.from([2, 4, 16, 16, 9, 14, 7, 7]);
 /** A quarter of the initial flow-control window. grpc-go enlarges a window only if two thirds of it arrive during one PING. */
 const sampleBytesMin = 16 * 1024;
@@ -23,7 +24,7 @@ export class BdpPings {
 
   /** Returns false if the caller must acknowledge this PING now. An acknowledgement that was deferred earlier is queued first. */
   tryDefer(bytes: Uint8Array, from: number): boolean {
-    if (this.#isDeferred) this.#release();
+    if (this.#isDeferred) this.#queueDeferredAck();
     else if (hasPayload(bytes, from, bdpPayload)) {
       if (this.#sentBytes < sampleBytesMin) this.#isDeferred = true;
       else this.#sentBytes = 0;
@@ -31,17 +32,17 @@ export class BdpPings {
     return this.#isDeferred;
   }
 
-  /** Counts output. Returns true if that has queued the acknowledgement. */
-  recordSent(bytes: number): boolean {
-    this.#sentBytes += bytes;
+  /** Counts bytes sent to the client. Once there are enough, it queues the deferred acknowledgement and returns true. */
+  recordSent(count: number): boolean {
+    this.#sentBytes += count;
     if (!this.#isDeferred || this.#sentBytes < sampleBytesMin) return false;
-    this.#release();
+    this.#queueDeferredAck();
     return true;
   }
 
-  #release(): void {
+  #queueDeferredAck(): void {
     this.#isDeferred = false;
     this.#sentBytes = 0;
-    this.#control.ping(flags.ack, bdpPayload);
+    this.#control.queuePing(flags.ack, bdpPayload);
   }
 }

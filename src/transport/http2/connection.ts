@@ -42,15 +42,15 @@ export class Connection implements FrameSink {
   /** Latest INITIAL_WINDOW_SIZE. One frame may set it thousands of times; streams see only the last value. */
   #initialWindowSize = windowBytesDefault;
   #shuttingDown = false;
-  /** The client has acknowledged the last PING. */
-  alive = true;
+  /** A keepalive PING has been sent and not yet acknowledged. */
+  isPingOutstanding = false;
 
   /** `streamsMax` limits this connection, and `account` is its share of the server-wide stream limit. */
   constructor(host: ConnectionHost, streamsMax: number, account: Account) {
     this.#host = host;
     this.streams = new Streams(host, streamsMax, account, this.#control, this.#floodGuard);
     this.#blocks = new HeaderBlocks(this.streams);
-    this.#control.writePreface(streamsMax);
+    this.#control.queuePreface(streamsMax);
     host.scheduleSend();
   }
 
@@ -65,15 +65,15 @@ export class Connection implements FrameSink {
   read(chunk: Uint8Array, nowMs: number, workMax?: number): number {
     if (this.ended) return chunk.length;
     this.#floodGuard.tick(nowMs);
-    let read = chunk.length;
+    let consumed = chunk.length;
     try {
-      read = this.#reader.push(chunk, workMax);
+      consumed = this.#reader.push(chunk, workMax);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       this.end(error.code);
     }
     if (this.#control.full) this.end(errorCodes.enhanceYourCalm);
-    return read;
+    return consumed;
   }
 
   /** Writes pending frames into an empty writer, as far as they fit. Returns whether more are left. */
@@ -86,10 +86,9 @@ export class Connection implements FrameSink {
     return this.#bdpPings.recordSent(out.length) || more;
   }
 
-  /** Sends a PING. `alive` is false until it is acknowledged. */
   ping(): void {
-    this.alive = false;
-    this.#control.ping(flags.none, keepalivePayload);
+    this.isPingOutstanding = true;
+    this.#control.queuePing(flags.none, keepalivePayload);
     this.#host.scheduleSend();
   }
 
@@ -97,8 +96,8 @@ export class Connection implements FrameSink {
   shutdown(): void {
     if (this.ended || this.#shuttingDown) return;
     this.#shuttingDown = true;
-    this.#control.goAway(int31Max, errorCodes.noError);
-    this.#control.ping(flags.none, shutdownPayload);
+    this.#control.queueGoAway(int31Max, errorCodes.noError);
+    this.#control.queuePing(flags.none, shutdownPayload);
     this.#host.scheduleSend();
   }
 
@@ -107,7 +106,7 @@ export class Connection implements FrameSink {
     if (this.ended) return;
     this.streams.abort();
     this.#control.clear();
-    this.#control.goAway(this.streams.lastProcessedId, code);
+    this.#control.queueGoAway(this.streams.lastProcessedId, code);
     this.#host.scheduleSend();
   }
 
@@ -119,8 +118,8 @@ export class Connection implements FrameSink {
         throw protocolError('the first frame must be SETTINGS');
       this.#settingsReceived = true;
     }
-    const { stream: blockStream } = this.#blocks;
-    if (blockStream !== 0 && (type !== frameTypes.continuation || id !== blockStream))
+    const blockStreamId = this.#blocks.streamId;
+    if (blockStreamId !== 0 && (type !== frameTypes.continuation || id !== blockStreamId))
       throw protocolError('expected CONTINUATION');
     switch (type) {
       case frameTypes.data:
@@ -176,7 +175,7 @@ export class Connection implements FrameSink {
         readUint32(bytes, offset + 2),
       );
     this.streams.setInitialWindowSize(this.#initialWindowSize);
-    this.#control.settingsAck();
+    this.#control.queueSettingsAck();
     this.#host.scheduleSend();
   }
 
@@ -203,9 +202,9 @@ export class Connection implements FrameSink {
     this.#floodGuard.countIdleFrame();
     if ((frameFlags & flags.ack) === 0) {
       if (this.#bdpPings.tryDefer(bytes, from)) return;
-      this.#control.ping(flags.ack, bytes, from);
+      this.#control.queuePing(flags.ack, bytes, from);
       this.#host.scheduleSend();
-    } else if (!hasPayload(bytes, from, shutdownPayload)) this.alive = true;
+    } else if (!hasPayload(bytes, from, shutdownPayload)) this.isPingOutstanding = false;
     else if (this.#shuttingDown && this.streams.acceptedIdMax === int31Max) this.#sendFinalGoAway();
   }
 
@@ -214,7 +213,7 @@ export class Connection implements FrameSink {
     this.streams.stopAccepting();
     if (this.streams.count === 0) this.end(errorCodes.noError);
     else {
-      this.#control.goAway(this.streams.lastProcessedId, errorCodes.noError);
+      this.#control.queueGoAway(this.streams.lastProcessedId, errorCodes.noError);
       this.#host.scheduleSend();
     }
   }

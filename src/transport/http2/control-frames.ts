@@ -22,11 +22,11 @@ export class ControlFrames {
     return this.#frames.length > controlBytesMax;
   }
 
-  /** Moves all frames to `out`, which grows so that a stream can still write after them. There may be a reset for every stream. */
+  /** Moves all frames to `out`, and grows it so that a stream can still write after them, even if every stream was reset. */
   moveTo(out: FrameWriter): void {
     if (this.#frames.length === 0) return;
     out.reserve(this.#frames.length + writeSpaceBytes);
-    out.raw(this.#frames.bytes, 0, this.#frames.length);
+    out.writeBytes(this.#frames.buffer, 0, this.#frames.length);
     this.clear();
   }
 
@@ -34,7 +34,7 @@ export class ControlFrames {
     this.#frames.length = 0;
   }
 
-  writePreface(streamsMax: number): void {
+  queuePreface(streamsMax: number): void {
     const settings: readonly (readonly [number, number])[] = [
       [settingIds.maxConcurrentStreams, streamsMax],
       [settingIds.initialWindowSize, streamWindowBytes],
@@ -42,49 +42,49 @@ export class ControlFrames {
     ];
     this.#begin(settings.length * settingBytes, frameTypes.settings, flags.none, 0);
     for (const [id, value] of settings) {
-      this.#frames.byte(id >>> 8);
-      this.#frames.byte(id);
-      this.#frames.uint32(value);
+      this.#frames.writeByte(id >>> 8);
+      this.#frames.writeByte(id);
+      this.#frames.writeUint32(value);
     }
-    this.windowUpdate(0, connectionWindowBytes - windowBytesDefault);
+    this.queueWindowUpdate(0, connectionWindowBytes - windowBytesDefault);
   }
 
   /** Queues a DATA frame with the first `bytes` of `view`. Returns false if the queue is too long. */
-  tryData(stream: number, view: DataView, bytes: number): boolean {
+  tryQueueData(stream: number, view: DataView, bytes: number): boolean {
     if (this.#frames.length + frameHeaderBytes + bytes > inlineDataBytesMax) return false;
     this.#begin(bytes, frameTypes.data, flags.none, stream);
-    this.#frames.copyView(view, bytes);
+    this.#frames.writeView(view, bytes);
     return true;
   }
 
-  settingsAck(): void {
+  queueSettingsAck(): void {
     this.#begin(0, frameTypes.settings, flags.ack, 0);
   }
 
   /** Queues a PING with the 8 bytes of `payload` that start at `from`. An acknowledgement echoes the payload that it acknowledges. */
-  ping(frameFlags: number, payload: Uint8Array, from = 0): void {
+  queuePing(frameFlags: number, payload: Uint8Array, from = 0): void {
     this.#begin(8, frameTypes.ping, frameFlags, 0);
-    this.#frames.raw(payload, from, from + 8);
+    this.#frames.writeBytes(payload, from, from + 8);
   }
 
-  windowUpdate(stream: number, bytes: number): void {
+  queueWindowUpdate(stream: number, increment: number): void {
     this.#begin(4, frameTypes.windowUpdate, flags.none, stream);
-    this.#frames.uint32(bytes);
+    this.#frames.writeUint32(increment);
   }
 
-  resetStream(stream: number, code: number): void {
+  queueReset(stream: number, code: number): void {
     this.#begin(4, frameTypes.resetStream, flags.none, stream);
-    this.#frames.uint32(code);
+    this.#frames.writeUint32(code);
   }
 
-  goAway(lastStream: number, code: number): void {
+  queueGoAway(lastStream: number, code: number): void {
     this.#begin(goAwayBytes, frameTypes.goAway, flags.none, 0);
-    this.#frames.uint32(lastStream);
-    this.#frames.uint32(code);
+    this.#frames.writeUint32(lastStream);
+    this.#frames.writeUint32(code);
   }
 
   #begin(payloadBytes: number, type: number, frameFlags: number, stream: number): void {
     this.#frames.reserve(frameHeaderBytes + payloadBytes);
-    this.#frames.header(payloadBytes, type, frameFlags, stream);
+    this.#frames.writeFrameHeader(payloadBytes, type, frameFlags, stream);
   }
 }

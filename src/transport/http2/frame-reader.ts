@@ -42,19 +42,19 @@ export class FrameReader {
    * propagate.
    */
   push(chunk: Uint8Array, workMax = Number.POSITIVE_INFINITY): number {
-    let left = workMax;
+    let workLeft = workMax;
     let offset = this.#prefaceOffset < preface.length ? this.#readPreface(chunk) : 0;
-    if (this.#partial !== undefined) offset = this.#complete(chunk, offset);
+    if (this.#partial !== undefined) offset = this.#continuePartial(chunk, offset);
     while (chunk.length - offset >= frameHeaderBytes && !this.#sink.ended) {
       const end = offset + frameHeaderBytes + readPayloadLength(chunk, offset);
       if (end > chunk.length) break;
-      left -= frameWork(chunk[offset + 3] as number);
+      workLeft -= frameWork(chunk[offset + 3] as number);
       this.#emit(chunk, offset, end);
       offset = end;
-      if (left <= 0) return offset;
+      if (workLeft <= 0) return offset;
     }
     if (offset < chunk.length && this.#partial === undefined && !this.#sink.ended)
-      this.#buffer(chunk, offset, chunk.length);
+      this.#appendPartial(chunk, offset, chunk.length);
     return chunk.length;
   }
 
@@ -67,16 +67,16 @@ export class FrameReader {
   }
 
   /** Adds the missing bytes to the partial frame, and emits it when complete. Returns the offset at which the chunk continues. */
-  #complete(chunk: Uint8Array, from: number): number {
+  #continuePartial(chunk: Uint8Array, from: number): number {
     let offset = from;
     if (this.#partialBytes < frameHeaderBytes) {
       offset = Math.min(chunk.length, from + frameHeaderBytes - this.#partialBytes);
-      this.#buffer(chunk, from, offset);
+      this.#appendPartial(chunk, from, offset);
       if (this.#partialBytes < frameHeaderBytes) return offset;
     }
     const needed = frameHeaderBytes + readPayloadLength(this.#partial as Buffer, 0);
     const end = Math.min(chunk.length, offset + needed - this.#partialBytes);
-    this.#buffer(chunk, offset, end);
+    this.#appendPartial(chunk, offset, end);
     if (this.#partialBytes < needed) return end;
     const frame = this.#partial as Buffer;
     this.#partial = undefined;
@@ -85,7 +85,7 @@ export class FrameReader {
     return end;
   }
 
-  #buffer(chunk: Uint8Array, from: number, to: number): void {
+  #appendPartial(chunk: Uint8Array, from: number, to: number): void {
     const length = this.#partialBytes + to - from;
     if (this.#partial === undefined || length > this.#partial.length) {
       const larger = Buffer.allocUnsafe(Math.max(length, 2 * this.#partialBytes, partialBytesInitial));

@@ -20,11 +20,11 @@ export class HeaderBlocks {
   readonly #streams: Streams;
   readonly #reader = new RequestHeadersReader();
   /** Stream of the incomplete block; 0 if there is none. */
-  stream = 0;
+  streamId = 0;
   #endStream = false;
   /** The incomplete block, and the number of its CONTINUATION frames. */
   #partial: FrameWriter | undefined;
-  #frames = 0;
+  #continuationCount = 0;
 
   constructor(streams: Streams) {
     this.#streams = streams;
@@ -40,29 +40,29 @@ export class HeaderBlocks {
     if ((frameFlags & flags.priority) !== 0) from += priorityBytes;
     if (from > to) throw protocolError('HEADERS too short for its flags');
     if ((frameFlags & flags.priority) !== 0) checkDependency(id, bytes, from - priorityBytes);
-    this.stream = id;
+    this.streamId = id;
     this.#endStream = (frameFlags & flags.endStream) !== 0;
     if ((frameFlags & flags.endHeaders) !== 0) this.#complete(bytes, from, to);
     else {
       this.#partial = new FrameWriter(to - from);
-      this.#partial.raw(bytes, from, to);
-      this.#frames = 0;
+      this.#partial.writeBytes(bytes, from, to);
+      this.#continuationCount = 0;
     }
   }
 
   onContinuation(frameFlags: number, bytes: Uint8Array, from: number, to: number): void {
     const partial = this.#partial;
     if (partial === undefined) throw protocolError('unexpected CONTINUATION');
-    if (++this.#frames > continuationsMax || partial.length + to - from > headerBlockBytesMax)
+    if (++this.#continuationCount > continuationsMax || partial.length + to - from > headerBlockBytesMax)
       throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
     partial.reserve(to - from);
-    partial.raw(bytes, from, to);
-    if ((frameFlags & flags.endHeaders) !== 0) this.#complete(partial.bytes, 0, partial.length);
+    partial.writeBytes(bytes, from, to);
+    if ((frameFlags & flags.endHeaders) !== 0) this.#complete(partial.buffer, 0, partial.length);
   }
 
   #complete(bytes: Uint8Array, from: number, to: number): void {
-    const id = this.stream;
-    this.stream = 0;
+    const id = this.streamId;
+    this.streamId = 0;
     this.#partial = undefined;
     this.#streams.onHeaders(this.#reader.read(bytes, from, to), id, this.#endStream);
   }

@@ -6,6 +6,9 @@ import { headerListBytesMax } from '../../base/limits.ts';
 import { type FieldSink, HpackDecoder } from './hpack/decoder.ts';
 import { fieldKinds, type HeaderField } from './hpack/header-field.ts';
 
+/** Longer blocks are not cached, because they rarely repeat. */
+const cachedBlockBytesMax = 128;
+
 export class RequestHeaders implements FieldSink {
   method = '';
   path = '';
@@ -19,14 +22,14 @@ export class RequestHeaders implements FieldSink {
   /** Trailers must not have pseudo-header fields. */
   hasPseudoFields = false;
   /** The header list size, as HPACK counts it. */
-  bytes = 0;
+  listBytes = 0;
   /** Regular fields, in the order received. */
   readonly fields: HeaderField[] = [];
   #scheme = '';
 
-  /** Exceeds our limit. Fields beyond it were dropped. */
+  /** The header list exceeds our limit. Fields beyond the limit were dropped. */
   get tooLarge(): boolean {
-    return this.bytes > headerListBytesMax;
+    return this.listBytes > headerListBytesMax;
   }
 
   /** Whether it is a request that HTTP/2 allows. */
@@ -40,8 +43,8 @@ export class RequestHeaders implements FieldSink {
     return undefined;
   }
 
-  field(field: HeaderField): void {
-    this.bytes += field.bytes;
+  onField(field: HeaderField): void {
+    this.listBytes += field.bytes;
     if (this.tooLarge) return;
     const { kind, value } = field;
     if (kind >= fieldKinds.method && kind <= fieldKinds.authority) {
@@ -116,6 +119,3 @@ export class RequestHeadersReader {
     return true;
   }
 }
-
-/** Longer blocks are not cached, because they rarely repeat. */
-const cachedBlockBytesMax = 128;

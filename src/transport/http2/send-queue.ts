@@ -35,8 +35,8 @@ export class SendQueue {
   }
 
   /**
-   * Counts a stream that closed while queued. It is never dequeued if the client neither reads nor opens the window, so closed streams are
-   * removed once they may fill half of the queue.
+   * Counts a stream that closed while queued. Such a stream is never dequeued if the client neither reads nor opens the window, so closed
+   * streams are removed once they may fill half of the queue.
    */
   onStreamClosed(): void {
     if (++this.#closedCount <= closedMax || 2 * this.#closedCount <= this.size) return;

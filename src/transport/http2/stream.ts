@@ -14,8 +14,8 @@ import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './pro
  * (`src/api/gateway/http2-exchange.ts`) for other requests.
  */
 export interface StreamHandler {
-  /** The handler may retain the bytes. It calls `consume` when it has processed them. */
-  onData(bytes: Uint8Array, from: number, to: number): void;
+  /** Delivers `chunk[from, to)`, which the handler may retain. The handler calls `consume` when it has processed these bytes. */
+  onData(chunk: Uint8Array, from: number, to: number): void;
   /** The client has sent END_STREAM. */
   onHalfClose(): void;
   /** The stream was reset, or its connection is lost. Nothing more is received or sent. */
@@ -91,17 +91,18 @@ export class Stream {
   localEnded = false;
   /** Removed from its connection. */
   closed = false;
-  /** It is in the send queue. */
+  /** In the connection's `SendQueue`. */
   queued = false;
   /** Bytes of messages, with prefixes, not yet written into frames. */
   unsentBytes = 0;
+  /** -1 if no `onDrain` call is requested. */
   #drainThreshold = -1;
   /** Includes a message that is partly written. */
   unsentMessages = 0;
-  /** The first unsent message, the length of the prefix to add (0 if it has one), and the bytes already written. */
-  #first: Uint8Array = emptyBytes;
+  /** The first unsent message, the length of the prefix to add (0 if it has one), and how much of both is already written. */
+  #message: Uint8Array = emptyBytes;
   #prefix = 0;
-  #written = 0;
+  #messageOffset = 0;
   #backlog: MessageQueue | undefined;
   #status: GrpcStatus | undefined;
   #http: HttpOutput | undefined;
@@ -124,8 +125,8 @@ export class Stream {
   }
 
   /** Queues messages that already have their prefixes, or a chunk of an HTTP body. */
-  sendRaw(bytes: Uint8Array): void {
-    this.#send(bytes, 0);
+  sendRaw(chunk: Uint8Array): void {
+    this.#send(chunk, 0);
   }
 
   /** Copies the first `bytes` of `view`, which hold length-prefixed messages, to the output. Returns false if they would have to wait. */
@@ -144,7 +145,7 @@ export class Stream {
   #send(message: Uint8Array, prefix: number): void {
     if (this.closed || this.ending || message.length + prefix === 0) return;
     if (this.unsentMessages++ === 0) {
-      this.#first = message;
+      this.#message = message;
       this.#prefix = prefix;
     } else {
       this.#backlog ??= new MessageQueue();
@@ -223,7 +224,7 @@ export class Stream {
     if (!this.localEnded) this.#owner.addBuffered(-(this.#status?.text.length ?? 0));
     this.unsentBytes = 0;
     this.unsentMessages = 0;
-    this.#first = emptyBytes;
+    this.#message = emptyBytes;
     this.#backlog = undefined;
   }
 
@@ -251,7 +252,7 @@ export class Stream {
       if (out.freeBytes < writeSpaceBytes) return 'full';
       if (frames === framesPerQuantum) return 'yield';
       const block = http.headerBlocks.shift();
-      const remaining = block === undefined ? this.#first.length - this.#written : 0;
+      const remaining = block === undefined ? this.#message.length - this.#messageOffset : 0;
       if (remaining > 0 && this.#owner.sendWindow <= 0) return 'connection';
       const bytes = Math.max(0, Math.min(remaining, framePayloadBytesMax, this.sendWindow, this.#owner.sendWindow));
       const endStream = http.complete && http.headerBlocks.length === 0 && bytes === this.unsentBytes;
@@ -284,39 +285,39 @@ export class Stream {
 
   /** Writes one frame with the next `bytes` of unsent messages. */
   #writeData(out: FrameWriter, bytes: number, frameFlags = 0): void {
-    out.header(bytes, frameTypes.data, frameFlags, this.id);
+    out.writeFrameHeader(bytes, frameTypes.data, frameFlags, this.id);
     this.sendWindow -= bytes;
     this.#owner.sendWindow -= bytes;
     this.unsentBytes -= bytes;
     let released = bytes;
     for (let left = bytes; left > 0; ) {
-      const message = this.#first;
+      const message = this.#message;
       const prefix = this.#prefix;
-      let offset = this.#written;
+      let offset = this.#messageOffset;
       const end = Math.min(offset + left, message.length + prefix);
       left -= end - offset;
       if (offset === 0 && prefix > 0 && end >= prefix) {
-        out.byte(0);
-        out.uint32(message.length);
+        out.writeByte(0);
+        out.writeUint32(message.length);
         offset = prefix;
-      } else for (; offset < Math.min(end, prefix); offset++) out.byte(prefixByte(message, offset));
-      out.raw(message, offset - prefix, end - prefix);
-      this.#written = end;
+      } else for (; offset < Math.min(end, prefix); offset++) out.writeByte(prefixByte(message, offset));
+      out.writeBytes(message, offset - prefix, end - prefix);
+      this.#messageOffset = end;
       if (end < message.length + prefix) break;
-      this.#shift();
+      this.#advanceToNextMessage();
       released += waitingMessageBytes;
     }
     this.#owner.addBuffered(-released);
   }
 
-  #shift(): void {
-    this.#written = 0;
+  #advanceToNextMessage(): void {
+    this.#messageOffset = 0;
     if (--this.unsentMessages === 0 || this.#backlog === undefined) {
-      this.#first = emptyBytes;
+      this.#message = emptyBytes;
       this.#backlog = undefined;
     } else {
       this.#prefix = this.#backlog.prefix;
-      this.#first = this.#backlog.take();
+      this.#message = this.#backlog.take();
     }
   }
 }

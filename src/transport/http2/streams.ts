@@ -28,7 +28,7 @@ export interface ConnectionHost {
 
 export class Streams implements StreamOwner {
   readonly #host: ConnectionHost;
-  readonly #max: number;
+  readonly #streamsMax: number;
   /** The client's share of the server-wide stream limit. */
   readonly #account: Account;
   readonly #control: ControlFrames;
@@ -42,7 +42,7 @@ export class Streams implements StreamOwner {
   /** The highest id that the client has used, and the highest that the server has processed. */
   #lastUsedId = 0;
   lastProcessedId = 0;
-  /** Highest id that the server has reset. Up to it, frames on closed streams may have been in flight and are discarded (§5.1). */
+  /** Highest id that the server has reset. Frames on closed streams up to this id may have been in flight, and are discarded (§5.1). */
   #highestResetId = 0;
   /** Streams with higher ids are refused, as announced in GOAWAY. */
   acceptedIdMax = int31Max;
@@ -59,7 +59,7 @@ export class Streams implements StreamOwner {
 
   constructor(host: ConnectionHost, max: number, account: Account, control: ControlFrames, floodGuard: FloodGuard) {
     this.#host = host;
-    this.#max = max;
+    this.#streamsMax = max;
     this.#account = account;
     this.#control = control;
     this.#floodGuard = floodGuard;
@@ -82,10 +82,10 @@ export class Streams implements StreamOwner {
     else this.#floodGuard.countIdleFrame();
   }
 
-  onData(frameFlags: number, id: number, bytes: Uint8Array, from: number, to: number): void {
+  onData(frameFlags: number, id: number, chunk: Uint8Array, from: number, to: number): void {
     const length = to - from;
     const padded = (frameFlags & flags.padded) !== 0;
-    const padding = padded ? 1 + (from < to ? (bytes[from] as number) : length) : 0;
+    const padding = padded ? 1 + (from < to ? (chunk[from] as number) : length) : 0;
     if (padding > length) throw protocolError('padding is longer than its frame');
     this.#receiveWindow -= length;
     if (this.#receiveWindow < 0) throw new ConnectionError(errorCodes.flowControl, 'connection window exceeded');
@@ -114,7 +114,7 @@ export class Streams implements StreamOwner {
       this.#floodGuard.recordProgress();
       const start = padded ? from + 1 : from;
       if (stream.handler === undefined || stream.localEnded) stream.consume(body);
-      else stream.handler.onData(bytes, start, start + body);
+      else stream.handler.onData(chunk, start, start + body);
     }
     if (endStream) this.#endRemote(stream);
   }
@@ -171,10 +171,10 @@ export class Streams implements StreamOwner {
     if (!this.ended) for (const stream of this.#lingering.splice(0)) stream.reset(errorCodes.noError);
   }
 
-  /** Ends the connection and closes at most `streamsMax` streams. Returns whether any are left. */
-  abort(streamsMax = Number.POSITIVE_INFINITY): boolean {
+  /** Ends the connection and closes at most `countMax` streams. Returns whether any are left. */
+  abort(countMax = Number.POSITIVE_INFINITY): boolean {
     this.ended = true;
-    let left = streamsMax;
+    let left = countMax;
     for (const stream of this.#open.values()) {
       if (--left < 0) return true;
       this.#remove(stream, 'aborted');
@@ -191,8 +191,8 @@ export class Streams implements StreamOwner {
   }
 
   trySend(stream: Stream, view: DataView, bytes: number): boolean {
-    // Queued messages go first: this stream's to preserve order, and those of others because they may be waiting for the window.
-    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryData(stream.id, view, bytes))
+    // Queued messages go first. Those of this stream must stay in order, and those of other streams may be waiting for the window.
+    if (this.bufferedBytes > 0 || bytes > this.sendWindow || !this.#control.tryQueueData(stream.id, view, bytes))
       return false;
     this.sendWindow -= bytes;
     this.#host.scheduleSend();
@@ -209,7 +209,7 @@ export class Streams implements StreamOwner {
     this.#refillWindow();
     stream.uncreditedBytes += bytes;
     if (stream.remoteEnded || stream.localEnded || stream.uncreditedBytes < streamWindowBytes / 2) return;
-    this.#control.windowUpdate(stream.id, stream.uncreditedBytes);
+    this.#control.queueWindowUpdate(stream.id, stream.uncreditedBytes);
     this.#host.scheduleSend();
     stream.receiveWindow += stream.uncreditedBytes;
     stream.uncreditedBytes = 0;
@@ -238,11 +238,12 @@ export class Streams implements StreamOwner {
       return;
     }
     this.lastProcessedId = id;
-    const weight = Math.ceil(headers.bytes / streamHeaderBytes);
+    const weight = Math.ceil(headers.listBytes / streamHeaderBytes);
     if (headers.tooLarge) this.#reject(id, errorCodes.enhanceYourCalm);
     else if (!headers.wellFormed || (endStream && (headers.contentLength ?? 0) > 0))
       this.#reject(id, errorCodes.protocol);
-    else if (this.#open.size >= this.#max || !this.#account.acquire(weight)) this.#reject(id, errorCodes.refusedStream);
+    else if (this.#open.size >= this.#streamsMax || !this.#account.acquire(weight))
+      this.#reject(id, errorCodes.refusedStream);
     else {
       const stream = new Stream(id, this, weight, this.#initialWindowSize);
       stream.remainingBodyBytes = headers.contentLength;
@@ -260,7 +261,7 @@ export class Streams implements StreamOwner {
 
   #sendReset(id: number, code: number): void {
     this.#highestResetId = Math.max(this.#highestResetId, id);
-    this.#control.resetStream(id, code);
+    this.#control.queueReset(id, code);
     this.#host.scheduleSend();
   }
 
@@ -288,7 +289,7 @@ export class Streams implements StreamOwner {
   #refillWindow(): void {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;
     if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
-    this.#control.windowUpdate(0, connectionWindowBytes - this.#receiveWindow);
+    this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
     this.#host.scheduleSend();
     this.#receiveWindow = connectionWindowBytes;
   }

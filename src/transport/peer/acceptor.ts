@@ -15,9 +15,9 @@ import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../bas
 import type { PeerMessage } from '../../node/peer-message.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
-import { type ProbeResponse, writeProbeResponse } from './bootstrap-probe.ts';
+import { writeProbeResponse } from './bootstrap-probe.ts';
 import { Channel } from './channel.ts';
-import { createHello, type Dialer, recordBoot } from './dial.ts';
+import { createHello, type PeerContext, recordBoot } from './dial.ts';
 import { type Hello, readHello, writeHello } from './handshake/hello.ts';
 import {
   forRelease01,
@@ -84,8 +84,7 @@ export interface IncomingCounters {
 }
 
 export class Acceptor {
-  /** This member's own identity, secrets and settings, which it also dials with. In comments, "the dialer" is the remote member. */
-  readonly #dialer: Dialer;
+  readonly #context: PeerContext;
   readonly #options: AcceptorOptions;
   readonly #snapshots: SnapshotAcceptor;
   readonly #events: AcceptorEvents;
@@ -98,9 +97,9 @@ export class Acceptor {
   readonly #earlierBytes = new Map<MemberId, number>();
   #closed = false;
 
-  constructor(dialer: Dialer, options: AcceptorOptions, events: AcceptorEvents) {
-    const { local, tls, timings } = dialer;
-    this.#dialer = dialer;
+  constructor(context: PeerContext, options: AcceptorOptions, events: AcceptorEvents) {
+    const { local, tls, timings } = context;
+    this.#context = context;
     this.#options = options;
     this.#snapshots = new SnapshotAcceptor(local.self, options.snapshots);
     this.#events = events;
@@ -122,20 +121,20 @@ export class Acceptor {
   }
 
   counters(member: MemberId): IncomingCounters {
-    const current = this.#incoming.get(member)?.channel.bytes.received ?? 0;
+    const current = this.#incoming.get(member)?.channel.receivedBytes ?? 0;
     return { up: this.#incoming.has(member), receivedBytes: (this.#earlierBytes.get(member) ?? 0) + current };
   }
 
   /** The boot of a connected member, if it was active within the last two ping intervals. */
   connectedBoot(member: MemberId): ConnectedBoot | undefined {
     const incoming = this.#incoming.get(member);
-    if (incoming === undefined || incoming.channel.idleMs > 2 * this.#dialer.timings.pingMs) return undefined;
+    if (incoming === undefined || incoming.channel.idleMs > 2 * this.#context.timings.pingMs) return undefined;
     return { boot: incoming.boot, token: incoming.token, address: incoming.channel.address };
   }
 
   /** Closes the connections of a removed member. */
   drop(member: MemberId): void {
-    this.#incoming.get(member)?.channel.end('no longer a member');
+    this.#incoming.get(member)?.channel.destroy('no longer a member');
   }
 
   /** Closes all connections at once. */
@@ -143,7 +142,7 @@ export class Acceptor {
     this.#closed = true;
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));
     this.#tlsNegotiator.close();
-    for (const channel of this.#channels) channel.end('stopped');
+    for (const channel of this.#channels) channel.destroy('stopped');
     await Promise.all(closed);
   }
 
@@ -154,7 +153,7 @@ export class Acceptor {
     if (sameHost.length >= unauthenticatedPeersPerAddressMax || this.#channels.size >= peerConnectionsMax) {
       const [oldest] = sameHost.length > 0 ? sameHost : this.#unauthenticated;
       if (oldest === undefined) return void socket.destroy();
-      oldest.end('evicted by a newer connection');
+      oldest.destroy('evicted by a newer connection');
       this.#channels.delete(oldest);
       this.#unauthenticated.delete(oldest);
     }
@@ -164,7 +163,7 @@ export class Acceptor {
       this.#channels.delete(channel);
       this.#unauthenticated.delete(channel);
     });
-    const timer = setTimeout(() => channel.end('handshake timed out'), this.#dialer.timings.handshakeMs);
+    const timer = setTimeout(() => channel.destroy('handshake timed out'), this.#context.timings.handshakeMs);
     void this.#handshake(channel, socket).finally(() => clearTimeout(timer));
   }
 
@@ -172,7 +171,7 @@ export class Acceptor {
   async #handshake(channel: Channel, socket: Socket): Promise<void> {
     const frame = await channel.read();
     if (frame === undefined) {
-      if (channel.bytes.received > 0)
+      if (channel.receivedBytes > 0)
         this.#events.onRejected(channel.address, undefined, newRejection('notAPeer', channel.closeReason ?? 'closed'));
       return;
     }
@@ -180,20 +179,20 @@ export class Acceptor {
     if ('reason' in hello) return this.#reject(channel, undefined, hello);
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     const rejection =
-      checkDialer(hello, this.#dialer.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
+      checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all checks.
-    const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#dialer) !== undefined;
+    const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#context) !== undefined;
     if (sendsHelloFirst) this.#sendHello(channel, hello);
     if (hello.purpose === 'ask') return this.#serveProbe(channel, hello.member);
     const authFailure =
-      (await authenticateDialer(channel, hello, this.#dialer, this.#events.getRemoteHello)) ??
+      (await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello)) ??
       (await this.#recordBoot(hello));
     if (authFailure !== undefined) return this.#reject(channel, hello, authFailure);
-    if (channel.closeReason !== undefined || this.#closed) return channel.end('stopped');
+    if (channel.closeReason !== undefined || this.#closed) return channel.destroy('stopped');
     if (!sendsHelloFirst) this.#sendHello(channel, hello);
     this.#unauthenticated.delete(channel);
-    channel.open(this.#dialer.timings);
+    channel.establish(this.#context.timings);
     await this.#serve(channel, hello);
   }
 
@@ -203,13 +202,13 @@ export class Acceptor {
     if (hello.purpose === 'look') return this.#serveStatus(channel);
     if (hello.purpose === 'snapshot') return void this.#receiveSnapshot(channel, hello);
     this.#events.onDiskDamage(hello.member);
-    channel.finish('received', this.#dialer.timings.closeMs);
+    channel.close('received', this.#context.timings.closeMs);
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
     const capabilities = { servesStatus: true, acceptsPacks: true, acceptsDamageReports: true, reportsHealth: true };
-    const proof = proveIdentity(hello, this.#dialer);
-    const response = { ...createHello(this.#dialer.local, hello.member, hello), proof, ...capabilities };
+    const proof = proveIdentity(hello, this.#context);
+    const response = { ...createHello(this.#context.local, hello.member, hello), proof, ...capabilities };
     channel.write('hello', (writer) => writeHello(writer, response));
   }
 
@@ -218,7 +217,7 @@ export class Acceptor {
     if (!(socket instanceof TLSSocket)) return undefined;
     // The dialer may be in a member list that is newer than ours. Only its advertised URL is known then.
     const hosts = this.#events.getHosts(member) ?? (isPeerUrl(url) ? [peerUrlHost(url) ?? ''] : []);
-    if (this.#dialer.tls?.identifiesMember(socket, hosts) === true) return undefined;
+    if (this.#context.tls?.identifiesMember(socket, hosts) === true) return undefined;
     const cause = `the certificate of member ${hex(member)} names none of its hosts (${hosts.join(', ')})`;
     return newRejection('certificate', `${cause}; give it one that does, or --peer-skip-client-san-verification`);
   }
@@ -228,18 +227,18 @@ export class Acceptor {
    * that has lost its data (S6).
    */
   #checkProbe(hello: Hello): Rejection | undefined {
-    const { boot, self } = this.#dialer.local;
+    const { boot, self } = this.#context.local;
     if (hello.purpose !== 'ask' || boot > 0 || this.#options.fresh()) return undefined;
     return newRejection('notReady', `member ${hex(self)} has not read its data yet`);
   }
 
   /** Persists the member's boot before any message is read, then validates again, because a newer boot may have connected meanwhile. */
   async #recordBoot(hello: Hello): Promise<Rejection | undefined> {
-    return (await recordBoot(this.#dialer, hello)) ?? checkDialer(hello, this.#dialer.local);
+    return (await recordBoot(this.#context, hello)) ?? checkDialer(hello, this.#context.local);
   }
 
   #serveProbe(channel: Channel, member: MemberId): void {
-    const response: ProbeResponse = { knownBoot: this.#dialer.local.highestBoot(member), fresh: this.#options.fresh() };
+    const response = { knownBoot: this.#context.local.highestBoot(member), fresh: this.#options.fresh() };
     this.#respond(channel, 'askAnswer', (writer) => writeProbeResponse(writer, response));
   }
 
@@ -254,7 +253,7 @@ export class Acceptor {
     if (members === undefined)
       return this.#sendRejection(channel, newRejection('notReady', 'no quorum answers, or none yet'));
     this.#respond(channel, 'joinAnswer', (writer) => {
-      writer.u64(this.#dialer.local.clusterId);
+      writer.u64(this.#context.local.clusterId);
       writer.bytes(members);
     });
   }
@@ -263,16 +262,16 @@ export class Acceptor {
     const { member, boot, token, url, listNumber } = hello;
     const previous = this.#incoming.get(member);
     this.#incoming.set(member, { boot, token, channel });
-    previous?.channel.end('replaced by a newer connection');
+    previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, listNumber);
     void channel.stopped.then(() => {
-      this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.bytes.received);
+      this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
       if (this.#incoming.get(member)?.channel !== channel) return;
       this.#incoming.delete(member);
       if (!this.#closed) this.#options.events.onLinkLost(member);
     });
-    const { local } = this.#dialer;
+    const { local } = this.#context;
     channel.consume((frame) => {
       // The local data format may have been raised beyond what the member supports.
       const formatMismatch = hello.newestFormat < local.dataFormat ? checkFormat(hello, local) : undefined;
@@ -288,7 +287,7 @@ export class Acceptor {
     const decoded = decodePeerMessage(frame.body, frame.owned);
     if (!decoded.ok) return decoded.reason;
     if (decoded.message.from !== member) return 'a message in the name of another member';
-    if (decoded.message.to !== this.#dialer.local.self) return 'a message for another member';
+    if (decoded.message.to !== this.#context.local.self) return 'a message for another member';
     this.#options.events.onMessage(decoded.message);
     return undefined;
   }
@@ -302,7 +301,7 @@ export class Acceptor {
 
   #reject(channel: Channel, hello: Hello | undefined, rejection: Rejection): void {
     const compatible = hello?.protocol === 1 ? forRelease01(rejection, hello.purpose === 'ask') : rejection;
-    const proof = hello === undefined ? undefined : proveIdentity(hello, this.#dialer, rejection.reason);
+    const proof = hello === undefined ? undefined : proveIdentity(hello, this.#context, rejection.reason);
     this.#sendRejection(channel, { ...compatible, proof });
     this.#events.onRejected(channel.address, hello?.member, rejection);
   }
@@ -314,12 +313,12 @@ export class Acceptor {
   /** Sends a last frame and closes the connection. */
   #respond(channel: Channel, type: FrameType, fill: (writer: ByteWriter) => void): void {
     channel.write(type, fill);
-    channel.finish('answered', this.#dialer.timings.closeMs);
+    channel.close('answered', this.#context.timings.closeMs);
   }
 }
 
 /** Proves this member's secret to a dialer (S9). Returns undefined if either side has no secret. */
-function proveIdentity(hello: Hello, { local, secrets }: Dialer, reason?: RejectionReason): string | undefined {
+function proveIdentity(hello: Hello, { local, secrets }: PeerContext, reason?: RejectionReason): string | undefined {
   const secret = secrets()?.known.get(local.self);
   return secret === undefined || hello.challenge === undefined ? undefined : computeProof(secret, hello, reason);
 }
@@ -330,7 +329,7 @@ function proveIdentity(hello: Hello, { local, secrets }: Dialer, reason?: Reject
 async function authenticateDialer(
   channel: Channel,
   hello: Hello,
-  { local, secrets }: Dialer,
+  { local, secrets }: PeerContext,
   getRemoteHello: (member: MemberId) => Hello | undefined,
 ): Promise<Rejection | undefined> {
   const store = secrets();

@@ -7,7 +7,7 @@
  */
 import type { MemberId } from '../../storage/format/entry.ts';
 import { sleep } from './abort.ts';
-import { type Dialer, dial } from './dial.ts';
+import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Rejection } from './handshake/rejection.ts';
 import { hex, replaceMemberAdvice } from './handshake/validate.ts';
@@ -37,8 +37,8 @@ export type StartDecision =
 
 /**
  * Decides from the latest probe results. A member that any peer has seen must not start. Otherwise it may start if every peer has
- * responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this one holds acknowledged data, so the
- * cluster is taken to be new.
+ * responded, or if it forms a quorum with fresh peers. Any two quorums overlap, and no member of this quorum holds acknowledged data, so
+ * the cluster is taken to be new.
  */
 export function decideStart(
   self: MemberId,
@@ -48,7 +48,7 @@ export function decideStart(
   const missing: string[] = [];
   const configErrors = new Set<string>();
   // This member is fresh too.
-  let fresh = 1;
+  let freshCount = 1;
   for (const peer of peers) {
     const result = results.get(peer);
     if (result?.type === 'response') {
@@ -57,7 +57,7 @@ export function decideStart(
         const remedy = `restore its data directory, ${replaceMemberAdvice}`;
         return { type: 'refuse', flag: 'data-dir', text: `${known}, but its data directory is empty: ${remedy}` };
       }
-      if (result.fresh) fresh++;
+      if (result.fresh) freshCount++;
     } else if (result?.type === 'rejected') {
       const { reason, text } = result.rejection;
       if (reason === 'unknownMember')
@@ -72,7 +72,8 @@ export function decideStart(
   const quorum = Math.floor((peers.length + 1) / 2) + 1;
   if (missing.length + configErrors.size === 0)
     return { type: 'proceed', text: 'no member of the cluster knows this one with data' };
-  if (fresh >= quorum) return { type: 'proceed', text: `first formation: ${fresh} of ${peers.length + 1} are new` };
+  if (freshCount >= quorum)
+    return { type: 'proceed', text: `first formation: ${freshCount} of ${peers.length + 1} are new` };
   const pending = missing.length === 0 ? [] : [`waiting for a response from ${missing.join(', ')}`];
   const text = `empty data directory: ${[...configErrors, ...pending].join('; ')}`;
   return { type: 'wait', text, misconfigured: configErrors.size > 0 };
@@ -85,12 +86,12 @@ function describeFlagMismatch(peer: MemberId, rejectionText: string): string {
   return `${other}; use identical values on all members, or stop it if another cluster runs there`;
 }
 
-async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
-  const result = await dial(dialer, peer, 'ask', signal);
+async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: AbortSignal): Promise<ProbeResult> {
+  const result = await dial(context, peer, 'ask', signal);
   if (result.type === 'rejected') return result;
   if (result.type === 'failed') return { type: 'unreachable', reason: result.reason };
   const frame = await result.channel.read();
-  result.channel.end('probe finished');
+  result.channel.destroy('probe finished');
   const response = frame?.type === 'askAnswer' ? readProbeResponse(frame.body) : undefined;
   return response === undefined
     ? { type: 'unreachable', reason: 'malformed response' }
@@ -99,7 +100,7 @@ async function probePeer(dialer: Dialer, peer: PeerEndpoints, signal: AbortSigna
 
 /** Probes until there is a decision. Returns undefined if `signal` aborts first. `onWaiting` receives each new reason for waiting. */
 export async function probeUntilDecided(
-  dialer: Dialer,
+  context: PeerContext,
   peers: readonly PeerEndpoints[],
   signal: AbortSignal,
   onWaiting: (text: string, misconfigured: boolean) => void,
@@ -108,14 +109,14 @@ export async function probeUntilDecided(
   let lastText = '';
   for (let attempt = 0; !signal.aborted; attempt++) {
     const results = await Promise.all(
-      peers.map(async (peer) => [peer.member, await probePeer(dialer, peer, signal)] as const),
+      peers.map(async (peer) => [peer.member, await probePeer(context, peer, signal)] as const),
     );
     if (signal.aborted) break;
-    const decision = decideStart(dialer.local.self, members, new Map(results));
+    const decision = decideStart(context.local.self, members, new Map(results));
     if (decision.type !== 'wait') return decision;
     if (decision.text !== lastText) onWaiting(decision.text, decision.misconfigured);
     lastText = decision.text;
-    await sleep(backoffMs(dialer.timings, attempt), signal);
+    await sleep(backoffMs(context.timings, attempt), signal);
   }
   return undefined;
 }

@@ -17,7 +17,8 @@ export class Channel {
   /** The remote address, without and with its port. */
   readonly host: string;
   readonly address: string;
-  readonly bytes = { received: 0, sent: 0 };
+  receivedBytes = 0;
+  sentBytes = 0;
   /** Called when the socket drains or `canSendFragments` may have become true. */
   onDrain: (() => void) | undefined;
   /** Called with the round-trip time of each keepalive ping. */
@@ -29,7 +30,7 @@ export class Channel {
 
   readonly #socket: Socket;
   readonly #direct: DirectSocket;
-  /** Its buffer is small, so that unauthenticated connections use little memory. */
+  /** The writer's buffer is small, so that unauthenticated connections use little memory. */
   readonly #writer = new FrameWriter(1024);
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
   /** Joins the fragments (`part` frames) of a large frame. Undefined during the handshake, when the peer may not send any. */
@@ -38,7 +39,7 @@ export class Channel {
   #closeReason: string | undefined;
   #resolveStopped: () => void = () => {};
   #reader: ((frame: Frame | undefined) => void) | undefined;
-  #consume: ((frame: Frame) => void) | undefined;
+  #consumer: ((frame: Frame) => void) | undefined;
   readonly #drainWaiters: (() => void)[] = [];
   #keepalive: NodeJS.Timeout | undefined;
   /** Bytes received in large chunks during this event loop iteration. */
@@ -56,14 +57,14 @@ export class Channel {
     socket.pause();
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
     socket.on('drain', () => this.#handleDrain());
-    socket.on('error', (error) => this.end(error.message));
-    socket.on('end', () => this.end('closed by the other side'));
+    socket.on('error', (error) => this.destroy(error.message));
+    socket.on('end', () => this.destroy('closed by the other side'));
     this.stopped = new Promise((resolve) => {
       this.#resolveStopped = resolve;
     });
     this.closed = new Promise((resolve) => {
       socket.on('close', () => {
-        this.end('connection closed');
+        this.destroy('connection closed');
         resolve();
       });
     });
@@ -89,8 +90,8 @@ export class Channel {
     return this.#fragmentWindow.canSend(performance.now());
   }
 
-  /** Allows large frames and starts the keepalive. Call it after the handshake. */
-  open(timings: PeerTimings): void {
+  /** Allows large frames and starts the keepalive. Call this after the handshake. */
+  establish(timings: PeerTimings): void {
     this.#parser.frameBytesMax = peerFrameBytesMax;
     this.#reassembler = new Reassembler();
     this.#lastActivityMs = performance.now();
@@ -101,7 +102,7 @@ export class Channel {
       if (nowMs - lastTickMs > timings.pingMs * 2) this.#lastActivityMs = nowMs;
       lastTickMs = nowMs;
       const isPaused = this.#socket.isPaused();
-      if (!isPaused && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.end('keepalive timed out');
+      if (!isPaused && nowMs - this.#lastActivityMs > timings.idleTimeoutMs) return this.destroy('keepalive timed out');
       if (this.#socket.writableLength === 0) this.write('ping', (writer) => writer.f64(nowMs));
     }, timings.pingMs);
     this.#keepalive.unref();
@@ -109,7 +110,7 @@ export class Channel {
 
   /** The next frame other than a ping; undefined once the connection has ended. One caller at a time. */
   read(): Promise<Frame | undefined> {
-    assert(this.#reader === undefined && this.#consume === undefined, 'channel: must have at most one reader');
+    assert(this.#reader === undefined && this.#consumer === undefined, 'channel: must have at most one reader');
     if (this.#closeReason !== undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       this.#reader = resolve;
@@ -119,8 +120,8 @@ export class Channel {
 
   /** Passes all further frames except pings to `consume`, synchronously on arrival. */
   consume(consume: (frame: Frame) => void): void {
-    assert(this.#reader === undefined && this.#consume === undefined, 'channel: must have at most one reader');
-    this.#consume = consume;
+    assert(this.#reader === undefined && this.#consumer === undefined, 'channel: must have at most one reader');
+    this.#consumer = consume;
     this.#direct.readInto((chunk) => this.#onData(chunk));
     this.#deliverFrames();
   }
@@ -143,7 +144,7 @@ export class Channel {
     let fragmentBytes = 0;
     socket.cork();
     for (const frame of frames) {
-      this.bytes.sent += frame.bytes;
+      this.sentBytes += frame.bytes;
       if (frame.isFragment === true) fragmentBytes += frame.bytes;
       for (const piece of frame.pieces) socket.write(piece);
     }
@@ -157,7 +158,7 @@ export class Channel {
   }
 
   #sendPiece(piece: Buffer): void {
-    this.bytes.sent += piece.length;
+    this.sentBytes += piece.length;
     const written = this.#direct.tryWrite(piece);
     if (written < piece.length) this.#socket.write(piece.subarray(written));
   }
@@ -168,8 +169,8 @@ export class Channel {
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
   }
 
-  /** Sends queued data, then closes; after `graceMs` at the latest. */
-  finish(reason: string, graceMs: number): void {
+  /** Sends queued data and then closes. The socket is destroyed after `graceMs` at the latest. */
+  close(reason: string, graceMs: number): void {
     if (this.#closeReason !== undefined) return;
     this.#stop(reason);
     const timer = setTimeout(() => this.#socket.destroy(), graceMs);
@@ -180,7 +181,7 @@ export class Channel {
   }
 
   /** Closes at once. */
-  end(reason: string): void {
+  destroy(reason: string): void {
     if (this.#closeReason === undefined) this.#stop(reason);
     this.#socket.destroy();
   }
@@ -189,7 +190,7 @@ export class Channel {
     this.#closeReason = reason;
     this.#resolveStopped();
     clearInterval(this.#keepalive);
-    this.#consume = undefined;
+    this.#consumer = undefined;
     this.#reader?.(undefined);
     this.#reader = undefined;
     for (const wake of this.#drainWaiters.splice(0)) wake();
@@ -197,11 +198,11 @@ export class Channel {
 
   #onData(chunk: Buffer): void {
     if (this.#closeReason !== undefined) return;
-    this.bytes.received += chunk.byteLength;
+    this.receivedBytes += chunk.byteLength;
     this.#lastActivityMs = performance.now();
     this.#parser.push(chunk);
     this.#deliverFrames();
-    if (this.#consume !== undefined && chunk.length >= largeChunkBytesMin) this.#pace(chunk.length);
+    if (this.#consumer !== undefined && chunk.length >= largeChunkBytesMin) this.#pace(chunk.length);
   }
 
   /** Pauses reading until the next event loop iteration once this iteration's budget is spent. */
@@ -216,15 +217,15 @@ export class Channel {
     if (this.#iterationBytes >= readBytesPerIterationMax) this.#socket.pause();
   }
 
-  /** Delivers buffered frames while there is a reader, and reads from the socket only if it wants more. */
+  /** Delivers buffered frames while there is a reader, and reads from the socket only if the reader wants more. */
   #deliverFrames(): void {
-    while (this.#closeReason === undefined && (this.#reader !== undefined || this.#consume !== undefined)) {
+    while (this.#closeReason === undefined && (this.#reader !== undefined || this.#consumer !== undefined)) {
       const frame = this.#parser.next();
       if (frame === undefined) {
         this.#socket.resume();
         return;
       }
-      if (typeof frame === 'string') this.end(frame);
+      if (typeof frame === 'string') this.destroy(frame);
       else if (frame.type === 'ping' || frame.type === 'pong') this.#onPingOrPong(frame);
       else if (frame.type === 'part') this.#onFragment(frame.body);
       else this.#deliver(frame);
@@ -234,7 +235,7 @@ export class Channel {
 
   #onFragment(fragment: Buffer): void {
     const result = this.#reassembler === undefined ? 'unexpected part frame' : this.#reassembler.push(fragment);
-    if (typeof result === 'string') this.end(result);
+    if (typeof result === 'string') this.destroy(result);
     else if (result !== undefined) this.#deliver(result);
   }
 
@@ -242,16 +243,16 @@ export class Channel {
     const reader = this.#reader;
     this.#reader = undefined;
     if (reader !== undefined) reader(frame);
-    else this.#consume?.(frame);
+    else this.#consumer?.(frame);
   }
 
   #onPingOrPong(frame: Frame): void {
     const sentMs = frame.body.byteLength === 8 ? frame.body.readDoubleLE(0) : Number.NaN;
-    if (Number.isNaN(sentMs)) this.end('malformed ping');
+    if (Number.isNaN(sentMs)) this.destroy('malformed ping');
     else if (frame.type === 'pong') {
       const nowMs = performance.now();
       // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
-      if (sentMs < 0 || sentMs > nowMs) this.end('malformed pong');
+      if (sentMs < 0 || sentMs > nowMs) this.destroy('malformed pong');
       else if (this.#fragmentWindow.acknowledge(sentMs, nowMs)) this.onDrain?.();
       else this.onRoundTrip?.(nowMs - sentMs);
     }

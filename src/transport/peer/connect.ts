@@ -44,7 +44,7 @@ export function connectToPeer(
       void openChannel(peer, url, options, race.signal).then((result) => {
         inFlight--;
         if (typeof result !== 'string') {
-          if (race.signal.aborted) result.end('another connection came first');
+          if (race.signal.aborted) result.destroy('another connection came first');
           else settle({ channel: result, url });
         } else if (!race.signal.aborted && started < urls.length) tryNext();
         else if (inFlight === 0) settle({ error: result });

@@ -36,8 +36,8 @@ export interface KnownBoots {
   record(member: MemberId, boot: number, token: bigint): Promise<void>;
 }
 
-/** The local state that both sides of a handshake need. */
-export interface Dialer extends DialOptions {
+/** This member's identity, secrets and settings, which it needs both to dial and to accept. */
+export interface PeerContext extends DialOptions {
   readonly local: HandshakeContext;
   readonly knownBoots: KnownBoots;
   /** Undefined before `Peers.start` (`peers.ts`), and if this member has no secret. */
@@ -70,7 +70,7 @@ export interface DialEvents {
 
 /** Dials a member at each of its URLs in turn. `signal` aborts at once. */
 export async function dial(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   purpose: Purpose,
   signal: AbortSignal,
@@ -79,13 +79,13 @@ export async function dial(
   let urls = peer.urls;
   let last: DialResult = { type: 'failed', reason: 'stopped' };
   while (urls.length > 0 && !signal.aborted) {
-    const connection = await connectToPeer(peer, urls, dialer, signal);
+    const connection = await connectToPeer(peer, urls, context, signal);
     if ('error' in connection) return last.type === 'rejected' ? last : { type: 'failed', reason: connection.error };
     const { channel, url } = connection;
     events.onConnected?.();
-    last = await handshake(dialer, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
+    last = await handshake(context, peer, { channel, url, purpose, protocol: newestPeerProtocol }, signal);
     if (last.type === 'rejected' && last.by === 'peer' && last.rejection.reason === 'protocolVersion') {
-      last = await handshakeRelease01(dialer, peer, url, purpose, signal);
+      last = await handshakeRelease01(context, peer, url, purpose, signal);
     }
     if (last.type === 'open') return last;
     if (last.type === 'rejected') events.onRejected?.(last);
@@ -96,17 +96,17 @@ export async function dial(
 
 /** Retries with protocol 1 for release 0.1. Such a member can read our messages only while our data directory is still in data format 1. */
 async function handshakeRelease01(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   url: string,
   purpose: Purpose,
   signal: AbortSignal,
 ): Promise<DialResult> {
-  const tooOld = checkFormat({ member: peer.member, ...release01 }, dialer.local);
+  const tooOld = checkFormat({ member: peer.member, ...release01 }, context.local);
   if (tooOld !== undefined) return { type: 'rejected', by: 'us', isAuthenticated: false, url, rejection: tooOld };
-  const connection = await connectToPeer(peer, [url], dialer, signal);
+  const connection = await connectToPeer(peer, [url], context, signal);
   if ('error' in connection) return { type: 'failed', reason: connection.error };
-  return handshake(dialer, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
+  return handshake(context, peer, { channel: connection.channel, url, purpose, protocol: 1 }, signal);
 }
 
 type HelloKind = Pick<Hello, 'protocol' | 'purpose'>;
@@ -117,23 +117,23 @@ interface HandshakeAttempt extends HelloKind {
 }
 
 async function handshake(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   attempt: HandshakeAttempt,
   signal: AbortSignal,
 ): Promise<DialResult> {
   const { channel, purpose } = attempt;
-  const timer = setTimeout(() => channel.end('handshake timed out'), dialer.timings.handshakeMs);
-  const removeListener = onAbort(signal, () => channel.end('stopped'));
+  const timer = setTimeout(() => channel.destroy('handshake timed out'), context.timings.handshakeMs);
+  const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
-    const challenge = createChallenge(dialer, attempt);
-    const hello = { ...createHello(dialer.local, peer.member, attempt), challenge };
+    const challenge = createChallenge(context, attempt);
+    const hello = { ...createHello(context.local, peer.member, attempt), challenge };
     channel.write('hello', (writer) => writeHello(writer, hello));
-    const result = await completeHandshake(dialer, attempt, hello);
-    if (result.type !== 'open') channel.end('handshake failed');
+    const result = await completeHandshake(context, attempt, hello);
+    if (result.type !== 'open') channel.destroy('handshake failed');
     else {
-      channel.open(dialer.timings);
-      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, dialer.secrets()))
+      channel.establish(context.timings);
+      if (purpose !== 'ask' && !hasLostSecret(hello, result.remoteHello, context.secrets()))
         peer.setAdvertisedUrl(result.remoteHello.url);
     }
     return result;
@@ -150,17 +150,17 @@ export function createHello(local: HandshakeContext, target: MemberId, { protoco
 }
 
 /** A random value, never 0, with which the acceptor must prove that it holds its secret. */
-function createChallenge(dialer: Dialer, { protocol, purpose }: HandshakeAttempt): bigint | undefined {
-  const usesSecrets = protocol > 1 && purpose !== 'ask' && dialer.secrets() !== undefined;
+function createChallenge(context: PeerContext, { protocol, purpose }: HandshakeAttempt): bigint | undefined {
+  const usesSecrets = protocol > 1 && purpose !== 'ask' && context.secrets() !== undefined;
   return usesSecrets ? randomBytes(8).readBigUInt64LE() | 1n : undefined;
 }
 
 async function completeHandshake(
-  dialer: Dialer,
+  context: PeerContext,
   { channel, url }: HandshakeAttempt,
   localHello: Hello,
 ): Promise<DialResult> {
-  const secrets = dialer.secrets();
+  const secrets = context.secrets();
   const rejected = (by: DialRejection['by'], rejection: Rejection): DialResult => {
     const isAuthenticated = by === 'peer' && isAuthenticRejection(localHello, rejection, secrets);
     return { type: 'rejected', by, isAuthenticated, url, rejection };
@@ -174,21 +174,21 @@ async function completeHandshake(
   if (frame.type !== 'hello') return rejected('us', newRejection('notAPeer', 'no hello came back'));
   const remoteHello = readHello(frame.body);
   if ('reason' in remoteHello) return rejected('us', remoteHello);
-  const invalid = checkAcceptor(remoteHello, localHello, dialer.local) ?? checkProof(localHello, remoteHello, secrets);
+  const invalid = checkAcceptor(remoteHello, localHello, context.local) ?? checkProof(localHello, remoteHello, secrets);
   if (invalid !== undefined) return rejected('us', invalid);
   if (remoteHello.proof !== undefined && secrets !== undefined)
     channel.write('marks', (writer) => writeSecrets(writer, secrets));
   const shouldRecord = localHello.purpose !== 'ask' && !hasLostSecret(localHello, remoteHello, secrets);
-  const recordFailure = shouldRecord ? await recordBoot(dialer, remoteHello) : undefined;
+  const recordFailure = shouldRecord ? await recordBoot(context, remoteHello) : undefined;
   if (recordFailure !== undefined) return rejected('us', recordFailure);
   if (channel.closeReason !== undefined) return { type: 'failed', reason: channel.closeReason };
   return { type: 'open', channel, url, remoteHello };
 }
 
 /** Persists the sender's boot before any of its messages is read (S6). Returns a rejection if that fails. */
-export async function recordBoot(dialer: Dialer, { member, boot, token }: Hello): Promise<Rejection | undefined> {
+export async function recordBoot(context: PeerContext, { member, boot, token }: Hello): Promise<Rejection | undefined> {
   try {
-    await dialer.knownBoots.record(member, boot, token);
+    await context.knownBoots.record(member, boot, token);
     return undefined;
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);

@@ -28,14 +28,14 @@ export async function requestJoin(
   const socket = await connectTo({ url, tls, timeoutMs: timings.connectMs }, signal);
   if (typeof socket === 'string') return socket;
   const channel = new Channel(socket);
-  const timer = setTimeout(() => channel.end('request timed out'), timings.handshakeMs);
-  const removeListener = onAbort(signal, () => channel.end('stopped'));
+  const timer = setTimeout(() => channel.destroy('request timed out'), timings.handshakeMs);
+  const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
     const ids = { clusterId: 0n, member: unknownId, target: 0n, boot: 0, token: 0n };
     const hello = { protocol: newestPeerProtocol, purpose: 'join', ...ids, ...localPeerInfo(1, '') } as const;
     channel.write('hello', (writer) => writeHello(writer, hello));
     // A long member list can exceed the size limit of handshake frames.
-    channel.open(timings);
+    channel.establish(timings);
     const frame = await channel.read();
     if (frame === undefined) return channel.closeReason ?? 'closed';
     if (frame.type === 'refusal') return readRejection(frame.body)?.text ?? 'refused';
@@ -46,6 +46,6 @@ export async function requestJoin(
   } finally {
     clearTimeout(timer);
     removeListener();
-    channel.end('request finished');
+    channel.destroy('request finished');
   }
 }

@@ -13,7 +13,7 @@ import type { PeerMessage } from '../../node/peer-message.ts';
 import { isLongTurn } from '../socket/long-turn.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
-import { type Dialer, type DialRejection, type DialResult, dial } from './dial.ts';
+import { type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
@@ -48,29 +48,30 @@ export class Link {
   readonly peer: PeerEndpoints;
   /** Whether the member supports `health` messages, according to its last handshake; true before the first connection. */
   reportsHealth = true;
-  readonly #dialer: Dialer;
+  readonly #context: PeerContext;
   readonly #events: LinkEvents;
   readonly #outbox = new Outbox();
   readonly #stop = new AbortController();
   readonly #running: Promise<void>;
   #channel: Channel | undefined;
-  #flushing = false;
+  #isFlushScheduled = false;
   /** Drain events in this event loop iteration. */
   #drains = 0;
   #failures = 0;
-  #connections = 0;
-  #sentBytes = 0;
+  #connectionCount = 0;
+  /** Bytes sent on connections that have since closed. */
+  #earlierBytes = 0;
   #droppedMessages = 0;
   /** The member's handshake frame, with its release and capabilities; undefined without a connection. */
   #remoteHello: Hello | undefined;
   #connectedAtMs = 0;
   /** Aborts the backoff, or an attempt to dial that has no connection yet. */
-  #waiting: AbortController | undefined;
+  #retryAbort: AbortController | undefined;
 
   /** Starts to dial at once. */
-  constructor(peer: PeerEndpoints, dialer: Dialer, events: LinkEvents) {
+  constructor(peer: PeerEndpoints, context: PeerContext, events: LinkEvents) {
     this.peer = peer;
-    this.#dialer = dialer;
+    this.#context = context;
     this.#events = events;
     this.#running = this.#run();
   }
@@ -87,10 +88,10 @@ export class Link {
   get counters(): LinkCounters {
     return {
       up: this.#channel !== undefined,
-      sentBytes: this.#sentBytes + (this.#channel?.bytes.sent ?? 0),
+      sentBytes: this.#earlierBytes + (this.#channel?.sentBytes ?? 0),
       queuedBytes: this.#outbox.bytes,
       droppedMessages: this.#droppedMessages,
-      reconnects: Math.max(0, this.#connections - 1),
+      reconnects: Math.max(0, this.#connectionCount - 1),
     };
   }
 
@@ -104,28 +105,28 @@ export class Link {
     if (this.#stop.signal.aborted || messageTypes[message.type].dataFormat > supportedFormat) return;
     if (message.type === 'health' && !this.reportsHealth) return;
     // The member does not support the local data format. The next handshake reports that.
-    if (this.#channel !== undefined && supportedFormat < this.#dialer.local.dataFormat) {
-      return void this.#channel.end('the member no longer reads our data');
+    if (this.#channel !== undefined && supportedFormat < this.#context.local.dataFormat) {
+      return void this.#channel.destroy('the member no longer reads our data');
     }
     const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;
     if (!this.#outbox.push(message, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0)) {
       this.#droppedMessages++;
       return;
     }
-    if (this.#flushing || this.#channel === undefined) return;
-    this.#flushing = true;
+    if (this.#isFlushScheduled || this.#channel === undefined) return;
+    this.#isFlushScheduled = true;
     void resolved.then(this.#flushQueued);
   }
 
   readonly #flushQueued = (): void => {
-    this.#flushing = false;
+    this.#isFlushScheduled = false;
     this.#flush();
   };
 
   /** Skips the backoff, because the peer has just connected to us and advertised its URL. */
   retryNow(): void {
     this.#failures = 0;
-    this.#waiting?.abort();
+    this.#retryAbort?.abort();
   }
 
   /** Flushes queued messages for at most `closeMs`, then closes permanently. */
@@ -133,10 +134,10 @@ export class Link {
     const channel = this.#channel;
     if (channel !== undefined) {
       channel.send(this.#outbox.take(Number.POSITIVE_INFINITY));
-      channel.finish('stopped', this.#dialer.timings.closeMs);
+      channel.close('stopped', this.#context.timings.closeMs);
     }
     this.#stop.abort();
-    this.#waiting?.abort();
+    this.#retryAbort?.abort();
     await this.#running;
   }
 
@@ -174,10 +175,10 @@ export class Link {
   async #dial(signal: AbortSignal): Promise<DialResult> {
     const attempt = new AbortController();
     const removeListener = onAbort(signal, () => attempt.abort());
-    this.#waiting = attempt;
-    const result = await dial(this.#dialer, this.peer, 'messages', attempt.signal, {
+    this.#retryAbort = attempt;
+    const result = await dial(this.#context, this.peer, 'messages', attempt.signal, {
       onConnected: () => {
-        this.#waiting = undefined;
+        this.#retryAbort = undefined;
       },
       onRejected: this.#events.onRejected,
     });
@@ -186,8 +187,8 @@ export class Link {
   }
 
   async #runConnection({ channel, url, remoteHello }: Extract<DialResult, { type: 'open' }>): Promise<void> {
-    if (this.#stop.signal.aborted) return channel.end('stopped');
-    this.#connections++;
+    if (this.#stop.signal.aborted) return channel.destroy('stopped');
+    this.#connectionCount++;
     this.#channel = channel;
     this.#remoteHello = remoteHello;
     this.reportsHealth = remoteHello.reportsHealth === true;
@@ -198,21 +199,21 @@ export class Link {
     channel.consume((frame) => {
       const rejection = frame.type === 'refusal' ? readRejection(frame.body) : undefined;
       if (rejection !== undefined) this.#events.onRejected({ url, by: 'peer', isAuthenticated: false, rejection });
-      channel.end(rejection?.text ?? `unexpected ${frame.type} frame`);
+      channel.destroy(rejection?.text ?? `unexpected ${frame.type} frame`);
     });
     this.#flush();
     await channel.closed;
     this.#channel = undefined;
     this.#remoteHello = undefined;
     // A short connection does not reset the backoff: a peer that closes each one at once must not be dialed in a tight loop.
-    if (performance.now() - this.#connectedAtMs >= this.#dialer.timings.backoffMsMax) this.#failures = 0;
-    this.#sentBytes += channel.bytes.sent;
+    if (performance.now() - this.#connectedAtMs >= this.#context.timings.backoffMsMax) this.#failures = 0;
+    this.#earlierBytes += channel.sentBytes;
   }
 
   /** The delay is reduced by a random share of up to half, so that members do not all dial at the same time. */
   #backoff(): Promise<void> {
-    const delayMs = backoffMs(this.#dialer.timings, this.#failures++) * (0.5 + Math.random() / 2);
-    this.#waiting = new AbortController();
-    return sleep(delayMs, this.#waiting.signal);
+    const delayMs = backoffMs(this.#context.timings, this.#failures++) * (0.5 + Math.random() / 2);
+    this.#retryAbort = new AbortController();
+    return sleep(delayMs, this.#retryAbort.signal);
   }
 }

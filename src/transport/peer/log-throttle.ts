@@ -12,8 +12,8 @@ export class LogThrottle {
     this.#intervalMs = intervalMs;
   }
 
-  /** Returns true, and records the time, if the key was not logged recently. */
-  shouldLog(key: string): boolean {
+  /** Returns false if the key was logged recently. Otherwise it records the time, and the caller logs its line. */
+  tryAcquire(key: string): boolean {
     const nowMs = performance.now();
     const loggedAtMs = this.#loggedAtMs.get(key);
     if (loggedAtMs !== undefined && nowMs - loggedAtMs < this.#intervalMs) return false;

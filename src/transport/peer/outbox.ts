@@ -24,6 +24,8 @@ interface Batch {
 
 /** Frames are coalesced up to this size. */
 const coalesceBytesMax = 64 * 1024;
+/** Dequeued batches are removed from their array once there are this many. */
+const dequeuedBatchesMax = 1024;
 
 class Lane {
   readonly #writer = new FrameWriter();
@@ -66,7 +68,7 @@ class Lane {
     }
     this.#first++;
     if (this.#first === this.#batches.length) this.clear();
-    else if (this.#first >= 1024) {
+    else if (this.#first >= dequeuedBatchesMax) {
       this.#batches = this.#batches.slice(this.#first);
       this.#first = 0;
     }
@@ -146,7 +148,7 @@ export class Outbox {
   }
 }
 
-/** Only these can be large. Appends must stay in order, because a gap would cause them all to be resent. */
+/** Only these messages can be large. Appends must stay in order, because a gap would cause them all to be resent. */
 function isBulky({ type }: PeerMessage): boolean {
   return type === 'append' || type === 'forwardCommands';
 }

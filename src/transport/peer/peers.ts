@@ -18,7 +18,7 @@ import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';
 import { probeUntilDecided, type StartDecision } from './bootstrap-probe.ts';
-import { type Dialer, dial, type KnownBoots } from './dial.ts';
+import { dial, type KnownBoots, type PeerContext } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
 import { localPeerInfo } from './handshake/hello.ts';
 import type { RejectionEvent } from './handshake/rejection.ts';
@@ -79,7 +79,7 @@ export class Peers implements PeersPort {
   /** For metrics: called with each ping's round trip. */
   onRoundTrip: ((member: MemberId, ms: number) => void) | undefined;
   readonly #options: PeersOptions;
-  readonly #dialer: Dialer;
+  readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
   readonly #links = new Map<MemberId, Link>();
   readonly #stop = new AbortController();
@@ -103,7 +103,7 @@ export class Peers implements PeersPort {
       lookup: options.lookup ?? systemLookup,
       slowMs: timings.connectMs,
       onWarning: (peer, host, text) => {
-        if (this.#logThrottle.shouldLog(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
+        if (this.#logThrottle.tryAcquire(`look-up ${host}`)) events.onDnsWarning?.(peer, text);
       },
     };
     const local: HandshakeContext = {
@@ -123,8 +123,8 @@ export class Peers implements PeersPort {
       compareBoot: (peer, boot, token) => knownBoots.check(peer, boot, token),
       connectedBoot: (peer) => this.#acceptor.connectedBoot(peer),
     };
-    this.#dialer = { local, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
-    this.#acceptor = new Acceptor(this.#dialer, options, {
+    this.#context = { local, knownBoots, secrets: () => options.secrets?.(), timings, tls: options.tls };
+    this.#acceptor = new Acceptor(this.#context, options, {
       onDiskDamage: (from) => this.onDiskDamage(from),
       getRemoteHello: (peer) => this.#links.get(peer)?.remoteHello,
       getHosts: (peer) => this.#endpoints.get(peer)?.hosts,
@@ -155,18 +155,18 @@ export class Peers implements PeersPort {
    * first.
    */
   probe(onWaiting: (text: string, misconfigured: boolean) => void): Promise<StartDecision | undefined> {
-    assert(this.#dialer.local.boot === 0, 'S6: a member must probe before its first start');
-    return probeUntilDecided(this.#dialer, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
+    assert(this.#context.local.boot === 0, 'S6: a member must probe before its first start');
+    return probeUntilDecided(this.#context, [...this.#endpoints.values()], this.#stop.signal, onWaiting);
   }
 
   /** Starts sending and receiving messages. `boot` and `token` must already be on disk. */
   start(boot: number, token = 0n, earlierTokens?: readonly bigint[]): void {
-    assert(boot > 0 && this.#dialer.local.boot === 0, 'S6: a member must start once, with a boot above 0');
-    Object.assign(this.#dialer.local, { boot, token, earlierTokens });
+    assert(boot > 0 && this.#context.local.boot === 0, 'S6: a member must start once, with a boot above 0');
+    Object.assign(this.#context.local, { boot, token, earlierTokens });
     this.#openLinks();
   }
 
-  /** Fire and forget. Drops messages to unknown members. */
+  /** Queues the message, without confirming its delivery. Drops messages to unknown members. */
   send(to: MemberId, message: PeerMessage): void {
     assert(
       message.from === this.#options.member && message.to === to,
@@ -202,7 +202,7 @@ export class Peers implements PeersPort {
   async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
     return link?.remoteHello?.servesStatus === true
-      ? fetchPeerStatus(this.#dialer, link.peer, this.#stop.signal)
+      ? fetchPeerStatus(this.#context, link.peer, this.#stop.signal)
       : undefined;
   }
 
@@ -211,11 +211,11 @@ export class Peers implements PeersPort {
     const links = [...this.#links.values()].filter((link) => link.remoteHello?.acceptsDamageReports === true);
     await Promise.all(
       links.map(async ({ peer: endpoints }) => {
-        const result = await dial(this.#dialer, endpoints, 'damage', this.#stop.signal);
+        const result = await dial(this.#context, endpoints, 'damage', this.#stop.signal);
         if (result.type !== 'open') return;
         // The other side closes the connection once it has authenticated this one.
         await result.channel.read();
-        result.channel.end('reported');
+        result.channel.destroy('reported');
       }),
     );
   }
@@ -225,7 +225,7 @@ export class Peers implements PeersPort {
     assert(header.from === this.#options.member, 'peers: a snapshot must have the correct sender');
     const peer = this.#endpoints.get(header.to);
     if (peer === undefined) return Promise.resolve({ ok: false, reason: 'not a member', bytes: 0 });
-    return sendSnapshot(this.#dialer, peer, header, chunks, this.#stop.signal);
+    return sendSnapshot(this.#context, peer, header, chunks, this.#stop.signal);
   }
 
   /** Replaces the list of other members. Throws on a URL that cannot be dialed. */
@@ -252,7 +252,7 @@ export class Peers implements PeersPort {
   }
 
   #openLinks(): void {
-    if (this.#dialer.local.boot === 0 || this.#stop.signal.aborted) return;
+    if (this.#context.local.boot === 0 || this.#stop.signal.aborted) return;
     for (const [member, endpoints] of this.#endpoints) {
       if (!this.#links.has(member)) this.#links.set(member, this.#createLink(endpoints));
     }
@@ -260,9 +260,9 @@ export class Peers implements PeersPort {
 
   #createLink(endpoints: PeerEndpoints): Link {
     const { member } = endpoints;
-    return new Link(endpoints, this.#dialer, {
+    return new Link(endpoints, this.#context, {
       onRejected: ({ url, by, isAuthenticated, rejection }) => {
-        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#dialer.local.boot);
+        const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
         const text = isFinal && !isAuthenticated ? rejection.text + unauthenticatedSuffix(member) : rejection.text;
         const who = by === 'peer' ? 'us' : 'them';
         this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
@@ -276,7 +276,7 @@ export class Peers implements PeersPort {
     const { who, member, address, reason, fatal } = rejected;
     const known = member !== undefined && this.#endpoints.has(member) ? hex(member) : '';
     const host = address.slice(0, address.lastIndexOf(':'));
-    if (fatal || this.#logThrottle.shouldLog([who, known, host, reason].join(' ')))
+    if (fatal || this.#logThrottle.tryAcquire([who, known, host, reason].join(' ')))
       this.#options.events.onRejected(rejected);
   }
 

@@ -17,7 +17,7 @@ import type { MemberId } from '../../storage/format/entry.ts';
 import { RecordPack } from '../../storage/format/record-pack.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
-import { type Dialer, dial } from './dial.ts';
+import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { newRejection, type Rejection, readRejection } from './handshake/rejection.ts';
@@ -62,26 +62,26 @@ const bufferedBytesMax = 2 * snapshotFrameBytesMax;
 
 /** Sends a snapshot to `header.to`, at any of its URLs. Ends `chunks` early if the stream breaks. Never rejects. */
 export async function sendSnapshot(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   header: SnapshotHeader,
   chunks: AsyncIterable<readonly RecordOrPack[]>,
   signal: AbortSignal,
 ): Promise<SnapshotSendResult> {
-  const result = await dial(dialer, peer, 'snapshot', signal);
+  const result = await dial(context, peer, 'snapshot', signal);
   if (result.type !== 'open') {
     return { ok: false, reason: result.type === 'failed' ? result.reason : result.rejection.text, bytes: 0 };
   }
   const { channel, remoteHello } = result;
-  const removeListener = onAbort(signal, () => channel.end('stopped'));
+  const removeListener = onAbort(signal, () => channel.destroy('stopped'));
   try {
-    const reason = await writeStream(channel, remoteHello, header, chunks, dialer.timings);
-    return { ok: reason === undefined, reason: reason ?? '', bytes: channel.bytes.sent };
+    const reason = await writeStream(channel, remoteHello, header, chunks, context.timings);
+    return { ok: reason === undefined, reason: reason ?? '', bytes: channel.sentBytes };
   } catch (error) {
-    return { ok: false, reason: error instanceof Error ? error.message : String(error), bytes: channel.bytes.sent };
+    return { ok: false, reason: error instanceof Error ? error.message : String(error), bytes: channel.sentBytes };
   } finally {
     removeListener();
-    channel.end('snapshot over');
+    channel.destroy('snapshot over');
   }
 }
 
@@ -91,7 +91,7 @@ async function writeStream(
   remoteHello: Hello,
   header: SnapshotHeader,
   chunks: AsyncIterable<readonly RecordOrPack[]>,
-  { snapshotInstallMs }: Dialer['timings'],
+  { snapshotInstallMs }: PeerContext['timings'],
 ): Promise<string | undefined> {
   // Reads while writing, so that a rejection ends the stream at once.
   let hasResponse = false;
@@ -101,10 +101,10 @@ async function writeStream(
   });
   const writer = new FrameWriter();
   channel.write('snapshotHead', (out) => writeSnapshotHeader(out, header));
-  let records = 0;
+  let recordCount = 0;
   const isInterrupted = (): boolean => hasResponse || channel.closeReason !== undefined;
   for await (const chunk of chunks) {
-    for (const item of chunk) records += countRecords(item);
+    for (const item of chunk) recordCount += countRecords(item);
     for (const frame of encodeChunk(writer, chunk, remoteHello)) {
       channel.send([frame]);
       await yieldToEventLoop();
@@ -113,8 +113,11 @@ async function writeStream(
     }
     if (isInterrupted()) break;
   }
-  if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, records));
-  const timer = setTimeout(() => channel.end('the receiver did not confirm the snapshot in time'), snapshotInstallMs);
+  if (!hasResponse) channel.write('snapshotEnd', (out) => writeSnapshotEnd(out, recordCount));
+  const timer = setTimeout(
+    () => channel.destroy('the receiver did not confirm the snapshot in time'),
+    snapshotInstallMs,
+  );
   const frame = await response;
   clearTimeout(timer);
   if (frame?.type === 'snapshotTaken') return undefined;
@@ -188,7 +191,7 @@ export class SnapshotAcceptor {
       const { from, term } = this.#current;
       const supersedes = header.term > term || (header.from === from && header.term === term);
       if (!supersedes) return newRejection('busy', `a snapshot of term ${term} is being received`);
-      this.#current.channel.end('a newer snapshot stream took over');
+      this.#current.channel.destroy('a newer snapshot stream took over');
       await this.#current.finished;
     }
     let resolveFinished = (): void => {};
@@ -222,7 +225,7 @@ export class SnapshotAcceptor {
     }
     try {
       await this.#receiver.end();
-      // Installing may be slow. Until it is confirmed, the sender retains the subsequent log and sends no other snapshot.
+      // Installing may be slow. Until the snapshot is confirmed, the sender retains the subsequent log and sends no other snapshot.
       await Promise.race([this.#receiver.settled(), channel.stopped]);
       return undefined;
     } catch (error) {
@@ -232,16 +235,16 @@ export class SnapshotAcceptor {
 
   /** Passes chunks to the receiver until the end frame. Returns an error text unless all arrived. */
   async #receiveChunks(channel: Channel): Promise<string | undefined> {
-    let records = 0;
+    let recordCount = 0;
     for (;;) {
       const frame = await channel.read();
       if (frame === undefined) return channel.closeReason ?? 'closed';
       if (frame.type === 'snapshotEnd') {
-        return readSnapshotEnd(frame.body) === records ? undefined : 'records are missing';
+        return readSnapshotEnd(frame.body) === recordCount ? undefined : 'records are missing';
       }
       const chunk = decodeChunk(frame);
       if (chunk === undefined) return `unexpected ${frame.type} frame`;
-      for (const item of chunk) records += countRecords(item);
+      for (const item of chunk) recordCount += countRecords(item);
       await this.#receiver.chunk(chunk);
       await yieldToEventLoop();
     }

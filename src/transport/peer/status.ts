@@ -4,7 +4,7 @@
  */
 import { once, setMaxListeners } from 'node:events';
 import { onAbort } from './abort.ts';
-import { type Dialer, dial } from './dial.ts';
+import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';
 
 /** Short, because the request is interactive. */
@@ -12,7 +12,7 @@ const timeoutMs = 1_000;
 
 /** Returns undefined if the member does not respond in time. */
 export async function fetchPeerStatus(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   stop: AbortSignal,
 ): Promise<Uint8Array | undefined> {
@@ -26,7 +26,7 @@ export async function fetchPeerStatus(
   setMaxListeners(0, stop);
   const removeListener = onAbort(stop, abort);
   try {
-    return await Promise.race([requestStatus(dialer, peer, controller.signal), aborted]);
+    return await Promise.race([requestStatus(context, peer, controller.signal), aborted]);
   } finally {
     clearTimeout(timer);
     removeListener();
@@ -34,15 +34,15 @@ export async function fetchPeerStatus(
 }
 
 async function requestStatus(
-  dialer: Dialer,
+  context: PeerContext,
   peer: PeerEndpoints,
   signal: AbortSignal,
 ): Promise<Uint8Array | undefined> {
-  const result = await dial(dialer, peer, 'look', signal);
+  const result = await dial(context, peer, 'look', signal);
   if (result.type !== 'open') return undefined;
   const { channel } = result;
-  onAbort(signal, () => channel.end('request timed out'));
+  onAbort(signal, () => channel.destroy('request timed out'));
   const frame = await channel.read();
-  channel.end('status received');
+  channel.destroy('status received');
   return frame?.type === 'report' ? Uint8Array.from(frame.body) : undefined;
 }

@@ -26,6 +26,7 @@ interface SocketInternals extends Socket {
  * from each connection.
  */
 export const readBytesPerIterationMax = 512 * 1024;
+/** Smaller chunks never make a connection wait. */
 export const largeChunkBytesMin = 16 * 1024;
 
 /** All sockets read into it. Node's own reads have this size too. */

@@ -24,6 +24,7 @@ export function recordWork(startMs: number): void {
   setImmediate(() => longTurnCount--);
 }
 
+/** Whether the previous, completed turn was slow. In contrast, `Ports.turnIsLong` tells a running turn that its time is used up. */
 export function isLongTurn(): boolean {
   return longTurnCount > 0;
 }

@@ -110,7 +110,7 @@ export class TlsAcceptor {
     const name = isIP(host) === 0 && host !== '' ? { servername: host } : {};
     const rejectUnauthorized = this.#settings.selfSigned === undefined;
     const secure = connect({ secureContext: this.#material.value.outgoing, rejectUnauthorized, ...name, socket, host });
-    // Never removed: an unhandled error would end the process, and one may come after the caller has given up.
+    // This listener is never removed: an unhandled error would end the process, and one may come after the caller has given up.
     secure.on('error', (error) => callback(`TLS: ${error.message}`));
     secure.once('secureConnect', () => {
       const reason = this.#policy.admit(secure, 'server');
@@ -126,8 +126,8 @@ export class TlsAcceptor {
   /** Reloads changed files, after any reload in progress. Invalid files are logged and change nothing. */
   reload(): Promise<void> {
     this.#reloading = this.#reloading.then(async () => {
-      if (await this.#reload(this.#revoked)) this.#policy.setRevoked(this.#revoked.value);
-      if (await this.#reload(this.#material)) this.#useMaterial();
+      if (await this.#reloadFiles(this.#revoked)) this.#policy.setRevoked(this.#revoked.value);
+      if (await this.#reloadFiles(this.#material)) this.#useMaterial();
       this.#warnOfExpiry();
     });
     return this.#reloading;
@@ -138,7 +138,7 @@ export class TlsAcceptor {
   }
 
   /** Returns whether the value has changed. */
-  async #reload<T>(loaded: Reloadable<T>): Promise<boolean> {
+  async #reloadFiles<T>(loaded: Reloadable<T>): Promise<boolean> {
     const previous = loaded.value;
     try {
       loaded.value = await loaded.load();

@@ -19,7 +19,7 @@ export class CertificatePolicy {
     this.#hasAllowList = settings.hostsAllowed.length + settings.namesAllowed.length > 0;
   }
 
-  /** Returns why the other end, which has `role`, is rejected. That end may read the reason, so it does not list the allowed names. */
+  /** Admits the other end, which has `role`, or returns the reason not to. That end may read the reason, so it omits the allowed names. */
   admit(socket: TLSSocket, role: Role): string | undefined {
     const { requiresClientCert, crlFile, namesAllowed } = this.#settings;
     if (!requiresClientCert) return undefined;
@@ -56,7 +56,7 @@ export class CertificatePolicy {
       matchesHost(certificate, host) || (isIP(host) === 0 && certificate.checkHost(host) !== undefined);
     if (hosts.some(matches)) return true;
     // etcd also accepts a certificate that names no host, or the address that the connection comes from. That would admit client
-    // certificates of the same CA, so it applies only if an allow list excludes those.
+    // certificates of the same CA, so this rule applies only if an allow list excludes those.
     if (!this.#hasAllowList) return false;
     return certificateHosts(certificate).length === 0 || matchesHost(certificate, socket.remoteAddress ?? '');
   }

@@ -15,8 +15,8 @@ export async function readRevokedSerials(source: PemSource): Promise<ReadonlySet
   const blocks = pemBlocks(source, 'X509 CRL').map(({ der }) => der);
   const data = Buffer.from(source.data);
   if (data.length === 0) throw new PemError(source, 'the file is empty; supply a CRL, which may have no entries');
-  // Bytes outside PEM blocks are ignored, so a DER list among them would silently revoke nothing. It is recognized by these bytes, which
-  // start an OID in its issuer's name.
+  // Bytes outside PEM blocks are ignored, so a DER list among them would silently revoke nothing. Such a list is recognized by these
+  // bytes, which start an OID in its issuer's name.
   if (blocks.length > 0 && data.includes('06035504', 0, 'hex'))
     throw new PemError(source, 'the file mixes PEM and DER; convert all CRLs to one format');
   const serials = new Set<bigint>();

@@ -20,19 +20,19 @@ interface PendingHandshake {
 
 interface AddressQueue {
   /** Handshakes that are scheduled or in progress. */
-  admitted: number;
+  activeCount: number;
   readonly waiting: { readonly socket: Socket; readonly begin: (done: () => void) => void }[];
 }
 
 export class HandshakeScheduler {
-  /** A batch is scheduled or running whenever this is not empty. */
+  /** Handshakes that are about to begin. A batch is scheduled or running whenever there are any. */
   readonly #admitted: PendingHandshake[] = [];
   readonly #byAddress = new Map<string, AddressQueue>();
 
   /** Schedules `begin`, which is skipped if the socket closes first. The handshake counts until `done` is called or the socket closes. */
   add(socket: Socket, begin: (done: () => void) => void): void {
     const address = socket.remoteAddress ?? '';
-    const queue = this.#byAddress.get(address) ?? { admitted: 0, waiting: [] };
+    const queue = this.#byAddress.get(address) ?? { activeCount: 0, waiting: [] };
     this.#byAddress.set(address, queue);
     queue.waiting.push({ socket, begin });
     this.#admit(address, queue);
@@ -40,22 +40,22 @@ export class HandshakeScheduler {
 
   /** Admits waiting handshakes up to the per-address limit. */
   #admit(address: string, queue: AddressQueue): void {
-    while (queue.admitted < perAddressMax) {
+    while (queue.activeCount < perAddressMax) {
       const next = queue.waiting.shift();
       if (next === undefined) break;
       const { socket, begin } = next;
       if (socket.destroyed) continue;
       const done = (): void => {
         socket.off('close', done);
-        queue.admitted--;
+        queue.activeCount--;
         this.#admit(address, queue);
       };
       socket.once('close', done);
-      queue.admitted++;
+      queue.activeCount++;
       this.#admitted.push({ socket, begin: () => begin(done) });
       if (this.#admitted.length === 1) this.#scheduleBatch();
     }
-    if (queue.admitted === 0) this.#byAddress.delete(address);
+    if (queue.activeCount === 0) this.#byAddress.delete(address);
   }
 
   #scheduleBatch(): void {
@@ -66,7 +66,7 @@ export class HandshakeScheduler {
   #runBatch(count: number, untilMs: number): void {
     const { socket, begin } = this.#admitted[0] as PendingHandshake;
     if (!socket.destroyed) begin();
-    // Node processes the ClientHello in a tick that runs before this one, so its time is counted.
+    // Node processes the ClientHello in a tick that runs before this one, so the batch's time includes that work.
     process.nextTick(() => {
       this.#admitted.shift();
       if (this.#admitted.length === 0) return;

@@ -52,7 +52,7 @@ export function materialLoader(settings: TlsSettings, strict: boolean): () => Pr
   };
 }
 
-/** Loads the revoked serial numbers. They are separate from the other files, so that a bad certificate cannot delay a revocation. */
+/** Loads the revoked serial numbers. The CRL is loaded separately, so that a bad certificate cannot delay a revocation. */
 export function revocationLoader({ prefix, crlFile }: TlsSettings): () => Promise<ReadonlySet<bigint>> {
   return fileLoader({ [`${prefix || 'client-'}crl-file`]: crlFile }, async (sources) => {
     const [source] = sources.values();

@@ -193,7 +193,7 @@ export class Http2Client implements ConnectionHost {
       };
       if (frame.type === 1)
         this.#decoder.read(frame.payload, 0, frame.payload.length, {
-          field: ({ name, value }) => void this.fields.push(`${frame.id} ${name}: ${value}`),
+          onField: ({ name, value }) => void this.fields.push(`${frame.id} ${name}: ${value}`),
         });
       this.received.push(frame);
       offset = end;

@@ -587,9 +587,9 @@ describe('PING and GOAWAY', () => {
     client.connection.ping();
     client.receive();
     const serverPing = client.received[0]?.payload ?? Buffer.alloc(0);
-    expect(client.connection.alive).toBe(false);
+    expect(client.connection.isPingOutstanding).toBe(true);
     client.send(http2Frame(6, 1, 0, serverPing));
-    expect(client.connection.alive).toBe(true);
+    expect(client.connection.isPingOutstanding).toBe(false);
   });
 
   test('graceful shutdown serves in-flight streams, refuses later ones, and then closes', () => {

@@ -12,7 +12,7 @@ import { literals, requestBlock, requestFields, text } from './client.ts';
 const hex = (letters: string): Buffer => Buffer.from(letters.replaceAll(' ', ''), 'hex');
 const read = (decoder: HpackDecoder, block: Buffer): string[] => {
   const fields: string[] = [];
-  decoder.read(block, 0, block.length, { field: ({ name, value }) => void fields.push(`${name}: ${value}`) });
+  decoder.read(block, 0, block.length, { onField: ({ name, value }) => void fields.push(`${name}: ${value}`) });
   return fields;
 };
 const first = [':method: GET', ':scheme: http', ':path: /', ':authority: www.example.com'];
@@ -254,7 +254,7 @@ describe('request headers', () => {
   test('space around a value is stripped, and counted in the table', () => {
     const it = parseHeaders([...requestFields, ['a', ' \tb c '], ['d', ' ']]);
     expect([it.wellFormed, it.get('a'), it.get('d')]).toEqual([true, 'b c', '']);
-    expect(it.bytes - parseHeaders(requestFields).bytes).toBe('a \tb c d '.length + 2 * 32);
+    expect(it.listBytes - parseHeaders(requestFields).listBytes).toBe('a \tb c d '.length + 2 * 32);
   });
 
   test('an identical block returns the cached headers until the table changes', () => {

@@ -11,7 +11,7 @@ import { Streams } from '../../../src/transport/http2/streams.ts';
 import { requestFields } from './client.ts';
 
 const headers = new RequestHeaders();
-for (const [name, value] of requestFields) headers.field(new HeaderField(name, value));
+for (const [name, value] of requestFields) headers.onField(new HeaderField(name, value));
 
 /** Creates the streams of one connection. */
 function connection(): { readonly streams: Streams; respond(id: number, bytes: number): Stream; write(): boolean } {

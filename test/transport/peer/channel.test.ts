@@ -17,11 +17,11 @@ test('a burst of large frames arrives in order, spread over event loop iteration
   }
   const channel = new Channel(socket as unknown as Socket);
   const lastBytes: (number | undefined)[] = [];
-  channel.open(defaultTimings);
+  channel.establish(defaultTimings);
   channel.consume(({ body }) => lastBytes.push(body.at(-1)));
   let iterations = 0;
   for (; lastBytes.length < count && iterations < 10 * count; iterations++) await new Promise(setImmediate);
-  channel.end('done');
+  channel.destroy('done');
   await once(socket, 'close');
   expect(lastBytes).toEqual(Array.from({ length: count }, (_, n) => n));
   expect(iterations).toBeGreaterThanOrEqual((count * bytes) / readBytesPerIterationMax - 1);

@@ -102,7 +102,7 @@ const socketOptions = {
 let sharedConnectionLimit: SharedLimit | undefined;
 
 /** All listeners share the process's limit on open files. */
-function processLimit(): SharedLimit {
+function getProcessLimit(): SharedLimit {
   sharedConnectionLimit ??= new SharedLimit(Math.min(connectionsMax, clientConnectionLimit()));
   return sharedConnectionLimit;
 }
@@ -120,7 +120,7 @@ export class ClientListener {
 
   constructor(options: ListenerOptions) {
     this.#options = options;
-    this.#limit = options.connectionsMax === undefined ? processLimit() : new SharedLimit(options.connectionsMax);
+    this.#limit = options.connectionsMax === undefined ? getProcessLimit() : new SharedLimit(options.connectionsMax);
     this.#firstRequestMs = options.firstRequestMs ?? firstRequestMsMax;
     this.#sendBudget = new SendBudget({
       perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
@@ -179,10 +179,10 @@ export class ClientListener {
     const account = this.#limit.account(host);
     if (!account.acquire()) {
       const { used, capacity } = this.#limit;
-      const allows = capacity === clientConnectionLimit() ? 'may open files for' : 'takes';
+      const limitText = capacity === clientConnectionLimit() ? 'may open files for' : 'takes';
       const reserved = used < capacity ? ', and the last ones are reserved for other addresses' : '';
       this.#options.onRejected?.(host);
-      this.#rejector.reject(socket, `this member ${allows} ${capacity} connections${reserved}`);
+      this.#rejector.reject(socket, `this member ${limitText} ${capacity} connections${reserved}`);
       return;
     }
     const connection = new Connection(socket, this.#sendBudget);

@@ -56,11 +56,11 @@ function encodeGoAway(text: string): Buffer {
   const reason = Buffer.from(text);
   const payloadBytes = 8 + reason.length;
   const out = new FrameWriter(2 * frameHeaderBytes + payloadBytes);
-  out.header(0, frameTypes.settings, 0, 0);
-  out.header(payloadBytes, frameTypes.goAway, 0, 0);
+  out.writeFrameHeader(0, frameTypes.settings, 0, 0);
+  out.writeFrameHeader(payloadBytes, frameTypes.goAway, 0, 0);
   // The id of the last processed stream.
-  out.uint32(0);
-  out.uint32(errorCodes.enhanceYourCalm);
-  out.raw(reason, 0, reason.length);
+  out.writeUint32(0);
+  out.writeUint32(errorCodes.enhanceYourCalm);
+  out.writeBytes(reason, 0, reason.length);
   return out.written;
 }

@@ -38,7 +38,7 @@ export class SendBudget {
     this.#connections.delete(connection);
   }
 
-  /** Whether `bytes` more may be buffered. A connection with an empty buffer is always admitted, whatever the size. */
+  /** Charges `bytes`, or returns false if they do not fit. They always fit an empty buffer. It may destroy connections, even this one. */
   admit(connection: BudgetedConnection, bytes: number): boolean {
     const { perConnectionBytesMax, bytesMax } = this.#limits;
     const estimate = connection.estimatedBytes + bytes;
@@ -64,10 +64,10 @@ export class SendBudget {
   }
 
   /** Counts exactly, then destroys the connections with the largest buffers until the total fits. */
-  #evict(bytes: number): void {
+  #evict(admittedBytes: number): void {
     const all = [...this.#connections].map((connection) => ({ connection, bufferedBytes: connection.bufferedBytes() }));
     all.sort((a, b) => b.bufferedBytes - a.bufferedBytes);
-    this.#estimatedBytes = bytes;
+    this.#estimatedBytes = admittedBytes;
     for (const { bufferedBytes } of all) this.#estimatedBytes += bufferedBytes;
     for (const { connection, bufferedBytes } of all) {
       if (this.#estimatedBytes <= this.#limits.bytesMax || bufferedBytes === 0) break;

@@ -6,7 +6,7 @@ import { HeaderTable } from './header-table.ts';
 import { decodeHuffman } from './huffman.ts';
 
 export interface FieldSink {
-  field(field: HeaderField): void;
+  onField(field: HeaderField): void;
 }
 
 /** Octets of an integer after its first. No valid block needs more. */
@@ -29,27 +29,27 @@ export class HpackDecoder {
     this.#offset = from;
     this.#end = to;
     // The table's size may change only before the first field (§4.2).
-    let first = true;
+    let isAtStart = true;
     while (this.#offset < to) {
       const octet = bytes[this.#offset] as number;
       // The high bits select an indexed field (1), a literal to index (01), another literal (000) or a table size update (001).
-      if (octet >= 0x80) sink.field(this.#lookup(this.#readInteger(7)));
+      if (octet >= 0x80) sink.onField(this.#lookup(this.#readInteger(7)));
       else if (octet >= 0x40) {
         const field = this.#readLiteral(6);
         this.#table.add(field);
-        sink.field(field);
-      } else if (octet < 0x20) sink.field(this.#readLiteral(4));
+        sink.onField(field);
+      } else if (octet < 0x20) sink.onField(this.#readLiteral(4));
       else {
-        if (!first || !this.#table.resize(this.#readInteger(5))) throw compressionError();
+        if (!isAtStart || !this.#table.resize(this.#readInteger(5))) throw compressionError();
         continue;
       }
-      first = false;
+      isAtStart = false;
     }
     this.#bytes = emptyBytes;
   }
 
   #lookup(index: number): HeaderField {
-    const field = this.#table.field(index);
+    const field = this.#table.get(index);
     if (field === undefined) throw compressionError();
     return field;
   }

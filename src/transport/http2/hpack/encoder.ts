@@ -78,8 +78,8 @@ export class HpackEncoder {
       const to = Math.min(block.length, from + framePayloadBytesMax);
       const frameFlags = (to === block.length ? flags.endHeaders : 0) | (from === 0 && endStream ? flags.endStream : 0);
       out.reserve(frameHeaderBytes + to - from);
-      out.header(to - from, from === 0 ? frameTypes.headers : frameTypes.continuation, frameFlags, stream);
-      out.raw(block, from, to);
+      out.writeFrameHeader(to - from, from === 0 ? frameTypes.headers : frameTypes.continuation, frameFlags, stream);
+      out.writeBytes(block, from, to);
     }
   }
 
@@ -88,40 +88,40 @@ export class HpackEncoder {
       fields.reduce((sum, [name, value]) => sum + name.length + value.length + literalOverheadMax, literalOverheadMax),
     );
     this.#updateTableSize(block);
-    block.byte(literalWithoutIndexing | staticStatus200);
+    block.writeByte(literalWithoutIndexing | staticStatus200);
     writeString(block, String(status));
     for (const field of fields) writeLiteral(block, field);
     return block.written;
   }
 
   #updateTableSize(out: FrameWriter): void {
-    if (this.#sizeUpdatePending) out.byte(tableSizeZero);
+    if (this.#sizeUpdatePending) out.writeByte(tableSizeZero);
     this.#sizeUpdatePending = false;
   }
 
   #beginFrame(out: FrameWriter, stream: number, frameFlags: number): number {
     const offset = out.length;
-    out.header(0, frameTypes.headers, frameFlags, stream);
+    out.writeFrameHeader(0, frameTypes.headers, frameFlags, stream);
     this.#updateTableSize(out);
     return offset;
   }
 
   #writeResponseFields(out: FrameWriter, field: ResponseField | undefined): void {
-    out.byte(indexedField | staticStatus200);
+    out.writeByte(indexedField | staticStatus200);
     this.#writeContentType(out);
     if (field !== undefined) writeLiteral(out, field);
   }
 
   #writeContentType(out: FrameWriter): void {
     if (this.#usesDynamicTable && this.#contentTypeIndexed) {
-      out.byte(indexedField | (this.#statusIndexed ? dynamicFirst + 2 : dynamicFirst));
+      out.writeByte(indexedField | (this.#statusIndexed ? dynamicFirst + 2 : dynamicFirst));
       return;
     }
-    if (this.#usesDynamicTable) out.byte(literalWithIndexing | staticContentType);
+    if (this.#usesDynamicTable) out.writeByte(literalWithIndexing | staticContentType);
     else {
       // Index 31 does not fit into 4 bits.
-      out.byte(literalWithoutIndexing | 15);
-      out.byte(staticContentType - 15);
+      out.writeByte(literalWithoutIndexing | 15);
+      out.writeByte(staticContentType - 15);
     }
     writeString(out, 'application/grpc');
     this.#contentTypeIndexed = true;
@@ -130,23 +130,23 @@ export class HpackEncoder {
   #writeStatus(out: FrameWriter, status: GrpcStatus): void {
     const isOk = status.code === 0 && status.text === '';
     if (isOk && this.#usesDynamicTable && this.#contentTypeIndexed && this.#statusIndexed) {
-      out.byte(indexedField | (dynamicFirst + 1));
-      out.byte(indexedField | dynamicFirst);
+      out.writeByte(indexedField | (dynamicFirst + 1));
+      out.writeByte(indexedField | dynamicFirst);
       return;
     }
     const shouldIndex = isOk && this.#usesDynamicTable;
     this.#statusIndexed ||= shouldIndex;
-    out.byte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
+    out.writeByte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
     writeString(out, 'grpc-status');
     writeString(out, String(status.code));
-    out.byte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
+    out.writeByte(shouldIndex ? literalWithIndexing : literalWithoutIndexing);
     writeString(out, 'grpc-message');
     writeString(out, status.text);
   }
 }
 
 function writeLiteral(out: FrameWriter, [name, value]: ResponseField): void {
-  out.byte(literalWithoutIndexing);
+  out.writeByte(literalWithoutIndexing);
   writeString(out, name);
   writeString(out, value);
 }
@@ -154,11 +154,11 @@ function writeLiteral(out: FrameWriter, [name, value]: ResponseField): void {
 /** Writes a string without Huffman coding. */
 function writeString(out: FrameWriter, value: string): void {
   let length = value.length;
-  if (length < lengthPrefixMax) out.byte(length);
+  if (length < lengthPrefixMax) out.writeByte(length);
   else {
-    out.byte(lengthPrefixMax);
-    for (length -= lengthPrefixMax; length >= 0x80; length >>>= 7) out.byte(0x80 | (length & 0x7f));
-    out.byte(length);
+    out.writeByte(lengthPrefixMax);
+    for (length -= lengthPrefixMax; length >= 0x80; length >>>= 7) out.writeByte(0x80 | (length & 0x7f));
+    out.writeByte(length);
   }
-  for (let offset = 0; offset < value.length; offset++) out.byte(value.charCodeAt(offset));
+  for (let offset = 0; offset < value.length; offset++) out.writeByte(value.charCodeAt(offset));
 }

@@ -69,7 +69,7 @@ const staticFields: readonly HeaderField[] = [
   ].map((name): readonly [string, string] => [name, '']),
 ].map(([name = '', value = '']) => new HeaderField(name, value));
 
-/** The number of empty fields that fit into the table. It is a power of two. */
+/** The number of empty fields, of 32 bytes each (§4.1), that fit into the table. It is a power of two. */
 const entriesMax = headerTableBytesDefault / 32;
 
 export class HeaderTable {
@@ -83,7 +83,7 @@ export class HeaderTable {
   version = 0;
 
   /** Looks up an HPACK index, from 1; undefined if unknown. */
-  field(index: number): HeaderField | undefined {
+  get(index: number): HeaderField | undefined {
     if (index <= staticFields.length) return staticFields[index - 1];
     const age = index - staticFields.length - 1;
     return age < this.#count ? this.#ring[(this.#newest - age) & (entriesMax - 1)] : undefined;
@@ -109,9 +109,9 @@ export class HeaderTable {
     return true;
   }
 
-  /** Evicts the oldest fields until at most `bytesLeft` remain. */
-  #evict(bytesLeft: number): void {
-    while (this.#count > 0 && this.#bytes > bytesLeft) {
+  /** Evicts the oldest fields until the table's size is at most `targetBytes`. */
+  #evict(targetBytes: number): void {
+    while (this.#count > 0 && this.#bytes > targetBytes) {
       const position = (this.#newest - this.#count + 1) & (entriesMax - 1);
       this.#bytes -= this.#ring[position]?.bytes ?? 0;
       this.#ring[position] = undefined;

@@ -59,7 +59,7 @@ export function newRejection(reason: RejectionReason, text: string): Rejection {
 
 /**
  * Translates a rejection for release 0.1, which lacks the newer reasons. That release also exits on `clusterMismatch`, although the
- * rejecting side may be the misconfigured one. Except in a bootstrap probe it therefore gets `wrongTarget`, and retries.
+ * rejecting side may be the misconfigured one. Except in a bootstrap probe, such a member therefore gets `wrongTarget`, and retries.
  */
 export function forRelease01(rejection: Rejection, isProbe: boolean): Rejection {
   if (rejection.reason === 'dataFormat') return { ...rejection, reason: 'protocolVersion' };
@@ -72,6 +72,7 @@ export function forRelease01(rejection: Rejection, isProbe: boolean): Rejection 
 
 export function writeRejection(writer: ByteWriter, rejection: Rejection): void {
   writer.u8(reasons.indexOf(rejection.reason) + 1);
+  // A UTF-16 code unit takes up to 3 bytes, and the frame must fit the size limit of the handshake.
   writer.text(rejection.text.slice(0, peerFirstFrameBytesMax / 4));
   writer.text(rejection.proof ?? '');
 }

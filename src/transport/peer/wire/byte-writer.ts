@@ -114,10 +114,10 @@ export class ByteWriter {
     this.#start = this.#offset;
   }
 
-  #ensureCapacity(bytes: number): void {
-    if (this.#slab.byteLength - this.#offset >= bytes) return;
+  #ensureCapacity(count: number): void {
+    if (this.#slab.byteLength - this.#offset >= count) return;
     this.#finishPiece();
-    this.#slab = Buffer.allocUnsafeSlow(Math.max(this.#slabBytes, bytes));
+    this.#slab = Buffer.allocUnsafeSlow(Math.max(this.#slabBytes, count));
     this.#start = 0;
     this.#offset = 0;
   }

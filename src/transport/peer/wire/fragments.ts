@@ -17,13 +17,14 @@ import {
   typeOffset,
 } from './frame.ts';
 
-const fragmentHeaderBytes = frameHeaderBytes + 4;
+const remainingFieldBytes = 4;
+const fragmentHeaderBytes = frameHeaderBytes + remainingFieldBytes;
 
 /** Splits one frame. Fragments are built on demand, because checksumming them all at once would block the event loop. */
 export class Fragmenter {
   /** Total wire size of the fragments. */
   readonly bytes: number;
-  /** Its buffer is small, because large data is passed by reference. */
+  /** The writer's buffer is small, because large data is passed by reference. */
   readonly #writer = new FrameWriter(1024);
   /** The data that is not in a fragment yet, and its size. */
   readonly #pieces: Buffer[];
@@ -68,9 +69,9 @@ export class Reassembler {
 
   /** Adds the body of a fragment. Returns the frame after its last fragment, or an error text for an invalid one. */
   push(body: Buffer): Frame | string | undefined {
-    if (body.length <= 4) return 'an empty part';
+    if (body.length <= remainingFieldBytes) return 'an empty part';
     const remaining = body.readUInt32LE(0);
-    const piece = body.subarray(4);
+    const piece = body.subarray(remainingFieldBytes);
     const bytes = this.#filled + piece.length + remaining;
     if (bytes > peerReassembledBytesMax) return 'frame too large';
     // The OS commits this memory only as it is written.

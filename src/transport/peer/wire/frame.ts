@@ -15,6 +15,7 @@ import { ByteWriter } from './byte-writer.ts';
 
 /** CRC, length and type. */
 export const frameHeaderBytes = 9;
+const lengthOffset = 4;
 export const typeOffset = 8;
 
 /** The frame types and their numbers on the wire. The names must not change either, because error texts sent to peers contain them. */
@@ -61,8 +62,8 @@ export interface Frame {
   readonly type: FrameType;
   readonly body: Buffer;
   /**
-   * The body occupies most of its underlying buffer. If false, retaining it would keep a whole socket read in memory, so it should be
-   * copied.
+   * The body occupies most of its underlying buffer. If false, the body should be copied, because retaining it would keep a whole
+   * socket read in memory.
    */
   readonly owned: boolean;
 }
@@ -100,7 +101,7 @@ export class FrameWriter {
     assert(header !== undefined && header.byteLength >= frameHeaderBytes, 'frame: the header must be in one piece');
     let bytes = 0;
     for (const piece of pieces) bytes += piece.byteLength;
-    header.writeUInt32LE(bytes - frameHeaderBytes, 4);
+    header.writeUInt32LE(bytes - frameHeaderBytes, lengthOffset);
     header[typeOffset] = typeNumbers[type];
     return { pieces, bytes };
   }
@@ -109,7 +110,7 @@ export class FrameWriter {
 /** Adds the checksum, which covers everything after it. */
 export function seal(frame: FrameBytes): FrameBytes {
   const header = frame.pieces[0] as Buffer;
-  let checksum = crc32(header.subarray(4));
+  let checksum = crc32(header.subarray(lengthOffset));
   for (let i = 1; i < frame.pieces.length; i++) checksum = crc32(frame.pieces[i] as Buffer, checksum);
   header.writeUInt32LE(checksum, 0);
   return frame;
@@ -147,13 +148,13 @@ export class FrameParser {
     if (this.#error !== undefined) return this.#error;
     if (this.#bufferedBytes < frameHeaderBytes) return undefined;
     const first = this.#joinHeader();
-    const total = frameHeaderBytes + first.readUInt32LE(this.#offset + 4);
+    const total = frameHeaderBytes + first.readUInt32LE(this.#offset + lengthOffset);
     if (total > this.frameBytesMax) return this.#fail('frame too large');
     if (this.#bufferedBytes < total) return undefined;
     const isFragment = first[this.#offset + typeOffset] === typeNumbers.part;
     const owned = !isFragment && (first.byteLength - this.#offset < total || 2 * total > first.buffer.byteLength);
     const frame = this.#take(total, isFragment);
-    if (crc32(frame.subarray(4)) !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
+    if (crc32(frame.subarray(lengthOffset)) !== frame.readUInt32LE(0)) return this.#fail('frame checksum differs');
     const type = decodeFrameType(frame[typeOffset]);
     if (type === undefined) return this.#fail('unknown frame type');
     return { type, body: frame.subarray(frameHeaderBytes), owned };

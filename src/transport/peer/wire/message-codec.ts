@@ -149,7 +149,7 @@ function writeReplies(writer: ByteWriter, message: ForwardReplies): void {
   }
 }
 
-/** A cheap estimate of the encoded size, which counts against a queue's limit. */
+/** A cheap estimate of the encoded size, which counts against a queue's limit. The numbers are typical sizes of the fixed fields. */
 export function estimateMessageBytes(message: PeerMessage): number {
   let bytes = 64;
   if (message.type === 'append') for (const entry of message.entries) bytes += 24 + entry.payload.byteLength;

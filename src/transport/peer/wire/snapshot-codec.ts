@@ -74,17 +74,17 @@ export function readSnapshotPacks(body: Buffer, owned: boolean): readonly Record
 }
 
 /** The end frame holds the number of records, so that the receiver can detect missing ones. */
-export function writeSnapshotEnd(writer: ByteWriter, records: number): void {
-  writer.varint(records);
+export function writeSnapshotEnd(writer: ByteWriter, recordCount: number): void {
+  writer.varint(recordCount);
 }
 
 export function readSnapshotEnd(body: Buffer): number | undefined {
   const reader = new ByteReader(body);
-  const records = reader.varint();
-  return reader.finished ? records : undefined;
+  const recordCount = reader.varint();
+  return reader.finished ? recordCount : undefined;
 }
 
-/** Approximate wire size of a record or pack, for splitting chunks. */
+/** Approximate wire size of a record or pack, including 6 bytes for two lengths, for splitting chunks. */
 export function snapshotRecordBytes(record: RecordOrPack): number {
   return recordsByteLength(record) + 6;
 }
