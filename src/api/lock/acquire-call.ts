@@ -25,6 +25,7 @@ import { write } from '../method.ts';
 import { isNoLeaderOrTimeout, rpcError, throwIfDenied, UnavailableError } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
+import type { Waiter } from '../wire/waiter.ts';
 
 export interface AcquireRequest {
   readonly name: Uint8Array;
@@ -33,12 +34,11 @@ export interface AcquireRequest {
   readonly value: Uint8Array;
   /** Whether `value` replaces the value of a lease that is already in the queue. */
   readonly replacesValue: boolean;
-  /** Encoded size of the request. */
-  readonly bytes: number;
+  readonly requestBytes: number;
 }
 
 /** Describes a key that has reached the front of its queue. */
-export interface Acquisition {
+interface Acquisition {
   readonly key: Uint8Array;
   /** The fencing token: the create revision of the key. */
   readonly token: number;
@@ -49,72 +49,73 @@ export interface Acquisition {
   readonly acquireRevision: number;
 }
 
+/** 'gone' means that the key was deleted while it waited. */
+export type AcquireResult = Acquisition | 'gone';
+
 /** The RPCs on this member that share one key. */
-interface KeyUsage {
+export interface KeyUsage {
   calls: number;
   /** Whether one of them has acquired the lock, in which case the others must not remove the key when they fail. */
   acquired: boolean;
 }
 
-/** What a call needs from `LockQueues` (api/lock/queues.ts), which creates it. */
-export interface QueueHost {
-  readonly member: Member;
-  /** Indexed by create revision and key. */
-  readonly keyUsage: ShardedMap<KeyUsage>;
-  /** Removes a key in the background. `command` is called when the removal is about to be proposed. */
-  leave(command: () => Command): void;
-}
+/** Deletes a key in the background. `buildCommand` is called when the deletion is about to be proposed. */
+export type DeleteKey = (buildCommand: () => Command) => void;
 
 export class AcquireCall {
-  readonly #host: QueueHost;
+  readonly #member: Member;
+  /** Shared by all calls, and indexed by `usageId`. */
+  readonly #usageByKey: ShardedMap<KeyUsage>;
   readonly #request: AcquireRequest;
   readonly #ctx: CallContext;
-  readonly #removeOnFailure: boolean;
-  readonly #done: (result: Acquisition | 'gone') => void;
-  readonly #failed: (error: unknown) => void;
+  readonly #result: Waiter<AcquireResult>;
+  readonly #deleteKey: DeleteKey | undefined;
   #candidate: Candidate | undefined;
   #keyUsage: KeyUsage | undefined;
   #joinRevision = 0;
-  #waiter: QueueWaiter | undefined;
+  #queueWaiter: QueueWaiter | undefined;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
-  /**
-   * With `removeOnFailure`, a key that has not acquired the lock is removed when the RPC fails. Calls `done` or `failed` once. The result
-   * 'gone' means that the key was deleted while it waited.
-   */
+  /** If the RPC fails before it has acquired the lock, its key is deleted with `deleteKey`, if that is given. */
   constructor(
-    host: QueueHost,
+    member: Member,
+    usageByKey: ShardedMap<KeyUsage>,
     request: AcquireRequest,
     ctx: CallContext,
-    removeOnFailure: boolean,
-    done: (result: Acquisition | 'gone') => void,
-    failed: (error: unknown) => void,
+    result: Waiter<AcquireResult>,
+    deleteKey?: DeleteKey,
   ) {
-    this.#host = host;
+    this.#member = member;
+    this.#usageByKey = usageByKey;
     this.#request = request;
     this.#ctx = ctx;
-    this.#removeOnFailure = removeOnFailure;
-    this.#done = done;
-    this.#failed = failed;
+    this.#result = result;
+    this.#deleteKey = deleteKey;
   }
 
-  /** Enters the queue. If that fails it rejects, and calls neither `done` nor `failed`. */
+  /** Enters the queue. If that fails, the returned promise rejects and `result` is not notified. */
   async start(onJoined: () => void): Promise<void> {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
-    const { name, lease, value, bytes } = this.#request;
+    const { name, lease, value, requestBytes } = this.#request;
     const prefix = queuePrefix(name);
-    const { member } = this.#host;
+    const member = this.#member;
     const revisionBefore = member.state.revision;
     try {
-      const { result, revision } = await write(member, joinCommand(prefix, lease, value), 'txn', this.#ctx, bytes);
+      const { result, revision } = await write(
+        member,
+        joinCommand(prefix, lease, value),
+        'txn',
+        this.#ctx,
+        requestBytes,
+      );
       onJoined();
       this.#onJoined(parseJoinResult(prefix, lease, result, revision), revision);
     } catch (error) {
       // The join may have been applied, or may be applied later. Either way, its key is created after `revisionBefore`, so the cleanup
       // deletes only such a key and spares that of an earlier call.
-      if (error instanceof UnavailableError && this.#removeOnFailure)
-        this.#host.leave(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
+      if (error instanceof UnavailableError)
+        this.#deleteKey?.(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
       throw error;
     }
   }
@@ -132,8 +133,8 @@ export class AcquireCall {
   }
 
   #proclaim({ key, createRevision }: Candidate, first: boolean): void {
-    const { lease, value, bytes } = this.#request;
-    write(this.#host.member, proclaimCommand(key, createRevision, value, lease), 'txn', this.#ctx, bytes).then(
+    const { lease, value, requestBytes } = this.#request;
+    write(this.#member, proclaimCommand(key, createRevision, value, lease), 'txn', this.#ctx, requestBytes).then(
       ({ result }) => (result.succeeded ? this.#waitUntilFirst(first) : this.#fail(rpcError('electionNotLeader'))),
       this.#fail,
     );
@@ -144,23 +145,23 @@ export class AcquireCall {
       this.#onAcquired(this.#joinRevision);
       return;
     }
-    this.#waiter = new QueueWaiter(this.#host.member.hub, this.#candidate as Candidate, this.#wake);
+    this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#candidate as Candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
-    this.#scheduleCheck(false);
+    this.#scheduleCheck();
   }
 
   /** Called while the node applies entries, so the check is deferred. */
   readonly #wake = (): void => {
     if (!this.#isIdle) return;
     this.#isIdle = false;
-    this.#scheduleCheck(false);
+    this.#scheduleCheck();
   };
 
   /**
    * Goes through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means that a barrier was passed since the
    * key was found to be first.
    */
-  #scheduleCheck(confirmed: boolean): void {
+  #scheduleCheck(confirmed = false): void {
     readScheduler
       .step(this.#ctx.peer)
       .then(() => this.#checkPosition(confirmed))
@@ -169,29 +170,29 @@ export class AcquireCall {
 
   #checkPosition(confirmed: boolean): void {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
-    const { state } = this.#host.member;
+    const { state } = this.#member;
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
-    const position = (this.#waiter as QueueWaiter).check(state);
+    const position = (this.#queueWaiter as QueueWaiter).check(state);
     if (position === 'waiting') return;
     this.#isIdle = false;
     if (position === 'gone') this.#end('gone');
     else if (confirmed) this.#onAcquired(state.revision);
-    else this.#confirm(this.#ctx.signal).then((passed) => this.#scheduleCheck(passed), this.#fail);
+    else this.#tryBarrier().then((passed) => this.#scheduleCheck(passed), this.#fail);
   }
 
   /** The caller may have lost a permission while it waited. It must still be allowed to read the queue and to write its key (A1). */
   #checkPermissions(): void {
     const { prefix, key, createRevision } = this.#candidate as Candidate;
-    const { authorizer } = this.#host.member.state;
+    const { authorizer } = this.#member.state;
     throwIfDenied(authorizer.checkRead(this.#ctx.caller, oldestKeyRange(prefix)));
     throwIfDenied(authorizer.checkTxn(this.#ctx.caller, leaveCommand(key, createRevision)));
   }
 
   /** Waits for a read barrier. Returns false if there is no leader or the request timed out, so that the caller retries. */
-  async #confirm(signal: AbortSignal): Promise<boolean> {
+  async #tryBarrier(): Promise<boolean> {
     try {
-      await this.#host.member.barrier({ timeoutMs: undefined, signal });
+      await this.#member.barrier({ timeoutMs: undefined, signal: this.#ctx.signal });
       return true;
     } catch (error) {
       if (!isNoLeaderOrTimeout(error)) throw error;
@@ -207,33 +208,33 @@ export class AcquireCall {
     this.#end({ key, token, lease: this.#request.lease, joinRevision: this.#joinRevision, acquireRevision });
   }
 
-  #end(result: Acquisition | 'gone'): void {
+  #end(result: AcquireResult): void {
     this.#releaseKey();
-    this.#done(result);
+    this.#result.done(result);
   }
 
   readonly #fail = (error: unknown): void => {
     const { key, createRevision } = this.#candidate as Candidate;
     const { calls, acquired } = this.#keyUsage as KeyUsage;
-    if (this.#removeOnFailure && calls === 1 && !acquired) this.#host.leave(() => leaveCommand(key, createRevision));
+    if (calls === 1 && !acquired) this.#deleteKey?.(() => leaveCommand(key, createRevision));
     this.#releaseKey();
-    this.#failed(error);
+    this.#result.failed(error);
   };
 
   #retainKey(candidate: Candidate): KeyUsage {
-    const name = usageKey(candidate);
-    const keyUsage = this.#host.keyUsage.get(name) ?? { calls: 0, acquired: false };
+    const id = usageId(candidate);
+    const keyUsage = this.#usageByKey.get(id) ?? { calls: 0, acquired: false };
     keyUsage.calls++;
-    this.#host.keyUsage.set(name, keyUsage);
+    this.#usageByKey.set(id, keyUsage);
     return keyUsage;
   }
 
   #releaseKey(): void {
-    this.#waiter?.close();
-    if (--(this.#keyUsage as KeyUsage).calls === 0) this.#host.keyUsage.delete(usageKey(this.#candidate as Candidate));
+    this.#queueWaiter?.close();
+    if (--(this.#keyUsage as KeyUsage).calls === 0) this.#usageByKey.delete(usageId(this.#candidate as Candidate));
   }
 }
 
-function usageKey({ key, createRevision }: Candidate): string {
+function usageId({ key, createRevision }: Candidate): string {
   return `${createRevision} ${byteString(key)}`;
 }

@@ -4,6 +4,9 @@
  * the new holder. Invariants (docs/internals/invariants.md): F3 (one owner per lock).
  */
 
+/** Identifies a lock key by its lease and the lock's name. A symbol stands for a key whose lease the server has yet to grant. */
+export type OrderId = string | symbol;
+
 interface PendingOps {
   count: number;
   /** Joins that have succeeded. */
@@ -14,16 +17,16 @@ interface PendingOps {
 }
 
 export class LockKeyOrder {
-  readonly #pending = new Map<string | symbol, PendingOps>();
+  readonly #pending = new Map<OrderId, PendingOps>();
 
-  /** Runs `work` after all earlier leaves. It must call `joined` as soon as it has the key. */
-  join(key: string | symbol, work: (joined: () => void) => Promise<void>): Promise<void> {
-    return this.#track(key, (pending) => pending.leaves.then(() => work(() => pending.joined++)));
+  /** Runs `work` after all earlier leaves. `work` must call `onJoined` as soon as the key exists. */
+  join(id: OrderId, work: (onJoined: () => void) => Promise<void>): Promise<void> {
+    return this.#track(id, (pending) => pending.leaves.then(() => work(() => pending.joined++)));
   }
 
   /** Runs `work` after all earlier operations. Skips it if a pending join succeeds meanwhile, because that call then uses the key. */
-  leave(key: string | symbol, work: () => Promise<void>): Promise<void> {
-    return this.#track(key, (pending) => {
+  leave(id: OrderId, work: () => Promise<void>): Promise<void> {
+    return this.#track(id, (pending) => {
       const { joined } = pending;
       const left = pending.all.then(() => (pending.joined === joined ? work() : undefined));
       pending.leaves = left.catch(() => undefined);
@@ -31,13 +34,13 @@ export class LockKeyOrder {
     });
   }
 
-  #track(key: string | symbol, start: (pending: PendingOps) => Promise<void>): Promise<void> {
+  #track(id: OrderId, start: (pending: PendingOps) => Promise<void>): Promise<void> {
     const resolved = Promise.resolve();
-    const pending = this.#pending.get(key) ?? { count: 0, joined: 0, all: resolved, leaves: resolved };
-    this.#pending.set(key, pending);
+    const pending = this.#pending.get(id) ?? { count: 0, joined: 0, all: resolved, leaves: resolved };
+    this.#pending.set(id, pending);
     pending.count++;
     const operation = start(pending).finally(() => {
-      if (--pending.count === 0) this.#pending.delete(key);
+      if (--pending.count === 0) this.#pending.delete(id);
     });
     pending.all = Promise.allSettled([pending.all, operation]).then(() => undefined);
     return operation;

@@ -1,7 +1,7 @@
 /**
  * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that ends before it
- * acquires the lock removes its key, unless another RPC on this member shares it, and revokes any lease that was granted for it. A member
- * that shuts down leaves the keys, so that clients can retry on another member and keep their position.
+ * acquires the lock deletes its key, unless another RPC on this member shares the key, and revokes any lease that was granted for it. A
+ * member that shuts down deletes no keys, so that clients can retry on another member and keep their position.
  */
 
 import { byteString } from '../../base/bytes.ts';
@@ -9,13 +9,15 @@ import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import { queueLeaveAttemptsMax } from '../../base/limits.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import { type Command, type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
+import type { Client } from '../admission/client.ts';
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
-import type { Member, RequestContext } from '../member.ts';
+import type { RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
 import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
-import { AcquireCall, type AcquireRequest, type Acquisition, type QueueHost } from './acquire-call.ts';
-import { LockKeyOrder } from './key-order.ts';
+import { toPromise } from '../wire/waiter.ts';
+import { AcquireCall, type AcquireRequest, type AcquireResult, type DeleteKey, type KeyUsage } from './acquire-call.ts';
+import { LockKeyOrder, type OrderId } from './key-order.ts';
 
 /** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
 const sessionTtlSeconds = 60;
@@ -26,50 +28,45 @@ const internalContext: RequestContext = {
   signal: new AbortController().signal,
 };
 
+/** A Lock or Campaign RPC that is within the limit on lock waiters. */
+interface AdmittedRpc {
+  readonly request: AcquireRequest;
+  readonly ctx: CallContext;
+  readonly client: Client;
+  /** The admission cost of each of its writes. */
+  readonly costUs: number;
+  readonly orderId: OrderId;
+  /** Set if its key is to be deleted. Resolves when the deletion has ended. */
+  cleanup?: Promise<void>;
+}
+
 export class LockQueues {
   readonly #api: Api;
   readonly #order = new LockKeyOrder();
-  readonly #keyUsage: QueueHost['keyUsage'] = new ShardedMap();
+  readonly #keyUsage = new ShardedMap<KeyUsage>();
 
   constructor(api: Api) {
     this.#api = api;
   }
 
   /** Joins the queue. Resolves when the key is first, or with 'gone' if it is deleted before that. */
-  acquire(request: AcquireRequest, ctx: CallContext): Promise<Acquisition | 'gone'> {
+  acquire(request: AcquireRequest, ctx: CallContext): Promise<AcquireResult> {
     const client = this.#api.admission.getClient(ctx);
-    const [weight, costUs] = [lockWaiterWeight(request.bytes), lockCostUs(request.bytes)];
-    client.record(1, request.bytes, costUs);
+    const weight = lockWaiterWeight(request.requestBytes);
+    const costUs = lockCostUs(request.requestBytes);
+    client.record(1, request.requestBytes, costUs);
     if (!client.acquire('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
-    let cleanup: Promise<void> | undefined;
-    const { writes } = this.#api.admission;
     const hasLease = request.lease !== NO_LEASE;
-    const key = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('key of a new lease');
-    const host: QueueHost = {
-      member: this.#api.member,
-      keyUsage: this.#keyUsage,
-      leave: (command) => {
-        const propose = (): Promise<unknown> =>
-          writes.run(client.lockCleanups, costUs, () => this.#api.member.propose(command(), internalContext));
-        cleanup = this.#order
-          .leave(key, () => leaveWithRetries(this.#api.member, propose))
-          .catch((error: unknown) => void toRpcError(error, this.#api.onBug));
-      },
-    };
-    const join = (lease: LeaseId): Promise<Acquisition | 'gone'> =>
-      new Promise((done, failed) => {
-        const call = new AcquireCall(host, { ...request, lease }, ctx, hasLease, done, failed);
-        this.#order.join(key, (joined) => writes.run(client.writes, costUs, () => call.start(joined))).catch(failed);
-      });
-    const grant = (): Promise<LeaseId> => writes.run(client.writes, costUs, () => this.grant(ctx));
-    const acquire = hasLease
-      ? join(request.lease)
-      : grant().then((lease) => revokeUnlessAcquired(host, lease, join(lease)));
-    // A call counts against the limit on lock waiters until its key is removed, which limits pending cleanups too.
+    const orderId = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('new lease');
+    const rpc: AdmittedRpc = { request, ctx, client, costUs, orderId };
+    const result = hasLease
+      ? this.#join(rpc, request.lease, (buildCommand) => this.#cleanUp(rpc, buildCommand))
+      : this.#joinWithNewLease(rpc);
+    // An RPC counts against the limit on lock waiters until its key is deleted, which limits pending cleanups too.
     const release = (): void => client.release('lock_waiters', weight);
-    const onEnd = (): void => (cleanup === undefined ? release() : void cleanup.then(release, release));
-    acquire.then(onEnd, onEnd);
-    return acquire;
+    const onEnd = (): void => (rpc.cleanup === undefined ? release() : void rpc.cleanup.then(release, release));
+    result.then(onEnd, onEnd);
+    return result;
   }
 
   /** Grants a lease for a caller without one. */
@@ -77,37 +74,54 @@ export class LockQueues {
     const { options } = this.#api.member;
     const ttlSeconds = Math.max(sessionTtlSeconds, options.minTtlSeconds);
     const command: Command = { type: 'grant', id: options.newLeaseId(), ttlMs: ttlSeconds * 1_000 };
-    const { result } = await write(this.#api.member, command, 'grant', ctx, 0);
+    const { result } = await write(this.#api.member, command, 'grant', ctx, /* requestBytes */ 0);
     this.#api.metrics.leaseGranted(ttlSeconds);
     return result.id;
   }
-}
 
-/** For a server-granted lease, which only this call uses. Revoking it removes the key even if the outcome of the join is unknown. */
-async function revokeUnlessAcquired(
-  host: QueueHost,
-  lease: LeaseId,
-  waiting: Promise<Acquisition | 'gone'>,
-): Promise<Acquisition | 'gone'> {
-  let result: Acquisition | 'gone' = 'gone';
-  try {
-    result = await waiting;
-    return result;
-  } finally {
-    if (result === 'gone') host.leave(() => ({ type: 'revoke', id: lease }));
+  #join(rpc: AdmittedRpc, lease: LeaseId, deleteKey?: DeleteKey): Promise<AcquireResult> {
+    const { request, ctx, client, costUs, orderId } = rpc;
+    const { member, admission } = this.#api;
+    return toPromise((waiter) => {
+      const call = new AcquireCall(member, this.#keyUsage, { ...request, lease }, ctx, waiter, deleteKey);
+      this.#order
+        .join(orderId, (onJoined) => admission.writes.run(client.writes, costUs, () => call.start(onJoined)))
+        .catch((error: unknown) => waiter.failed(error));
+    });
   }
-}
 
-/** Retries a few times. If all attempts fail, the key is deleted when its lease expires. */
-async function leaveWithRetries(member: Member, propose: () => Promise<unknown>): Promise<void> {
-  for (let attempt = 1; attempt <= queueLeaveAttemptsMax; attempt++) {
+  /** No other RPC uses the new lease, so the cleanup revokes it. That deletes the key even if the outcome of the join is unknown. */
+  async #joinWithNewLease(rpc: AdmittedRpc): Promise<AcquireResult> {
+    const lease = await this.#api.admission.writes.run(rpc.client.writes, rpc.costUs, () => this.grant(rpc.ctx));
+    let result: AcquireResult = 'gone';
     try {
-      await propose();
-      return;
-    } catch (error) {
-      if (!(error instanceof UnavailableError)) throw error;
-      if (error.reason === 'stopped') return;
-      await new Promise<void>((resolve) => member.clock.after(member.options.electionTimeoutMs, resolve));
+      result = await this.#join(rpc, lease);
+      return result;
+    } finally {
+      if (result === 'gone') this.#cleanUp(rpc, () => ({ type: 'revoke', id: lease }));
+    }
+  }
+
+  /** Deletes the key of an RPC in the background. No client receives an error from this, so only a bug is reported. */
+  #cleanUp(rpc: AdmittedRpc, buildCommand: () => Command): void {
+    rpc.cleanup = this.#order
+      .leave(rpc.orderId, () => this.#proposeWithRetries(rpc, buildCommand))
+      .catch((error: unknown) => void toRpcError(error, this.#api.onBug));
+  }
+
+  /** If all attempts fail, the key is deleted when its lease expires. */
+  async #proposeWithRetries({ client, costUs }: AdmittedRpc, buildCommand: () => Command): Promise<void> {
+    const { member, admission } = this.#api;
+    for (let attempt = 1; attempt <= queueLeaveAttemptsMax; attempt++) {
+      try {
+        await admission.writes.run(client.lockCleanups, costUs, () => member.propose(buildCommand(), internalContext));
+        return;
+      } catch (error) {
+        if (!(error instanceof UnavailableError)) throw error;
+        if (error.reason === 'stopped') return;
+        // After the last attempt, this wait still delays a new join with the same key, which that attempt may yet delete.
+        await new Promise<void>((resolve) => member.clock.after(member.options.electionTimeoutMs, resolve));
+      }
     }
   }
 }

@@ -20,25 +20,25 @@ import { RpcError, rpcError, UnavailableError, unavailableError, unknownError } 
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type Message, type RpcName, wire } from '../wire/messages.ts';
 import type { CallContext, Method } from '../wire/transport.ts';
-import type { Acquisition } from './acquire-call.ts';
+import type { AcquireResult } from './acquire-call.ts';
 import { ObserveStream } from './observe-stream.ts';
 import type { LockQueues } from './queues.ts';
 
 export function lockService({ member, headers }: Api, queues: LockQueues): ServiceMethods {
-  const toResponse = (acquisition: Acquisition | 'gone'): Sparse<Message<'LockResponse'>> => {
+  const toResponse = (acquisition: AcquireResult): Sparse<Message<'LockResponse'>> => {
     if (acquisition === 'gone') throw rpcError('sessionExpired');
     return { header: headers.at(acquisition.acquireRevision), key: acquisition.key };
   };
   return {
-    '/v3lockpb.Lock/Lock': lockUnary('Lock', (message, ctx, bytes) => {
-      const lease = toBigInt(message.lease);
-      const request = { name: normalizeBytes(message.name), lease, value: emptyBytes, replacesValue: false, bytes };
+    '/v3lockpb.Lock/Lock': lockUnary('Lock', (message, ctx, requestBytes) => {
+      const [name, lease] = [normalizeBytes(message.name), toBigInt(message.lease)];
+      const request = { name, lease, value: emptyBytes, replacesValue: false, requestBytes };
       return queues.acquire(request, ctx).then(toResponse);
     }),
-    '/v3lockpb.Lock/Unlock': lockUnary('Unlock', async ({ key }, ctx, bytes) => {
+    '/v3lockpb.Lock/Unlock': lockUnary('Unlock', async ({ key }, ctx, requestBytes) => {
       const request = { key, rangeEnd: emptyBytes, prevKv: false };
       checkDeleteRange(request);
-      const { revision } = await write(member, { type: 'deleteRange', ...request }, 'deleteRange', ctx, bytes);
+      const { revision } = await write(member, { type: 'deleteRange', ...request }, 'deleteRange', ctx, requestBytes);
       return { header: headers.at(revision) };
     }),
   };
@@ -47,21 +47,21 @@ export function lockService({ member, headers }: Api, queues: LockQueues): Servi
 export function electionService(api: Api, queues: LockQueues): ServiceMethods {
   const { member, headers } = api;
   return {
-    '/v3electionpb.Election/Campaign': lockUnary('Campaign', async (message, ctx, bytes) => {
+    '/v3electionpb.Election/Campaign': lockUnary('Campaign', async (message, ctx, requestBytes) => {
       const [name, value] = [normalizeBytes(message.name), normalizeBytes(message.value)];
-      const requested = toBigInt(message.lease);
-      const acquisition = await queues.acquire({ name, lease: requested, value, replacesValue: true, bytes }, ctx);
+      const request = { name, lease: toBigInt(message.lease), value, replacesValue: true, requestBytes };
+      const acquisition = await queues.acquire(request, ctx);
       if (acquisition === 'gone')
-        throw rpcError((await leaseExists(member, requested, ctx)) ? 'electionNotLeader' : 'leaseNotFound');
+        throw rpcError((await leaseExists(member, request.lease, ctx)) ? 'electionNotLeader' : 'leaseNotFound');
       const { key, token, lease, joinRevision } = acquisition;
       return { header: headers.at(joinRevision), leader: { name, key, rev: token, lease: toInt64(lease) } };
     }),
-    '/v3electionpb.Election/Proclaim': lockUnary('Proclaim', async (message, ctx, bytes) => {
+    '/v3electionpb.Election/Proclaim': lockUnary('Proclaim', async (message, ctx, requestBytes) => {
       const leader = parseLeaderKey(message.leader);
       // etcd's server grants a lease if the request names none, and attaches the key to it.
       const lease = leader.lease === NO_LEASE ? await queues.grant(ctx) : leader.lease;
       const command = proclaimCommand(leader.key, leader.createRevision, normalizeBytes(message.value), lease);
-      const { result, revision } = await write(member, command, 'txn', ctx, bytes);
+      const { result, revision } = await write(member, command, 'txn', ctx, requestBytes);
       if (!result.succeeded) throw rpcError('electionNotLeader');
       return { header: headers.at(revision) };
     }),
@@ -79,9 +79,9 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
         new ObserveStream(api, queuePrefix(normalizeBytes(name)), outgoing, ctx);
       },
     },
-    '/v3electionpb.Election/Resign': lockUnary('Resign', async (message, ctx, bytes) => {
+    '/v3electionpb.Election/Resign': lockUnary('Resign', async (message, ctx, requestBytes) => {
       const { key, createRevision } = parseLeaderKey(message.leader);
-      const { revision } = await write(member, leaveCommand(key, createRevision), 'txn', ctx, bytes);
+      const { revision } = await write(member, leaveCommand(key, createRevision), 'txn', ctx, requestBytes);
       return { header: headers.at(revision) };
     }),
   };
@@ -89,7 +89,7 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
 
 /** Like `unary`, but the handler's errors get the code Unknown, as in etcd. `handler` must not throw, only reject. */
 function lockUnary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHandler<Name>>): Method {
-  return unary<Name>(name, (message, ctx, bytes) => handler(message, ctx, bytes).catch(throwUnknown));
+  return unary<Name>(name, (message, ctx, requestBytes) => handler(message, ctx, requestBytes).catch(throwUnknown));
 }
 
 function throwUnknown(error: unknown): never {
@@ -97,11 +97,7 @@ function throwUnknown(error: unknown): never {
   throw error instanceof RpcError ? unknownError(error) : error;
 }
 
-function parseLeaderKey(leader: Message<'LeaderKey'> | null): {
-  readonly key: Uint8Array;
-  readonly createRevision: number;
-  readonly lease: LeaseId;
-} {
+function parseLeaderKey(leader: Message<'LeaderKey'> | null) {
   if (leader === null) throw rpcError('leaderFieldMissing');
   if (leader.key.length === 0) throw rpcError('emptyKey');
   return { key: leader.key, createRevision: toNumber(leader.rev), lease: toBigInt(leader.lease) };
