@@ -3,16 +3,16 @@
 import type { Member } from './member.ts';
 import type { Sparse } from './wire/codec.ts';
 import {
-  type Halves,
-  halvesFieldSize,
+  int64FieldSize,
   lengthFieldSize,
   numberFieldSize,
-  putHalvesField,
+  putInt64Field,
   putLength,
   putNumberField,
+  type SplitInt64,
   splitInt64,
 } from './wire/encode/fields.ts';
-import { type Int64, toInt64 } from './wire/int64.ts';
+import { toInt64 } from './wire/int64.ts';
 import type { HeaderMessage } from './wire/messages.ts';
 
 /** An encoded `header` field, including tag and length. It is field 1 of every response. */
@@ -22,11 +22,9 @@ export interface HeaderField {
   readonly bytes: Uint8Array;
 }
 
-/** Builds headers for one member. Converts the ids once, and reuses the last encoded header if nothing has changed. */
+/** Builds headers for one member. Reuses the last encoded header if nothing has changed. */
 export class ResponseHeaders {
   readonly #member: Member;
-  #clusterId: Int64 | undefined;
-  #memberId: Int64 | undefined;
   #last: HeaderField | undefined;
 
   constructor(member: Member) {
@@ -41,9 +39,7 @@ export class ResponseHeaders {
   /** Returns a header with the revision of a particular read or write. */
   at(revision: number): Sparse<HeaderMessage> {
     const { clusterId, memberId, term } = this.#member.header();
-    this.#clusterId ??= toInt64(clusterId);
-    this.#memberId ??= toInt64(memberId);
-    return { clusterId: this.#clusterId, memberId: this.#memberId, revision, raftTerm: term };
+    return { clusterId: toInt64(clusterId), memberId: toInt64(memberId), revision, raftTerm: term };
   }
 
   /** Returns an encoded header, by default with the latest applied revision. */
@@ -58,13 +54,13 @@ export class ResponseHeaders {
   }
 }
 
-export function encodeHeaderField(cluster: Halves, member: Halves, revision: number, term: number): Uint8Array {
-  const ids = halvesFieldSize(cluster.hi, cluster.lo) + halvesFieldSize(member.hi, member.lo);
+export function encodeHeaderField(cluster: SplitInt64, member: SplitInt64, revision: number, term: number): Uint8Array {
+  const ids = int64FieldSize(cluster.hi, cluster.lo) + int64FieldSize(member.hi, member.lo);
   const size = ids + numberFieldSize(revision) + numberFieldSize(term);
   const bytes = new Uint8Array(lengthFieldSize(size));
   let offset = putLength(bytes, 0, 1, size);
-  offset = putHalvesField(bytes, offset, 1, cluster.hi, cluster.lo);
-  offset = putHalvesField(bytes, offset, 2, member.hi, member.lo);
+  offset = putInt64Field(bytes, offset, 1, cluster.hi, cluster.lo);
+  offset = putInt64Field(bytes, offset, 2, member.hi, member.lo);
   offset = putNumberField(bytes, offset, 3, revision);
   putNumberField(bytes, offset, 4, term);
   return bytes;

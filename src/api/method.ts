@@ -101,10 +101,13 @@ export function accountResponse(response: UnaryResponse, ctx: CallContext): Mayb
 /** A txn result with more responses than this counts as large without further inspection. */
 const inspectedResponsesMax = 512;
 
-export interface WriteResult<Type extends Result['type']> {
-  readonly result: Extract<Result, { type: Type }>;
+export interface ResultAtRevision<T> {
+  readonly result: T;
+  /** The store's revision when the read began, or after the write. */
   readonly revision: number;
 }
+
+export type WriteResult<Type extends Result['type']> = ResultAtRevision<Extract<Result, { type: Type }>>;
 
 /** Proposes a command and resolves with its result, which must be of `type`. Rejects if the state machine rejects the command. */
 export function write<Type extends Result['type']>(

@@ -30,7 +30,7 @@ export function reflectionService(methods: readonly string[]): ServiceMethods {
         const request = wire.ReflectionRequest.decode(bytes);
         const response = respond(request, services, sent);
         const { host, messageRequest, ...fields } = request;
-        const originalRequest = { host, ...omitUnset(fields) };
+        const originalRequest = { host, ...fields };
         if (outgoing.write(wire.ReflectionResponse.encode({ validHost: host, originalRequest, ...response }))) return;
         incoming.pause();
         outgoing.whenWritable().then(() => incoming.resume());
@@ -86,9 +86,4 @@ function findFile(path: string | undefined): SerializedFile | undefined {
 
 function notFound(what: string): ResponseBody {
   return { errorResponse: { errorCode: codes.NotFound, errorMessage: `${what} not found` } };
-}
-
-/** Drops members of the oneof that were not sent. */
-function omitUnset<T extends object>(fields: T): Partial<T> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== null)) as Partial<T>;
 }

@@ -5,7 +5,6 @@ import { type Caller, internalCaller } from '../../state/auth/caller.ts';
 import { authChange } from '../../state/auth/change.ts';
 import { fetchPeerReport } from '../cluster/look.ts';
 import type { Member } from '../member.ts';
-import { normalizeBytes } from '../wire/convert.ts';
 import { RpcError, rejectionError, rpcError, UnavailableError, unavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { Jwt, type JwtKeys } from './jwt.ts';
@@ -114,7 +113,7 @@ export class Logins {
     const others = member.members().filter(({ id }) => id !== member.header().memberId);
     await Promise.all(
       others.map(({ id }) =>
-        activity.merge(async () => normalizeBytes((await fetchPeerReport(member, id))?.tokenActivity ?? emptyBytes)),
+        activity.merge(async () => (await fetchPeerReport(member, id))?.tokenActivity ?? emptyBytes),
       ),
     );
   }

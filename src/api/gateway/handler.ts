@@ -10,6 +10,7 @@ import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/ver
 import type { Logins } from '../auth/logins.ts';
 import { authenticate } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
+import type { Api } from '../method.ts';
 import { RpcError, rpcError } from '../wire/errors.ts';
 import { checkAccess, type HttpAccessRules } from './access-control.ts';
 import { serveConsoleAsset } from './console-assets.ts';
@@ -19,10 +20,7 @@ import { checkHealth, checksByPath, runChecks } from './health.ts';
 import { corsHeaders } from './http-call.ts';
 import type { JsonApi } from './json-api.ts';
 
-export interface GatewayOptions {
-  readonly member: Member;
-  readonly metrics: Metrics;
-  readonly onBug: (error: unknown) => void;
+export interface GatewayOptions extends Pick<Api, 'member' | 'metrics' | 'onBug'> {
   readonly logins: Logins;
   /** Undefined if the JSON gateway is disabled. */
   readonly api?: JsonApi | undefined;

@@ -6,7 +6,7 @@
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import { alarmNames } from '../maintenance/alarm.ts';
 import type { Member } from '../member.ts';
-import { rpcError, toRpcError } from '../wire/errors.ts';
+import { errorText, toRpcError } from '../wire/errors.ts';
 
 /** A read that takes longer has failed, as in etcd. */
 const checkTimeoutMs = 5_000;
@@ -15,7 +15,7 @@ const checkTimeoutMs = 5_000;
 type Check = (member: Member) => Promise<string | undefined>;
 
 const linearizableRead: Check = async (member) => {
-  if (member.isCutOff) return rpcError('noLeader').message;
+  if (member.isCutOff) return errorText('noLeader');
   try {
     await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
     // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy member's name and URLs

@@ -6,8 +6,8 @@
 import type { Socket } from 'node:net';
 import { jsonBodiesBytesMax, jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
 import { type Account, SharedLimit } from '../../base/shared-limit.ts';
-import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { remoteHost } from '../../transport/socket/remote-host.ts';
+import type { Api } from '../method.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
 import { type CodeName, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
 import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../wire/transport.ts';
@@ -17,7 +17,7 @@ import { JsonBody, type NextValue } from './json/body.ts';
 import { JsonError, jsonToProtobuf } from './json/decode.ts';
 import { buildRoutes, type Route } from './routes.ts';
 
-export interface JsonApiOptions {
+export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
   readonly table: ServiceTable;
   /** Largest message passed to a service, as on gRPC. */
   readonly messageBytesMax: number;
@@ -25,8 +25,6 @@ export interface JsonApiOptions {
   readonly streamBufferBytesMax: number;
   /** Limit on the total size of partially received bodies. */
   readonly bodiesBytesMax: number | undefined;
-  readonly metrics: Metrics;
-  readonly onBug: (error: unknown) => void;
 }
 
 export type RouteMatch = Route | 'notFound' | 'notAllowed';
@@ -81,11 +79,11 @@ export class JsonApi {
 
   /** Invokes the method with the first JSON value. Anything after it is read and discarded, as in etcd. */
   #serveSingleRequest(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, body: JsonBody): void {
-    let called = false;
-    const tryInvoke = (ended: boolean): void => {
-      const next = called || call.hasEnded ? undefined : body.next(ended);
+    let isInvoked = false;
+    const tryInvoke = ({ isBodyComplete }: { isBodyComplete: boolean }): void => {
+      const next = isInvoked || call.hasEnded ? undefined : body.next(isBodyComplete);
       if (next === undefined || next.type === 'more') return;
-      called = true;
+      isInvoked = true;
       body.close();
       call.connections.setWaiting(call.request, true);
       try {
@@ -96,9 +94,9 @@ export class JsonApi {
     };
     call.request.on('data', (chunk: Buffer) => {
       body.push(chunk);
-      tryInvoke(false);
+      tryInvoke({ isBodyComplete: false });
     });
-    call.request.on('end', () => tryInvoke(true));
+    call.request.on('end', () => tryInvoke({ isBodyComplete: true }));
   }
 
   #invoke(method: Exclude<Method, { kind: 'bidi' }> | undefined, call: HttpCall, message: Uint8Array | RpcError): void {
@@ -132,7 +130,7 @@ export class JsonApi {
     let sink: Sink | undefined;
     let paused = false;
     let halfClosed = false;
-    let ended = false;
+    let isBodyComplete = false;
 
     const begin = (): void => {
       call.connections.setWaiting(request, true);
@@ -161,7 +159,7 @@ export class JsonApi {
       if (call.hasEnded) return;
       try {
         while (!paused && !halfClosed && !call.hasEnded) {
-          const next = body.next(ended);
+          const next = body.next(isBodyComplete);
           if (next.type === 'more') break;
           handleValue(next);
         }
@@ -183,19 +181,18 @@ export class JsonApi {
       deliverValues();
     });
     request.on('end', () => {
-      ended = true;
+      isBodyComplete = true;
       deliverValues();
     });
   }
 
-  #toProtobuf(route: Route, next: NextValue, badJsonCode: CodeName): Uint8Array | RpcError {
+  #toProtobuf(route: Route, next: Exclude<NextValue, { type: 'more' }>, badJsonCode: CodeName): Uint8Array | RpcError {
     switch (next.type) {
       case 'bad':
         return new RpcError(badJsonCode, next.reason);
       case 'rejected':
         return next.cause === 'tooLong' ? new RpcError('ResourceExhausted', tooLargeText) : rpcError('tooManyRequests');
       case 'empty':
-      case 'more':
         return new Uint8Array(0);
       case 'value':
         try {

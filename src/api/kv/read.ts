@@ -9,7 +9,7 @@ import type { Rejection } from '../../state/mvcc/kv-store.ts';
 import type { OpenRead } from '../../state/mvcc/open-read.ts';
 import { isCatchingUp, waitForCatchUp } from '../catch-up.ts';
 import type { Member, MemberState } from '../member.ts';
-import type { Api } from '../method.ts';
+import type { Api, ResultAtRevision } from '../method.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
@@ -48,12 +48,6 @@ function checkCanRespond(member: Member, ctx: CallContext): void {
   if (ctx.isBacklogged) throw rpcError('tooManyRequests');
   // The member may have stopped serving its state while this caller waited.
   if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
-}
-
-export interface ResultAtRevision<T> {
-  readonly result: T;
-  /** The store's revision when the read began, or after the write. */
-  readonly revision: number;
 }
 
 /** Checks the caller's permission and reads a range, both against the same state. */

@@ -22,6 +22,7 @@ import {
   accountResponse,
   callbackUnary,
   encodedUnary,
+  type ResultAtRevision,
   serverStream,
   unary,
   write,
@@ -33,14 +34,14 @@ import { buildLargeResponse } from '../wire/encode/large-kv-responses.ts';
 import { encodeKvResponse } from '../wire/encode/responses.ts';
 import { encodeSingleKeyResponse } from '../wire/encode/version.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
-import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
-import { type TxnRequest, wire } from '../wire/messages.ts';
+import { toBigInt, toNumber } from '../wire/int64.ts';
+import { type Message, type TxnRequest, wire } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import { type CallContext, hasCallEnded, type UnaryResponse } from '../wire/transport.ts';
 import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
 import { type MaybePromise, settle, toPromise } from '../wire/waiter.ts';
 import { streamRange } from './range-stream.ts';
-import { type ResultAtRevision, readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
+import { readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
 /**
@@ -49,7 +50,7 @@ import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSim
  */
 const leasedTxnRequest = wireType<{
   readonly txn: Uint8Array;
-  readonly leases: readonly { readonly id: Int; readonly ttlMs: Int }[];
+  readonly leases: readonly Message<'NewLease'>[];
   readonly shortcut: boolean;
 }>('etcdserverpb.FlatLeasedTxnRequest');
 

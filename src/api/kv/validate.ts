@@ -7,6 +7,7 @@
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import { txnDepthMax } from '../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
+import { compareResults, compareTargets, sortOrders, sortTargets } from '../wire/convert.ts';
 import { rpcError } from '../wire/errors.ts';
 import { toBigInt } from '../wire/int64.ts';
 import type { DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } from '../wire/messages.ts';
@@ -15,9 +16,8 @@ import { type KeyRange, KeySet } from './key-set.ts';
 
 export function checkRange(message: RangeRequest): void {
   if (message.key.length === 0) throw rpcError('emptyKey');
-  if (message.sortOrder < 0 || message.sortOrder > 2 || message.sortTarget < 0 || message.sortTarget > 4) {
+  if (sortOrders[message.sortOrder] === undefined || sortTargets[message.sortTarget] === undefined)
     throw rpcError('invalidSortOption');
-  }
 }
 
 export function checkPut(message: PutRequest): void {
@@ -63,9 +63,8 @@ function checkLists(message: TxnRequest, opsMax: number, depth: number): number 
   if (ops > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
   for (const compare of message.compare) {
     if (compare.key.length === 0) throw rpcError('emptyKey');
-    if (compare.result < 0 || compare.result > 3 || compare.target < 0 || compare.target > 4) {
+    if (compareResults[compare.result] === undefined || compareTargets[compare.target] === undefined)
       throw rpcError('invalidCompare');
-    }
   }
   return ops;
 }

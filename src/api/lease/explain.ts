@@ -3,7 +3,7 @@
  * members' clocks differ, so an event's time (`agoMs`) is the number of milliseconds from the event to the response.
  * proto/leasehold/v1/lease.proto documents the fields.
  */
-import { toBytes } from '../../base/bytes.ts';
+import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { ServiceMethods } from '../access-levels.ts';
@@ -16,7 +16,7 @@ import type { Message } from '../wire/messages.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext } from '../wire/transport.ts';
 import type { LeaseCaller } from './callers.ts';
-import type { ClientState } from './lost-leases.ts';
+import { type ClientState, revocationTimeMs } from './lost-leases.ts';
 
 const keyBytesMax = 256;
 const incidentsMax = 100;
@@ -53,8 +53,8 @@ export function explainService({ member, headers }: Api): ServiceMethods {
         incidents: leaseHistory.incidents.slice(-incidentsMax).map((incident) => ({
           kind: incidentKinds.indexOf(incident.type),
           agoMs: Math.floor(leaseHistory.nowMs - incident.atMs),
-          ...(incident.type === 'leader' ? { member: toInt64(incident.member) } : {}),
-          ...('ms' in incident ? { lastedMs: Math.round(incident.ms) } : {}),
+          member: incident.type === 'leader' ? toInt64(incident.member) : undefined,
+          lastedMs: 'ms' in incident ? Math.round(incident.ms) : undefined,
         })),
       };
     }),
@@ -70,14 +70,14 @@ async function describeLiveLease(
   const ttl = await member.timeToLive(id, { caller, signal, timeoutMs: Math.min(timeoutMs, leaderTimeoutMs) });
   await member.whenFullyApplied();
   const { lessor, authorizer } = member.state;
-  const tableIndex = lessor.slotOf(id);
-  if (ttl.type === 'gone' || tableIndex < 0) return undefined;
+  const slot = lessor.slotOf(id);
+  if (ttl.type === 'gone' || slot < 0) return undefined;
   if (authorizer.enabled) throwIfDenied(await readScheduler.runSteps(authorizer.checkLease(caller, id, 'read'), peer));
   const [newest] = lessor.newestKeysOf(id, 1);
   return {
     ...(ttl.type === 'alive' ? { grantedMs: ttl.grantedMs, leftMs: Math.max(1, Math.floor(ttl.remainingMs)) } : {}),
-    keyCount: lessor.keyCountAt(tableIndex),
-    ...(newest === undefined ? {} : { key: toBytes(newest.key.slice(0, keyBytesMax)) }),
+    keyCount: lessor.keyCountAt(slot),
+    key: newest && toBytes(newest.key.slice(0, keyBytesMax)),
   };
 }
 
@@ -91,8 +91,7 @@ function describeRevocation(
   const { revision, keyCount, cause, grantedMs } = revocation;
   const isInHistory = revision >= compactRevision && history.changeCount(revision) > 0;
   const key = isInHistory ? toBytes(history.changeAt(revision, 0).key) : undefined;
-  const mayRead =
-    key !== undefined && authorizer.checkRead(ctx.caller, { key, rangeEnd: new Uint8Array() }) === undefined;
+  const mayRead = key !== undefined && authorizer.checkRead(ctx.caller, { key, rangeEnd: emptyBytes }) === undefined;
   const revoker = cause === 'revoked' ? member.leaseCallers.getRevoker(revocation.id) : undefined;
   return {
     cause: causes.indexOf(cause),
@@ -101,8 +100,8 @@ function describeRevocation(
     lateMs: Math.round(revocation.lateMs),
     revision,
     keyCount,
-    ...(mayRead ? { key: key.subarray(0, keyBytesMax) } : {}),
-    ...(revoker !== undefined && isRoot(member, ctx) ? { revokedBy: formatCaller(revoker) } : {}),
+    key: mayRead ? key.subarray(0, keyBytesMax) : undefined,
+    revokedBy: revoker !== undefined && isRoot(member, ctx) ? formatCaller(revoker) : undefined,
   };
 }
 
@@ -115,11 +114,7 @@ function describeRenewals(
 ): Sparse<Message<'LeaseRenewals'>> | undefined {
   const nowMs = member.clock.nowMs();
   const ago = (ms: number): number => Math.max(1, Math.floor(nowMs - ms));
-  // The history has its own clock, on which `nowMs` is the same instant as `monoMs` on the member's clock.
-  const revokedMs =
-    revocation === undefined
-      ? Number.POSITIVE_INFINITY
-      : (member.leaseHistory.monoMs ?? nowMs) - (member.leaseHistory.nowMs - revocation.atMs);
+  const revokedMs = revocation ? revocationTimeMs(member.leaseHistory, revocation, nowMs) : Number.POSITIVE_INFINITY;
   const lastAttempt = member.leaseCallers.getLastRenewal(id);
   const lost = revocation === undefined ? undefined : member.lostLeases.get(id);
   const renewal =
@@ -131,11 +126,9 @@ function describeRenewals(
   if (renewal === undefined && !Number.isFinite(recoveredMs)) return undefined;
   const { address = '', user = '' } = isRoot(member, ctx) ? (renewal?.caller ?? {}) : {};
   return {
-    ...(renewal === undefined
-      ? {}
-      : { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
+    ...(renewal && { lastAgoMs: ago(renewal.atMs), onlyGranted: renewal.caller.isGrant, address, user }),
     client: clientStates.indexOf(lost?.probe.state ?? 'unknown'),
-    ...(Number.isFinite(recoveredMs) ? { backAgoMs: ago(recoveredMs) } : {}),
+    backAgoMs: Number.isFinite(recoveredMs) ? ago(recoveredMs) : undefined,
   };
 }
 

@@ -5,10 +5,9 @@
 import { byteString } from '../../base/bytes.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../../base/steps.ts';
 import type { FoundLease } from '../../lessor/search.ts';
-import { ClientLeaseQuery, type QuerySource } from '../../node/requests/lease-query.ts';
+import { ClientLeaseQuery } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { Authorizer } from '../../state/auth/authorizer.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
 import { toInterval } from '../../state/mvcc/key-index.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { Member } from '../member.ts';
@@ -29,9 +28,9 @@ export function leaseListService(api: Api): ServiceMethods {
         keys: key.length === 0 ? undefined : toInterval(byteString(key), byteString(rangeEnd)),
         // The cursor that the previous page returned as `next`.
         after: toBigInt(message.after),
-        countMax: clampLimit(message.limit, 1_000, 10_000),
+        countMax: clampLimit(message.limit, { byDefault: 1_000, max: 10_000 }),
         withoutKeys,
-        keysMax: clampLimit(message.keysMax, 10, 100),
+        keysMax: clampLimit(message.keysMax, { byDefault: 10, max: 100 }),
       };
       await member.barrier(ctx);
       await admission.admitLargeRead(ctx);
@@ -49,9 +48,9 @@ export function leaseListService(api: Api): ServiceMethods {
   };
 }
 
-function clampLimit(requested: Int, defaultLimit: number, max: number): number {
+function clampLimit(requested: Int, { byDefault, max }: { byDefault: number; max: number }): number {
   const count = toNumber(requested);
-  return count > 0 ? Math.min(count, max) : defaultLimit;
+  return count > 0 ? Math.min(count, max) : byDefault;
 }
 
 /** Leaves out leases with keys that the caller may not read. */
@@ -73,7 +72,7 @@ function* filterReadable(
   return readable;
 }
 
-/** Adds the remaining TTLs from the leader, and drops leases that no longer exist. A lease with `withItsKeys` ends with its last key. */
+/** Adds the remaining TTLs from the leader, and drops leases that no longer exist. */
 async function addTtls(
   { member, admission }: Api,
   leases: readonly FoundLease[],
@@ -94,31 +93,12 @@ async function addTtls(
   return listed;
 }
 
-class TtlQuery extends ClientLeaseQuery {
-  readonly index: number;
-
-  constructor(id: LeaseId, index: number, source: QuerySource) {
-    super('timeToLive', id, source);
-    this.index = index;
-  }
-}
-
 /** Queries the TTLs of all leases in one batch. The replies are in the same order. */
-function queryTtls(
-  member: Member,
-  leases: readonly FoundLease[],
-  ctx: CallContext,
-): Promise<readonly ClientLeaseResponse[]> {
-  return new Promise((resolve) => {
-    const replies = new Array<ClientLeaseResponse>(leases.length);
-    let pending = leases.length;
-    const source: QuerySource = {
-      onResponse: (query, reply) => {
-        replies[(query as TtlQuery).index] = reply;
-        if (--pending === 0) resolve(replies);
-      },
-    };
-    const queries = member.leaseQueries(ctx);
-    for (const [index, { id }] of leases.entries()) queries.add(new TtlQuery(id, index, source));
-  });
+function queryTtls(member: Member, leases: readonly FoundLease[], ctx: CallContext): Promise<ClientLeaseResponse[]> {
+  const batch = member.leaseQueries(ctx);
+  const query = ({ id }: FoundLease): Promise<ClientLeaseResponse> =>
+    new Promise((resolve) => {
+      batch.add(new ClientLeaseQuery('timeToLive', id, { onResponse: (_query, reply) => resolve(reply) }));
+    });
+  return Promise.all(leases.map(query));
 }

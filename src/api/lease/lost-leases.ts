@@ -40,6 +40,7 @@ export interface LostLease {
 const pingTimeoutMs = 1_000;
 /** Also allows for reading the kernel's TCP state, which is sampled once a second. */
 const probeTimeoutMs = 3 * pingTimeoutMs;
+const probePollMs = 50;
 /** Limits on the revocations examined per poll, and on the outstanding probes. */
 const revocationsPerPoll = 10_000;
 const probesMax = 10_000;
@@ -76,7 +77,9 @@ export class LostLeases {
     const { count } = this.#leaseHistory;
     const last = Math.min(count, this.#nextUnexamined + revocationsPerPoll);
     for (; this.#nextUnexamined < last; this.#nextUnexamined++) this.#examine(this.#nextUnexamined, nowMs);
-    this.#probes = this.#probes.slice(-probesMax).filter((probe) => this.#updateProbe(probe, nowMs));
+    const probes = this.#probes.slice(-probesMax);
+    this.#probes = [];
+    for (const probe of probes) if (this.#updateProbe(probe, nowMs) === 'outstanding') this.#probes.push(probe);
   }
 
   get(id: LeaseId): LostLease | undefined {
@@ -106,7 +109,7 @@ export class LostLeases {
   /** Resolves when the probe has finished or timed out. */
   async waitForProbe({ probe }: LostLease): Promise<void> {
     while (this.#isPending(probe, this.#clock.nowMs())) {
-      await new Promise<void>((resolve) => this.#clock.after(50, resolve));
+      await new Promise<void>((resolve) => this.#clock.after(probePollMs, resolve));
       this.poll();
     }
   }
@@ -128,13 +131,8 @@ export class LostLeases {
     const renewal = this.#renewals[sequence % revocationsMax];
     const probe = this.#probesByRevocation[sequence % revocationsMax];
     if (revocation === undefined || renewal === undefined || probe === undefined) return undefined;
-    return {
-      revocation,
-      // The history has its own clock, on which `nowMs` is the same instant as `monoMs` on `#clock`.
-      revokedMs: (this.#leaseHistory.monoMs ?? this.#clock.nowMs()) - (this.#leaseHistory.nowMs - revocation.atMs),
-      renewal,
-      probe,
-    };
+    const revokedMs = revocationTimeMs(this.#leaseHistory, revocation, this.#clock.nowMs());
+    return { revocation, revokedMs, renewal, probe };
   }
 
   #startProbe(liveness: ConnectionLiveness | undefined, nowMs: number): ClientProbe {
@@ -143,29 +141,29 @@ export class LostLeases {
     const probe: ClientProbe = { liveness, startedMs: nowMs, state: 'unknown', recoveredMs: 0, tcpCheckStarted: false };
     if (liveness === undefined) return probe;
     this.#latestProbes.set(liveness, probe);
-    if (this.#updateProbe(probe, nowMs)) {
+    if (this.#updateProbe(probe, nowMs) === 'outstanding') {
       liveness.ping();
       this.#probes.push(probe);
     }
     return probe;
   }
 
-  /** Updates a probe from the state of its connection. Returns whether it must be polled again. */
-  #updateProbe(probe: ClientProbe, nowMs: number): boolean {
+  /** Updates a probe from the state of its connection. An outstanding probe must be polled again. */
+  #updateProbe(probe: ClientProbe, nowMs: number): 'finished' | 'outstanding' {
     const { liveness, startedMs, state } = probe;
-    if (liveness === undefined) return false;
+    if (liveness === undefined) return 'finished';
     if (liveness.lastReceivedMs > startedMs) {
       if (state === 'unknown') probe.state = 'responsive';
       else probe.recoveredMs = liveness.lastReceivedMs;
-      return false;
+      return 'finished';
     }
     if (liveness.closedMs !== undefined) {
       if (state === 'unknown') probe.state = 'closed';
-      return false;
+      return 'finished';
     }
     if (state === 'unknown' && !probe.tcpCheckStarted && nowMs - startedMs >= pingTimeoutMs)
       void this.#checkTcp(probe, liveness);
-    return true;
+    return 'outstanding';
   }
 
   async #checkTcp(probe: ClientProbe, { ports }: ConnectionLiveness): Promise<void> {
@@ -173,4 +171,9 @@ export class LostLeases {
     const isAcknowledged = ports === undefined ? undefined : await this.#isAcknowledged(ports);
     probe.state = isAcknowledged === undefined ? 'silent' : isAcknowledged ? 'paused' : 'unreachable';
   }
+}
+
+/** Converts the time of a revocation to the member's clock. The history has its own, on which `history.nowMs` is the member's `monoMs`. */
+export function revocationTimeMs(history: LeaseHistory, { atMs }: RevocationRecord, nowMs: number): number {
+  return (history.monoMs ?? nowMs) - (history.nowMs - atMs);
 }

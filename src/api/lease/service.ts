@@ -20,15 +20,8 @@ import {
   writeFor,
 } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
-import {
-  halvesFieldSize,
-  numberFieldSize,
-  putCopy,
-  putHalvesField,
-  putNumberField,
-  splitInt64,
-} from '../wire/encode/fields.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
+import { encodeGrantResponse } from '../wire/encode/responses.ts';
 import { rpcError, throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
@@ -99,12 +92,4 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       return { header: headers.at(revision) };
     }),
   };
-}
-
-/** Encodes a LeaseGrantResponse by hand, for speed: the encoded `header` field, `ID` (field 2) and `TTL` (field 3). */
-export function encodeGrantResponse(header: Uint8Array, id: bigint, ttlSeconds: number): Uint8Array {
-  const { hi, lo } = splitInt64(id);
-  const bytes = Buffer.allocUnsafe(header.length + halvesFieldSize(hi, lo) + numberFieldSize(ttlSeconds));
-  putNumberField(bytes, putHalvesField(bytes, putCopy(bytes, 0, header), 2, hi, lo), 3, ttlSeconds);
-  return bytes;
 }

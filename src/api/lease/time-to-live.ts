@@ -24,26 +24,23 @@ export type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: numbe
 export function timeToLiveMethod({ member, headers, admission }: Api): Method {
   const encode = (id: LeaseId, ttl: LeaseTtl | undefined, key?: KeyVersion): Uint8Array => {
     const header = headers.field().bytes;
+    // As in etcd, a lease that does not exist has TTL -1.
     if (ttl === undefined) return encodeTimeToLiveResponse(header, id, -1, 0);
     return encodeTimeToLiveResponse(header, id, Math.trunc(ttl.remainingMs / 1000), wholeSeconds(ttl.grantedMs), key);
   };
-  const respondWithKeys = (
-    id: LeaseId,
-    ttl: LeaseTtl | undefined,
-    ctx: CallContext,
-    isAdmitted = false,
-  ): MaybePromise<UnaryResponse> => {
+  const respondWithKeys = (id: LeaseId, ttl: LeaseTtl | undefined, ctx: CallContext): MaybePromise<UnaryResponse> => {
     if (ttl === undefined) return encode(id, ttl);
     const { state } = member;
-    if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx, isAdmitted));
+    if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx));
     // Most leases have one key, which needs neither sorting nor yielding to other requests.
     const keys = state.lessor.newestKeysOf(id, 2);
     if (keys.length < 2 && !state.authorizer.enabled) return accountResponse(encode(id, ttl, keys[0]), ctx);
     const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;
-    const queued = isLarge && !isAdmitted ? admission.admitLargeRead(ctx) : undefined;
+    // The RPC has a ticket if it has already waited for admission.
+    const queued = isLarge && ctx.ticket === undefined ? admission.admitLargeRead(ctx) : undefined;
     // The lease may expire or be revoked during the wait, so the leader is queried again.
     if (queued !== undefined)
-      return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx, true));
+      return queued.then(async () => respondWithKeys(id, unwrapTtl(await member.timeToLive(id, ctx)), ctx));
     return readScheduler
       .runSteps(appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer)
       .then((all) => accountResponse(all, ctx));

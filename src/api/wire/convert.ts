@@ -1,5 +1,4 @@
 /** Converts between protobuf messages and the state machine's commands, watches and results. Requests must have been validated first. */
-import { unreachable } from '../../base/assert.ts';
 import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../state/commands/command.ts';
@@ -7,7 +6,7 @@ import type { KeyValue } from '../../state/commands/outcome.ts';
 import type { WatchSpec } from '../../state/watch/watcher.ts';
 import type { Sparse } from './codec.ts';
 import { rpcError } from './errors.ts';
-import { type Int, toBigInt, toInt64, toNumber } from './int64.ts';
+import { toBigInt, toInt64, toNumber } from './int64.ts';
 import type {
   CompareMessage,
   DeleteRangeRequest,
@@ -21,11 +20,11 @@ import type {
 import { txnOpsPerStep } from './txn-decode.ts';
 
 /** Enum numbers of RangeRequest, in order. */
-const sortOrders = ['none', 'ascend', 'descend'] as const;
-const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
+export const sortOrders = ['none', 'ascend', 'descend'] as const;
+export const sortTargets = ['key', 'version', 'create', 'mod', 'value'] as const;
 /** Enum numbers of Compare, in order. */
-const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
-const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
+export const compareResults = ['equal', 'greater', 'less', 'notEqual'] as const;
+export const compareTargets = ['version', 'create', 'mod', 'value', 'lease'] as const;
 
 /** A negative limit means none. Negative revisions are left to the store. */
 export function toRange(message: RangeRequest): Range {
@@ -119,27 +118,16 @@ function toCompare(message: CompareMessage): Compare {
   };
 }
 
+const numberOperandFields = { version: 'version', create: 'createRevision', mod: 'modRevision' } as const;
+
 /** An operand sent for another target is ignored: zero or empty takes its place, as in etcd. */
 function toOperand(message: CompareMessage, target: CompareTarget): Compare['operand'] {
-  switch (target) {
-    case 'version':
-      return revisionOperand(message, 'version');
-    case 'create':
-      return revisionOperand(message, 'createRevision');
-    case 'mod':
-      return revisionOperand(message, 'modRevision');
-    case 'value':
-      return message.targetUnion === 'value' && message.value !== null ? normalizeBytes(message.value) : emptyBytes;
-    case 'lease':
-      return message.targetUnion === 'lease' && message.lease !== null ? toBigInt(message.lease) : 0n;
-    default:
-      return unreachable(target);
-  }
-}
-
-function revisionOperand(message: CompareMessage, field: 'version' | 'createRevision' | 'modRevision'): number {
-  const sent: Int | null = message.targetUnion === field ? message[field] : null;
-  return sent === null ? 0 : toNumber(sent);
+  if (target === 'value')
+    return message.targetUnion === 'value' && message.value !== null ? normalizeBytes(message.value) : emptyBytes;
+  if (target === 'lease')
+    return message.targetUnion === 'lease' && message.lease !== null ? toBigInt(message.lease) : 0n;
+  const field = numberOperandFields[target];
+  return message.targetUnion === field ? toNumber(message[field] ?? 0) : 0;
 }
 
 const firstKey = toBytes('\0');

@@ -5,13 +5,13 @@
 import { BufferView } from '../../base/binary/buffer-view.ts';
 import {
   bytesType,
-  halvesFieldSize,
-  halvesSize,
+  int64FieldSize,
+  int64Size,
   lengthFieldSize,
   numberFieldSize,
   putCopy,
-  putHalves,
-  putHalvesField,
+  putInt64,
+  putInt64Field,
   putLength,
   putNumberField,
   putVarint,
@@ -47,32 +47,33 @@ export function readKeepAlive(bytes: Uint8Array, from: number, to: number, sink:
   else sink.onLeaseId(id.high | 0, id.low | 0);
 }
 
-/** Reads the ids of a leasehold.v1.KeepAliveRequest. Returns false unless they are one packed field of at most `idsMax`. */
+/** Reads the ids of a leasehold.v1.KeepAliveRequest. Returns false unless they are one packed field of at most `idsMax` ids. */
 export function readKeepAliveBatch(bytes: Uint8Array, idsMax: number, sink: LeaseIdSink): boolean {
   if (bytes[0] !== idsTag) return false;
-  // The length must be in its shortest form and cover the rest of the message.
-  const { length } = bytes;
-  let start = 2;
-  while (start < length && (bytes[start - 1] as number) >= 0x80) start++;
-  if (varintSize(length - start) !== start - 1) return false;
-  const lengthPrefix = new Uint8Array(start - 1);
-  putVarint(lengthPrefix, 0, length - start);
-  for (let offset = 1; offset < start; offset++) if (bytes[offset] !== lengthPrefix[offset - 1]) return false;
-  let count = 0;
-  for (let offset = start; offset < length; offset++) if ((bytes[offset] as number) < 0x80) count++;
-  if (count > idsMax || !areVarints(bytes, start)) return false;
-  return readVarints(bytes, start, length, count, sink);
+  let fieldLength = 0;
+  let start = 1;
+  for (let byte = 0x80; byte >= 0x80; start++) {
+    if (start === bytes.length || start > varintSizeMax) return false;
+    byte = bytes[start] as number;
+    fieldLength += (byte & 0x7f) * 0x80 ** (start - 1);
+  }
+  // The length must cover the rest of the message, and be in its shortest form.
+  if (fieldLength !== bytes.length - start || varintSize(fieldLength) !== start - 1) return false;
+  const count = countVarints(bytes, start);
+  return count !== undefined && count <= idsMax && readVarints(bytes, start, bytes.length, count, sink);
 }
 
-/** Whether all bytes from `start` on are varints of at most ten bytes. */
-function areVarints(bytes: Uint8Array, start: number): boolean {
-  let begin = start;
+/** Counts the varints from `start` to the end. Returns undefined if one is too long or incomplete. */
+function countVarints(bytes: Uint8Array, start: number): number | undefined {
+  let count = 0;
+  let varintStart = start;
   for (let offset = start; offset < bytes.length; offset++) {
     if ((bytes[offset] as number) >= 0x80) continue;
-    if (offset - begin >= varintSizeMax) return false;
-    begin = offset + 1;
+    if (offset - varintStart >= varintSizeMax) return undefined;
+    varintStart = offset + 1;
+    count++;
   }
-  return begin === bytes.length;
+  return varintStart === bytes.length ? count : undefined;
 }
 
 /** Reads `count` varints that must fill the range exactly. Otherwise returns false, without passing the last one to the sink. */
@@ -104,7 +105,7 @@ function readVarints(bytes: Uint8Array, start: number, end: number, count: numbe
 export function encodeKeepAliveResponses(results: readonly RenewalResult[]): FramedMessages {
   let bytes = 0;
   for (const { hi, lo, header, ttl } of results)
-    bytes += grpcPrefixBytes + header.bytes.length + halvesFieldSize(hi, lo) + numberFieldSize(ttl);
+    bytes += grpcPrefixBytes + header.bytes.length + int64FieldSize(hi, lo) + numberFieldSize(ttl);
   const messages = new FramedMessages(bytes);
   for (const result of results) {
     const offset = putCopy(messages.bytes, messages.offset, result.header.bytes);
@@ -114,7 +115,7 @@ export function encodeKeepAliveResponses(results: readonly RenewalResult[]): Fra
 }
 
 function putLease(bytes: Uint8Array, offset: number, { hi, lo, ttl }: RenewalResult): number {
-  return putNumberField(bytes, putHalvesField(bytes, offset, 2, hi, lo), 3, ttl);
+  return putNumberField(bytes, putInt64Field(bytes, offset, 2, hi, lo), 3, ttl);
 }
 
 /** A reusable buffer for one response of at most six integers, and the header that it currently contains. */
@@ -136,7 +137,7 @@ export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: 
   let idBytes = 0;
   let ttlBytes = 0;
   for (const { hi, lo, ttl } of results) {
-    idBytes += halvesSize(hi, lo);
+    idBytes += int64Size(hi, lo);
     ttlBytes += varintSize(ttl);
   }
   const messages = new FramedMessages(
@@ -144,7 +145,7 @@ export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: 
   );
   const { bytes } = messages;
   let offset = putLength(bytes, putCopy(bytes, messages.offset, header), 2, idBytes);
-  for (const { hi, lo } of results) offset = putHalves(bytes, offset, hi, lo);
+  for (const { hi, lo } of results) offset = putInt64(bytes, offset, hi, lo);
   offset = putLength(bytes, offset, 3, ttlBytes);
   for (const { ttl } of results) offset = putVarint(bytes, offset, ttl);
   messages.endMessage(offset);

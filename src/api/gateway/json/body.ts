@@ -5,7 +5,7 @@
 
 import type { Account } from '../../../base/shared-limit.ts';
 import { InputBuffer } from '../../../transport/grpc/input-buffer.ts';
-import { JsonScanner, type ScanResult } from './scanner.ts';
+import { JsonScanner } from './scanner.ts';
 
 /**
  * `more` means that more input is needed. `bad`, `empty` and `rejected` are final: no further value follows. A value is rejected if it
@@ -50,7 +50,7 @@ export class JsonBody {
         return this.#completeValue(chunk.subarray(0, result.end));
       }
       case 'bad':
-        return this.#end({ type: 'bad', reason: result.reason });
+        return this.#end(result);
       case 'more':
         this.#unread = Buffer.alloc(0);
         return ended ? this.#finishInput(chunk) : this.#buffer(chunk);
@@ -64,7 +64,7 @@ export class JsonBody {
 
   #finishInput(chunk: Buffer): NextValue {
     if (!this.#scanner.started) return this.#end({ type: 'empty' });
-    const result: ScanResult = this.#scanner.finish(chunk.length);
+    const result = this.#scanner.finish(chunk.length);
     // As in Go's decoder, any incomplete value gets the same error.
     return result.type === 'value' ? this.#completeValue(chunk) : this.#end({ type: 'bad', reason: 'unexpected EOF' });
   }

@@ -39,8 +39,11 @@ const objectKey = 0;
 const objectValue = 1;
 const arrayValue = 2;
 
-const quote = 0x22;
-const backslash = 0x5c;
+const ascii = (char: string): number => char.charCodeAt(0);
+const [quote, backslash, colon, comma] = [ascii('"'), ascii('\\'), ascii(':'), ascii(',')];
+const [openBrace, closeBrace, openBracket, closeBracket] = [ascii('{'), ascii('}'), ascii('['), ascii(']')];
+const [plus, minus, point, zero] = [ascii('+'), ascii('-'), ascii('.'), ascii('0')];
+const literalsByFirstByte = new Map(['true', 'false', 'null'].map((literal) => [ascii(literal), literal]));
 
 /** Scans consecutive values. It resets itself after each one. */
 export class JsonScanner {
@@ -77,7 +80,7 @@ export class JsonScanner {
 
   /** Signals the end of the input at `length`, which may complete a last value. */
   finish(length: number): ScanResult {
-    this.#step(0x20);
+    this.#step(ascii(' '));
     if (this.#state === atEnd && this.#reason === '') return this.#completeValue(length);
     return { type: 'bad', reason: this.#reason };
   }
@@ -91,14 +94,14 @@ export class JsonScanner {
   #step(byte: number): void {
     switch (this.#state) {
       case beginValueOrEmpty:
-        if (byte === 0x5d) this.#endValue(byte);
+        if (byte === closeBracket) this.#endValue(byte);
         else this.#beginValue(byte);
         break;
       case beginValue:
         this.#beginValue(byte);
         break;
       case beginKeyOrEmpty:
-        if (byte === 0x7d) {
+        if (byte === closeBrace) {
           this.#stack[this.#stack.length - 1] = objectValue;
           this.#endValue(byte);
         } else this.#beginKey(byte);
@@ -115,10 +118,10 @@ export class JsonScanner {
         else if (byte < 0x20) this.#fail(byte, 'in string literal');
         break;
       case inEscape:
-        if (byte === 0x75) {
+        if (byte === ascii('u')) {
           this.#state = inHex;
           this.#hexLeft = 4;
-        } else if (isEscapable(byte)) this.#state = inString;
+        } else if ('bfnrt\\/"'.includes(String.fromCharCode(byte))) this.#state = inString;
         else this.#fail(byte, 'in string escape code');
         break;
       case inHex:
@@ -137,35 +140,13 @@ export class JsonScanner {
     if (isSpace(byte)) return;
     this.#started = true;
     this.#closed = false;
-    switch (byte) {
-      case 0x7b:
-        this.#push(byte, objectKey, beginKeyOrEmpty);
-        break;
-      case 0x5b:
-        this.#push(byte, arrayValue, beginValueOrEmpty);
-        break;
-      case quote:
-        this.#state = inString;
-        break;
-      case 0x2d:
-        this.#state = afterMinus;
-        break;
-      case 0x30:
-        this.#state = afterZero;
-        break;
-      case 0x74:
-        this.#beginLiteral('true');
-        break;
-      case 0x66:
-        this.#beginLiteral('false');
-        break;
-      case 0x6e:
-        this.#beginLiteral('null');
-        break;
-      default:
-        if (isDigit(byte)) this.#state = inDigits;
-        else this.#fail(byte, 'looking for beginning of value');
-    }
+    if (byte === openBrace) this.#push(byte, objectKey, beginKeyOrEmpty);
+    else if (byte === openBracket) this.#push(byte, arrayValue, beginValueOrEmpty);
+    else if (byte === quote) this.#state = inString;
+    else if (byte === minus) this.#state = afterMinus;
+    else if (byte === zero) this.#state = afterZero;
+    else if (isDigit(byte)) this.#state = inDigits;
+    else this.#beginLiteral(byte);
   }
 
   #beginKey(byte: number): void {
@@ -190,21 +171,21 @@ export class JsonScanner {
     if (isSpace(byte)) return;
     switch (this.#stack[last]) {
       case objectKey:
-        if (byte !== 0x3a) this.#fail(byte, 'after object key');
+        if (byte !== colon) this.#fail(byte, 'after object key');
         this.#stack[last] = objectValue;
         this.#state = beginValue;
         break;
       case objectValue:
-        if (byte === 0x7d) this.#pop();
-        else if (byte !== 0x2c) this.#fail(byte, 'after object key:value pair');
+        if (byte === closeBrace) this.#pop();
+        else if (byte !== comma) this.#fail(byte, 'after object key:value pair');
         else {
           this.#stack[last] = objectKey;
           this.#state = beginKey;
         }
         break;
       default:
-        if (byte === 0x5d) this.#pop();
-        else if (byte !== 0x2c) this.#fail(byte, 'after array element');
+        if (byte === closeBracket) this.#pop();
+        else if (byte !== comma) this.#fail(byte, 'after array element');
         else this.#state = beginValue;
     }
   }
@@ -216,10 +197,11 @@ export class JsonScanner {
     this.#state = atEnd;
   }
 
-  #beginLiteral(literal: string): void {
-    this.#literal = literal;
+  #beginLiteral(byte: number): void {
+    this.#literal = literalsByFirstByte.get(byte) ?? '';
     this.#literalOffset = 1;
-    this.#state = inLiteral;
+    if (this.#literal === '') this.#fail(byte, 'looking for beginning of value');
+    else this.#state = inLiteral;
   }
 
   #stepLiteral(byte: number): void {
@@ -233,7 +215,7 @@ export class JsonScanner {
     switch (this.#state) {
       case afterMinus:
         if (!digit) this.#fail(byte, 'in numeric literal');
-        else this.#state = byte === 0x30 ? afterZero : inDigits;
+        else this.#state = byte === zero ? afterZero : inDigits;
         break;
       case afterPoint:
         if (!digit) this.#fail(byte, 'after decimal point in numeric literal');
@@ -241,14 +223,14 @@ export class JsonScanner {
         break;
       case afterE:
       case afterESign:
-        if (this.#state === afterE && (byte === 0x2b || byte === 0x2d)) this.#state = afterESign;
+        if (this.#state === afterE && (byte === plus || byte === minus)) this.#state = afterESign;
         else if (!digit) this.#fail(byte, 'in exponent of numeric literal');
         else this.#state = inExponent;
         break;
       default:
         if (digit && this.#state !== afterZero) return;
-        if (byte === 0x2e && this.#state < afterPoint) this.#state = afterPoint;
-        else if ((byte === 0x65 || byte === 0x45) && this.#state !== inExponent) this.#state = afterE;
+        if (byte === point && this.#state < afterPoint) this.#state = afterPoint;
+        else if ((byte === ascii('e') || byte === ascii('E')) && this.#state !== inExponent) this.#state = afterE;
         else this.#endValue(byte);
     }
   }
@@ -268,9 +250,4 @@ function isDigit(byte: number): boolean {
 
 function isHex(byte: number): boolean {
   return isDigit(byte) || (byte >= 0x61 && byte <= 0x66) || (byte >= 0x41 && byte <= 0x46);
-}
-
-/** b f n r t \ / " */
-function isEscapable(byte: number): boolean {
-  return [0x62, 0x66, 0x6e, 0x72, 0x74, backslash, 0x2f, quote].includes(byte);
 }

@@ -49,7 +49,7 @@ export class JsonText {
   /** Names of an object's members, and the starts of their values. */
   *members(offset: number): Generator<readonly [string, number]> {
     for (let key = this.skipWhitespace(offset + 1); this.#text[key] === '"'; ) {
-      const start = this.skipWhitespace(this.skipWhitespace(this.#end(key)) + 1);
+      const start = this.#next(key);
       yield [this.string(key), start];
       key = this.#next(start);
     }
@@ -84,7 +84,7 @@ export class JsonText {
     }
   }
 
-  /** Start of what follows a member or item and its comma. */
+  /** Skips the value or key at `offset` and the comma or colon after it. */
   #next(offset: number): number {
     return this.skipWhitespace(this.skipWhitespace(this.#end(offset)) + 1);
   }

@@ -5,7 +5,7 @@
 import { responsePartBytes } from '../../../base/limits.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
-import { putCopy, putHalvesField, putLength } from './fields.ts';
+import { putCopy, putInt64Field, putLength } from './fields.ts';
 import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
 import { putVersionFast } from './version-fast-path.ts';
 
@@ -67,13 +67,8 @@ export class ChunkWriter {
   }
 
   /** Writes encoded fields, and yields each chunk that they fill. */
-  *bytes(piece: Uint8Array): Generator<Uint8Array> {
-    for (let from = 0; from < piece.length; ) {
-      if (this.freeBytes === 0) yield this.take();
-      const to = Math.min(piece.length, from + this.freeBytes);
-      this.offset = putCopy(this.buffer, this.offset, piece.subarray(from, to));
-      from = to;
-    }
+  writeFields(piece: Uint8Array): Generator<Uint8Array> {
+    return this.#writeSplit(piece.length, (from, to) => putCopy(this.buffer, this.offset, piece.subarray(from, to)));
   }
 
   /** Writes a version if it fits. Returns whether it did. */
@@ -96,7 +91,7 @@ export class ChunkWriter {
     this.offset = putBytesPrefix(this.buffer, putRevisionFields(this.buffer, this.offset, fields), 5, valueLength);
     yield* this.#writeSplit(valueLength, (from, to) => version.copyValue(this.buffer, this.offset, from, to));
     if (this.freeBytes < versionOverheadBytesMax) yield this.take();
-    this.offset = putHalvesField(this.buffer, this.offset, 6, fields.leaseHigh, fields.leaseLow);
+    this.offset = putInt64Field(this.buffer, this.offset, 6, fields.leaseHigh, fields.leaseLow);
   }
 
   *#writeSplit(length: number, copy: (from: number, to: number) => number): Generator<Uint8Array> {

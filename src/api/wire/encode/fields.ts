@@ -1,7 +1,9 @@
 /**
  * Primitives for writing the proto3 wire format. The `put` functions write into a buffer that must be large enough, and return the new
- * offset. A 64-bit integer is passed as a safe integer or, for ids, as two int32 halves. Field numbers must be below 16, so that a tag is
- * one byte. Zero values are omitted.
+ * offset. Field numbers must be below 16, so that a tag is one byte. Fields with a zero value are omitted.
+ *
+ * A 64-bit integer is passed in one of three forms: a non-negative safe integer (`putNumberField`), a bigint (`putBigIntField`), or its high
+ * and low 32 bits as two int32s, `hi` and `lo` (`putInt64Field`), which spares hot paths a bigint.
  */
 import { high32, low32 } from '../../../base/binary/int64.ts';
 
@@ -9,15 +11,14 @@ export const varintType = 0;
 export const bytesType = 2;
 export const varintSizeMax = 10;
 
-/** Both halves of an int64 or uint64. */
-export interface Halves {
-  /** Both are int32. */
+/** The high and low 32 bits of an int64 or uint64, each as an int32. */
+export interface SplitInt64 {
   readonly hi: number;
   readonly lo: number;
 }
 
 /** Takes the low 64 bits, signed or unsigned. */
-export function splitInt64(value: bigint): Halves {
+export function splitInt64(value: bigint): SplitInt64 {
   return { hi: high32(value), lo: low32(value) };
 }
 
@@ -41,12 +42,12 @@ export function putVarint(bytes: Uint8Array, start: number, value: number): numb
   return offset;
 }
 
-export function halvesSize(hi: number, lo: number): number {
+export function int64Size(hi: number, lo: number): number {
   return hi === 0 ? varintSize(lo >>> 0) : Math.ceil((64 - Math.clz32(hi)) / 7);
 }
 
 /** Writes an int64 or uint64. A negative int64 takes ten bytes. */
-export function putHalves(bytes: Uint8Array, start: number, high: number, low: number): number {
+export function putInt64(bytes: Uint8Array, start: number, high: number, low: number): number {
   let offset = start;
   let hi = high;
   let lo = low;
@@ -64,7 +65,6 @@ function putTag(bytes: Uint8Array, offset: number, field: number, wireType: numb
   return offset + 1;
 }
 
-/** Size of a field with a number that is not negative. */
 export function numberFieldSize(value: number): number {
   return value === 0 ? 0 : 1 + varintSize(value);
 }
@@ -73,13 +73,20 @@ export function putNumberField(bytes: Uint8Array, offset: number, field: number,
   return value === 0 ? offset : putVarint(bytes, putTag(bytes, offset, field, varintType), value);
 }
 
-/** Size of an int64 or uint64 field. */
-export function halvesFieldSize(hi: number, lo: number): number {
-  return hi === 0 && lo === 0 ? 0 : 1 + halvesSize(hi, lo);
+export function int64FieldSize(hi: number, lo: number): number {
+  return hi === 0 && lo === 0 ? 0 : 1 + int64Size(hi, lo);
 }
 
-export function putHalvesField(bytes: Uint8Array, offset: number, field: number, hi: number, lo: number): number {
-  return hi === 0 && lo === 0 ? offset : putHalves(bytes, putTag(bytes, offset, field, varintType), hi, lo);
+export function putInt64Field(bytes: Uint8Array, offset: number, field: number, hi: number, lo: number): number {
+  return hi === 0 && lo === 0 ? offset : putInt64(bytes, putTag(bytes, offset, field, varintType), hi, lo);
+}
+
+export function bigIntFieldSize(value: bigint): number {
+  return value === 0n ? 0 : int64FieldSize(high32(value), low32(value));
+}
+
+export function putBigIntField(bytes: Uint8Array, offset: number, field: number, value: bigint): number {
+  return value === 0n ? offset : putInt64Field(bytes, offset, field, high32(value), low32(value));
 }
 
 /** Size of a field with `size` bytes of content. */
@@ -92,7 +99,7 @@ export function putLength(bytes: Uint8Array, offset: number, field: number, size
   return putVarint(bytes, putTag(bytes, offset, field, bytesType), size);
 }
 
-/** Below this a loop is faster than a call into native code. */
+/** For fewer bytes than this, a loop is faster than a call into native code. */
 const copyBytesMin = 12;
 
 export function putCopy(bytes: Uint8Array, offset: number, part: Uint8Array): number {

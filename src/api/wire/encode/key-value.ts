@@ -3,27 +3,19 @@
 import type { KeyValue } from '../../../state/commands/outcome.ts';
 import type { EventView } from '../../../state/mvcc/events.ts';
 import {
+  bigIntFieldSize,
   bytesFieldSize,
-  halvesFieldSize,
   lengthFieldSize,
   numberFieldSize,
+  putBigIntField,
   putBytesField,
-  putHalvesField,
   putLength,
   putNumberField,
-  splitInt64,
 } from './fields.ts';
 
 export function keyValueSize({ key, createRevision, modRevision, version, value, lease }: KeyValue): number {
-  const size =
-    bytesFieldSize(key.length) +
-    numberFieldSize(createRevision) +
-    numberFieldSize(modRevision) +
-    numberFieldSize(version) +
-    bytesFieldSize(value.length);
-  if (lease === 0n) return size;
-  const { hi, lo } = splitInt64(lease);
-  return size + halvesFieldSize(hi, lo);
+  const numbers = numberFieldSize(createRevision) + numberFieldSize(modRevision) + numberFieldSize(version);
+  return numbers + bytesFieldSize(key.length) + bytesFieldSize(value.length) + bigIntFieldSize(lease);
 }
 
 export function putKeyValue(bytes: Uint8Array, start: number, kv: KeyValue): number {
@@ -32,9 +24,7 @@ export function putKeyValue(bytes: Uint8Array, start: number, kv: KeyValue): num
   offset = putNumberField(bytes, offset, 3, kv.modRevision);
   offset = putNumberField(bytes, offset, 4, kv.version);
   offset = putBytesField(bytes, offset, 5, kv.value);
-  if (kv.lease === 0n) return offset;
-  const { hi, lo } = splitInt64(kv.lease);
-  return putHalvesField(bytes, offset, 6, hi, lo);
+  return putBigIntField(bytes, offset, 6, kv.lease);
 }
 
 /** Encoded events of at least this size may be passed to sockets, which can retain them for a long time. Smaller ones are copied. */

@@ -126,7 +126,7 @@ export class LargeResponse {
   *#write(pieces: readonly Piece[], writer: ChunkWriter): Generator<Uint8Array> {
     for (const piece of pieces) {
       if (++writer.pieces > piecesPerChunkMax) yield writer.take();
-      if (piece instanceof Uint8Array) yield* writer.bytes(piece);
+      if (piece instanceof Uint8Array) yield* writer.writeFields(piece);
       else if ('pieces' in piece) {
         if (writer.freeBytes < versionOverheadBytesMax) yield writer.take();
         writer.offset = putLength(writer.buffer, writer.offset, piece.field, piece.size);

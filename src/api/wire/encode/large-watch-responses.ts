@@ -12,11 +12,10 @@ import type { Outgoing } from '../transport.ts';
 import { lengthFieldSize, numberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
-import { eventsFieldNumber, fragmentFieldNumber, frameSize, type ResponseFrame } from './watch-responses.ts';
+import { eventsFieldNumber, fragmentField, frameSize, type ResponseFrame } from './watch-responses.ts';
 
 const eventsPerStep = 128;
 const deleteTypeField = numberField(1, 1);
-const fragmentField = numberField(fragmentFieldNumber, 1);
 
 /**
  * Reads the events and builds their response, or none if there are no events. With `bytesMax`, the response is fragmented as by
@@ -30,16 +29,16 @@ export function* buildLargeWatchResponses(
   const events = yield* readEvents;
   const count = events.changes.length;
   if (count === 0) return [];
-  if (bytesMax === undefined || count < 2) return [yield* buildResponse(frame, events, 0, count, false)];
+  if (bytesMax === undefined || count < 2) return [yield* buildResponse(frame, events, 0, count)];
   const pauses = new PauseCounter(eventsPerStep);
   const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
-  const frameBytes = frameSize(frame, true);
+  const frameBytes = frameSize(frame) + fragmentField.length;
   const responses: LargeResponse[] = [];
-  let [from, fragmentBytes, allBytes] = [0, 0, frameSize(frame, false)];
+  let [from, fragmentBytes, allBytes] = [0, 0, frameSize(frame)];
   for (let index = 0; index < count; index++) {
     const bytes = lengthFieldSize(piecesSize(eventPieces(events, index))) + causeBytes;
     if (index > from && frameBytes + fragmentBytes + bytes >= bytesMax) {
-      responses.push(yield* buildResponse(frame, events, from, index, true));
+      responses.push(yield* buildResponse(frame, events, from, index));
       from = index;
       fragmentBytes = 0;
     }
@@ -47,8 +46,8 @@ export function* buildLargeWatchResponses(
     allBytes += bytes;
     if (pauses.due()) yield;
   }
-  if (allBytes < bytesMax) return [yield* buildResponse(frame, events, 0, count, false)];
-  responses.push(yield* buildResponse(frame, events, from, count, false));
+  if (allBytes < bytesMax) return [yield* buildResponse(frame, events, 0, count)];
+  responses.push(yield* buildResponse(frame, events, from, count));
   return responses;
 }
 
@@ -82,13 +81,13 @@ function* buildResponse(
   events: LargeRevisionEvents,
   from: number,
   to: number,
-  fragment: boolean,
 ): Steps<LargeResponse> {
   const build = (index: number): readonly Piece[] => eventPieces(events, from + index);
   const list = { field: eventsFieldNumber, count: to - from, build };
   const getDeleteInfo = (index: number): DeleteInfo | undefined => events.changes.at(from + index)?.deleteInfo;
   const causes = frame.withCauses === true ? yield* encodeCauses(to - from, getDeleteInfo) : noCauses;
-  return new LargeResponse([frame.header, frame.watchId, ...(fragment ? [fragmentField] : []), causes, list]);
+  const fragment = to < events.changes.length ? [fragmentField] : [];
+  return new LargeResponse([frame.header, frame.watchId, ...fragment, causes, list]);
 }
 
 /** Returns the fields of one Event message. */

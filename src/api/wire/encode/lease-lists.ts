@@ -1,18 +1,17 @@
 /** Encodes the Lease responses that contain long lists. The encoders yield periodically (base/steps.ts). */
 
-import type { ByteString } from '../../../base/bytes.ts';
 import type { Sequence } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
+import type { FoundLease } from '../../../lessor/search.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import {
-  halvesFieldSize,
+  bigIntFieldSize,
   lengthFieldSize,
   numberFieldSize,
+  putBigIntField,
   putCopy,
-  putHalvesField,
   putLength,
   putNumberField,
-  splitInt64,
 } from './fields.ts';
 
 const itemsPerStep = 512;
@@ -20,29 +19,21 @@ const itemsPerStep = 512;
 /** Encodes a LeaseLeasesResponse. `header` is a complete encoded field. */
 export function* encodeLeasesResponse(header: Uint8Array, ids: Sequence<bigint>): Steps<Uint8Array> {
   const pauses = new PauseCounter(itemsPerStep);
-  // An id takes up to ten bytes, and its two tags and one length take three more.
+  // An upper bound: an id takes up to ten bytes, and its two tags and one length take three more.
   const bytes = Buffer.allocUnsafe(header.length + ids.length * 14);
   let offset = putCopy(bytes, 0, header);
   for (const id of ids) {
-    const { hi, lo } = splitInt64(id);
-    offset = putHalvesField(bytes, putLength(bytes, offset, 2, halvesFieldSize(hi, lo)), 1, hi, lo);
+    offset = putBigIntField(bytes, putLength(bytes, offset, 2, bigIntFieldSize(id)), 1, id);
     if (pauses.due()) yield;
   }
   return bytes.subarray(0, offset);
 }
 
-/**
- * A `LeaseInfo` message. `withItsKeys` is the wire name for a key-bound lease: one that a txn granted and that is revoked with its last
- * key.
- */
-export interface ListedLease {
-  readonly id: bigint;
+/** A `LeaseInfo` message. */
+export interface ListedLease extends FoundLease {
   /** The granted TTL, of which `leftMs` remains. */
   readonly grantedMs: number;
   readonly leftMs: number;
-  readonly keyCount: number;
-  readonly withItsKeys: boolean;
-  readonly keys: readonly { readonly key: ByteString }[];
 }
 
 /** Encodes a leasehold.v1.ListResponse. `next` is the cursor of the next page. */
@@ -54,20 +45,16 @@ export function* encodeListResponse(
   const pauses = new PauseCounter(itemsPerStep);
   const sizes: number[] = [];
   for (const { id, grantedMs, leftMs, keyCount, keys, withItsKeys } of leases) {
-    const { hi, lo } = splitInt64(id);
-    let size =
-      halvesFieldSize(hi, lo) + numberFieldSize(grantedMs) + numberFieldSize(leftMs) + numberFieldSize(keyCount);
+    let size = bigIntFieldSize(id) + numberFieldSize(grantedMs) + numberFieldSize(leftMs) + numberFieldSize(keyCount);
     for (const { key } of keys) size += lengthFieldSize(key.length);
     sizes.push(size + numberFieldSize(Number(withItsKeys)));
     if (pauses.due(1 + keys.length)) yield;
   }
-  const end = splitInt64(next);
-  const tailSize = halvesFieldSize(end.hi, end.lo);
+  const tailSize = bigIntFieldSize(next);
   const bytes = Buffer.allocUnsafe(sizes.reduce((sum, size) => sum + lengthFieldSize(size), header.length + tailSize));
   let offset = putCopy(bytes, 0, header);
   for (const [index, { id, grantedMs, leftMs, keyCount, keys, withItsKeys }] of leases.entries()) {
-    const { hi, lo } = splitInt64(id);
-    offset = putHalvesField(bytes, putLength(bytes, offset, 2, sizes[index] as number), 1, hi, lo);
+    offset = putBigIntField(bytes, putLength(bytes, offset, 2, sizes[index] as number), 1, id);
     offset = putNumberField(bytes, offset, 2, grantedMs);
     offset = putNumberField(bytes, offset, 3, leftMs);
     offset = putNumberField(bytes, offset, 4, keyCount);
@@ -78,7 +65,7 @@ export function* encodeListResponse(
     offset = putNumberField(bytes, offset, 6, Number(withItsKeys));
     if (pauses.due(1 + keys.length)) yield;
   }
-  putHalvesField(bytes, offset, 3, end.hi, end.lo);
+  putBigIntField(bytes, offset, 3, next);
   return bytes;
 }
 

@@ -7,14 +7,13 @@
 import { isPlainPut, type KeyValue, type TxnOpResult, type TxnResult } from '../../../state/commands/outcome.ts';
 import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import {
-  halvesFieldSize,
+  bigIntFieldSize,
   lengthFieldSize,
   numberFieldSize,
+  putBigIntField,
   putCopy,
-  putHalvesField,
   putLength,
   putNumberField,
-  splitInt64,
 } from './fields.ts';
 import { keyValueSize, putKeyValue } from './key-value.ts';
 
@@ -106,7 +105,13 @@ function encodeSinglePutTxn(header: Uint8Array, succeeded: boolean, revision: nu
 /** Field numbers of ResponseOp. */
 export const opFields = { range: 1, put: 2, deleteRange: 3, txn: 4 } as const;
 
-/** `ttlSeconds` may be negative. Pass `key` if the lease has exactly one, and use `appendLeaseKeys` for more. */
+export function encodeGrantResponse(header: Uint8Array, id: bigint, ttlSeconds: number): Uint8Array {
+  const bytes = Buffer.allocUnsafe(header.length + bigIntFieldSize(id) + numberFieldSize(ttlSeconds));
+  putNumberField(bytes, putBigIntField(bytes, putCopy(bytes, 0, header), 2, id), 3, ttlSeconds);
+  return bytes;
+}
+
+/** `ttlSeconds` is an integer, and may be negative. Pass `key` if the lease has exactly one, and use `appendLeaseKeys` for more. */
 export function encodeTimeToLiveResponse(
   header: Uint8Array,
   id: bigint,
@@ -114,14 +119,12 @@ export function encodeTimeToLiveResponse(
   grantedSeconds: number,
   key?: KeyVersion,
 ): Uint8Array {
-  const { hi, lo } = splitInt64(id);
-  const ttl =
-    ttlSeconds >= 0 ? { hi: Math.floor(ttlSeconds / 2 ** 32), lo: ttlSeconds | 0 } : splitInt64(BigInt(ttlSeconds));
-  let size = header.length + halvesFieldSize(hi, lo) + halvesFieldSize(ttl.hi, ttl.lo);
+  const ttl = BigInt(ttlSeconds);
+  let size = header.length + bigIntFieldSize(id) + bigIntFieldSize(ttl);
   size += numberFieldSize(grantedSeconds) + (key === undefined ? 0 : lengthFieldSize(key.keyLength));
   const bytes = Buffer.allocUnsafe(size);
-  let offset = putHalvesField(bytes, putCopy(bytes, 0, header), 2, hi, lo);
-  offset = putHalvesField(bytes, offset, 3, ttl.hi, ttl.lo);
+  let offset = putBigIntField(bytes, putCopy(bytes, 0, header), 2, id);
+  offset = putBigIntField(bytes, offset, 3, ttl);
   offset = putNumberField(bytes, offset, 4, grantedSeconds);
   key?.copyKey(bytes, putLength(bytes, offset, 5, key.keyLength));
   return bytes;

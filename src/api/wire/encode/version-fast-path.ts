@@ -14,7 +14,7 @@ import {
   narrowKeyLength,
   narrowValueLength,
 } from '../../../state/mvcc/memory/block.ts';
-import { bytesType, halvesSize, putHalves, varintType } from './fields.ts';
+import { bytesType, int64Size, putInt64, varintType } from './fields.ts';
 
 /** The bits of word 2 that rule out the fast path: the flags of uncommon layouts, and the high part of the revision. */
 const SLOW_PATH_MASK = ((FLAG.wide | FLAG.largeValue | FLAG.deletion) << 24) | 0xff_ffff;
@@ -46,7 +46,7 @@ export function fastVersionSize({ words }: Block, at: number, withValue: boolean
   else size += smallFieldSize(words[countersAt] as number) + smallFieldSize(words[countersAt + 2] as number);
   if (valueLength > 0) size += smallFieldSize(valueLength) + valueLength;
   if (countersAt === leaseAt) return size;
-  return size + 1 + halvesSize((words[leaseAt + 1] as number) | 0, words[leaseAt] as number);
+  return size + 1 + int64Size((words[leaseAt + 1] as number) | 0, words[leaseAt] as number);
 }
 
 /** An output position. `view` covers the same memory as `buffer`. */
@@ -90,7 +90,7 @@ export function putVersionFast(to: OutputBuffer, field: number, block: Block, at
     end = copyWords(from, keyStart + keyLength, valueLength, view, putSmallField(bytes, end, TAG.value, valueLength));
   if (countersAt > leaseAt) {
     bytes[end] = TAG.lease;
-    end = putHalves(bytes, end + 1, (words[leaseAt + 1] as number) | 0, (words[leaseAt] as number) | 0);
+    end = putInt64(bytes, end + 1, (words[leaseAt + 1] as number) | 0, (words[leaseAt] as number) | 0);
   }
   putSmallField(bytes, start, (field << 3) | bytesType, end - first);
   return end;

@@ -7,11 +7,11 @@ import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
 import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
 import {
   bytesFieldSize,
-  halvesFieldSize,
+  int64FieldSize,
   lengthFieldSize,
   numberFieldSize,
   putCopy,
-  putHalvesField,
+  putInt64Field,
   putLength,
   putNumberField,
 } from './fields.ts';
@@ -30,7 +30,7 @@ export function versionSize(source: VersionFields, withValue: boolean): number {
   const numbers =
     numberFieldSize(source.createRevision) + numberFieldSize(source.modRevision) + numberFieldSize(source.version);
   const bytes = bytesFieldSize(source.keyLength) + (withValue ? bytesFieldSize(source.valueLength) : 0);
-  return numbers + bytes + halvesFieldSize(source.leaseHigh, source.leaseLow);
+  return numbers + bytes + int64FieldSize(source.leaseHigh, source.leaseLow);
 }
 
 /** Writes a version and returns the end offset, or -1 if it does not fit. `view` covers the same memory as `bytes`. */
@@ -53,7 +53,7 @@ export function putVersion(
   offset = putRevisionFields(bytes, offset, fields);
   if (withValue)
     offset = copyWords(from, keyStart + keyLength, valueLength, view, putBytesPrefix(bytes, offset, 5, valueLength));
-  return putHalvesField(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
+  return putInt64Field(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
 }
 
 /** Encodes the RangeResponse for a single key. `header` is a complete encoded field. */
@@ -78,7 +78,7 @@ function putFields(bytes: Buffer, start: number, version: KeyVersion, withValue:
   let offset = version.copyKey(bytes, putBytesPrefix(bytes, start, 1, fields.keyLength));
   offset = putRevisionFields(bytes, offset, fields);
   if (withValue) offset = version.copyValue(bytes, putBytesPrefix(bytes, offset, 5, fields.valueLength));
-  return putHalvesField(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
+  return putInt64Field(bytes, offset, 6, fields.leaseHigh, fields.leaseLow);
 }
 
 export function putBytesPrefix(bytes: Buffer, offset: number, field: number, length: number): number {

@@ -4,11 +4,12 @@
  */
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
-import { bytesType, halvesSize, putHalves, putVarint, splitInt64 } from './fields.ts';
+import { bytesType, int64Size, putInt64, putVarint, splitInt64, varintSizeMax } from './fields.ts';
 
 const [causesFieldNumber, endedLeasesFieldNumber] = [100, 101];
-/** Maximum size of both fields per event. */
-export const causeBytesMax = 11;
+/** Maximum size of both fields per event: one byte for the cause, and a varint for the lease. */
+export const causeBytesMax = 1 + varintSizeMax;
+/** Each of the two fields has a tag of two bytes and a length of up to four. */
 const prefixBytes = 2 * (2 + 4);
 const eventsPerStep = 2_048;
 export const noCauses = new Uint8Array(0);
@@ -25,7 +26,7 @@ export function* encodeCauses(
     const deleteInfo = getDeleteInfo(i);
     hasCause ||= deleteInfo !== undefined;
     const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
-    leasesSize += halvesSize(hi, lo);
+    leasesSize += int64Size(hi, lo);
     if (pauses.due()) yield;
   }
   if (!hasCause) return noCauses;
@@ -36,7 +37,7 @@ export function* encodeCauses(
     const deleteInfo = getDeleteInfo(i);
     bytes[offset++] = deleteInfo?.cause ?? 0;
     const { hi, lo } = splitInt64(deleteInfo?.lease ?? 0n);
-    leaseOffset = putHalves(bytes, leaseOffset, hi, lo);
+    leaseOffset = putInt64(bytes, leaseOffset, hi, lo);
     if (pauses.due()) yield;
   }
   return bytes.subarray(0, leaseOffset);

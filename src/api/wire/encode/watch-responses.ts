@@ -9,7 +9,7 @@ import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
 import type { EventView } from '../../../state/mvcc/events.ts';
 import { FramedMessages, totalLength } from '../framed-messages.ts';
 import { grpcPrefixBytes } from '../transport.ts';
-import { halvesFieldSize, putCopy, putHalvesField, putNumberField, splitInt64 } from './fields.ts';
+import { bigIntFieldSize, numberField, putBigIntField, putCopy } from './fields.ts';
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
@@ -107,9 +107,8 @@ export type FieldBytes = Uint8Array;
 
 /** The field `watch_id` of a response; empty for id 0. */
 export function watchIdField(id: bigint): FieldBytes {
-  const { hi, lo } = splitInt64(id);
-  const bytes = new Uint8Array(halvesFieldSize(hi, lo));
-  putHalvesField(bytes, 0, watchIdFieldNumber, hi, lo);
+  const bytes = new Uint8Array(bigIntFieldSize(id));
+  putBigIntField(bytes, 0, watchIdFieldNumber, id);
   return bytes;
 }
 
@@ -129,13 +128,13 @@ interface PendingResponse {
   readonly run: EncodedEvents;
   readonly from: number;
   readonly to: number;
-  readonly fragment: boolean;
   readonly causes: FieldBytes;
 }
 
 const watchIdFieldNumber = 2;
-export const fragmentFieldNumber = 7;
 export const eventsFieldNumber = 11;
+/** `fragment: true`, which marks a response that lacks the last event of its batch. */
+export const fragmentField = numberField(7, 1);
 
 /** Collects the responses of one stream so that they are sent together. */
 export class WatchResponses {
@@ -149,7 +148,7 @@ export class WatchResponses {
 
   /** Adds one response with all events of the run. */
   add(frame: ResponseFrame, run: EncodedEvents): void {
-    this.#add(frame, run, 0, run.pieces.length, false, run.bytes);
+    this.#add(frame, run, 0, run.pieces.length, run.bytes);
   }
 
   /**
@@ -159,22 +158,22 @@ export class WatchResponses {
   addFragmented(frame: ResponseFrame, run: EncodedEvents, bytesMax: number): void {
     const { pieces } = run;
     const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
-    if (frameSize(frame, false) + run.bytes + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
+    if (frameSize(frame) + run.bytes + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
       this.add(frame, run);
       return;
     }
-    const frameBytes = frameSize(frame, true);
+    const frameBytes = frameSize(frame) + fragmentField.length;
     let from = 0;
     let fragmentBytes = 0;
     for (const [index, { length }] of pieces.entries()) {
       if (index > from && frameBytes + fragmentBytes + length + causeBytes * (index + 1 - from) >= bytesMax) {
-        this.#add(frame, run, from, index, true, fragmentBytes);
+        this.#add(frame, run, from, index, fragmentBytes);
         from = index;
         fragmentBytes = 0;
       }
       fragmentBytes += length;
     }
-    this.#add(frame, run, from, pieces.length, false, fragmentBytes);
+    this.#add(frame, run, from, pieces.length, fragmentBytes);
   }
 
   /** Encodes and removes the pending responses. Returns undefined if there are none. */
@@ -189,23 +188,17 @@ export class WatchResponses {
     return messages;
   }
 
-  #add(
-    frame: ResponseFrame,
-    run: EncodedEvents,
-    from: number,
-    to: number,
-    fragment: boolean,
-    eventBytes: number,
-  ): void {
+  #add(frame: ResponseFrame, run: EncodedEvents, from: number, to: number, eventBytes: number): void {
     const getDeleteInfo = (index: number): DeleteInfo | undefined => run.events[from + index]?.deleteInfo;
     const causes = frame.withCauses === true ? runToCompletion(encodeCauses(to - from, getDeleteInfo)) : noCauses;
-    this.#pending.push({ frame, run, from, to, fragment, causes });
-    this.#bytes += grpcPrefixBytes + frameSize(frame, fragment) + causes.length + eventBytes;
+    this.#pending.push({ frame, run, from, to, causes });
+    this.#bytes += grpcPrefixBytes + frameSize(frame) + causes.length + eventBytes;
+    if (to < run.pieces.length) this.#bytes += fragmentField.length;
   }
 }
 
-export function frameSize({ header, watchId }: ResponseFrame, fragment: boolean): number {
-  return header.length + watchId.length + (fragment ? 2 : 0);
+export function frameSize({ header, watchId }: ResponseFrame): number {
+  return header.length + watchId.length;
 }
 
 /** Returns the events of a response as one shared buffer, if sending that is cheaper than copying it. */
@@ -214,11 +207,11 @@ function sharedEvents({ run, from, to }: PendingResponse): Uint8Array | undefine
 }
 
 function putResponse(messages: FramedMessages, response: PendingResponse): void {
-  const { frame, run, from, to, fragment, causes } = response;
+  const { frame, run, from, to, causes } = response;
   const { bytes } = messages;
   let offset = putCopy(bytes, messages.offset, frame.header);
   offset = putCopy(bytes, offset, frame.watchId);
-  if (fragment) offset = putNumberField(bytes, offset, fragmentFieldNumber, 1);
+  if (to < run.pieces.length) offset = putCopy(bytes, offset, fragmentField);
   offset = putCopy(bytes, offset, causes);
   const shared = sharedEvents(response);
   if (shared !== undefined) messages.endMessageWith(offset, shared);

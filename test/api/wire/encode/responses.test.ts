@@ -2,9 +2,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResponseHeaders } from '../../../../src/api/header.ts';
-import { encodeGrantResponse } from '../../../../src/api/lease/service.ts';
 import { appendLeaseKeys, encodeLeasesResponse } from '../../../../src/api/wire/encode/lease-lists.ts';
-import { encodeKvResponse, encodeTimeToLiveResponse } from '../../../../src/api/wire/encode/responses.ts';
+import {
+  encodeGrantResponse,
+  encodeKvResponse,
+  encodeTimeToLiveResponse,
+} from '../../../../src/api/wire/encode/responses.ts';
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';
