@@ -61,7 +61,7 @@ export class SharedLimit {
   }
 
   acquire(account: Account, amount: number): boolean {
-    const group = this.#group(account.groupName);
+    const group = this.#ensureGroup(account.groupName);
     if (!this.#admits(account, group, amount)) {
       this.#onRejected?.(account.groupName);
       return false;
@@ -71,7 +71,7 @@ export class SharedLimit {
   }
 
   release(account: Account, amount: number): void {
-    this.#add(account, this.#group(account.groupName), -amount);
+    this.#add(account, this.#ensureGroup(account.groupName), -amount);
   }
 
   #admits(account: Account, group: Group, amount: number): boolean {
@@ -92,7 +92,7 @@ export class SharedLimit {
     this.#used += amount;
   }
 
-  #group(name: string): Group {
+  #ensureGroup(name: string): Group {
     const existing = this.#groups.get(name);
     if (existing !== undefined) return existing;
     if (this.#groups.size > 2 * this.#activeGroups + unusedGroupsMax)

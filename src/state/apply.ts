@@ -57,7 +57,8 @@ export function* applyCommands(
   let pausedAt = index.work;
   for (const proposal of commands) {
     // `index.work` grows with each key read or written. Add one per command, so that commands without keys also lead to a pause.
-    if (++index.work - pausedAt > changesPerStep) {
+    index.work += 1;
+    if (index.work - pausedAt > changesPerStep) {
       pausedAt = index.work;
       yield;
     }

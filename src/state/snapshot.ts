@@ -9,7 +9,7 @@ import { compareBytes } from '../base/bytes.ts';
 import type { PagesSnapshot } from '../lessor/pages.ts';
 import type { BackendRecord, RecordOrPack } from '../storage/format/backend.ts';
 import type { Blocks } from './mvcc/memory/blocks.ts';
-import { BlocksSnapshot } from './mvcc/memory/blocks-snapshot.ts';
+import type { BlocksSnapshot } from './mvcc/memory/blocks-snapshot.ts';
 import { packVersions } from './schema/version-pack.ts';
 
 const recordsPerChunk = 64;
@@ -26,9 +26,8 @@ export class StateSnapshot {
     this.#meta = meta;
     this.#leases = leases;
     this.#blocks = blocks;
-    this.#versions = new BlocksSnapshot(blocks.all());
+    this.#versions = blocks.openSnapshot();
     this.#trailing = trailing.toSorted((a, b) => compareBytes(a.key, b.key));
-    blocks.snapshots.add(this.#versions);
   }
 
   /** All records in key order, in chunks that each take little time to build and may be empty. Their memory is not reused. */
@@ -41,7 +40,7 @@ export class StateSnapshot {
 
   close(): void {
     this.#leases.close();
-    this.#blocks.snapshots.delete(this.#versions);
+    this.#blocks.closeSnapshot(this.#versions);
   }
 }
 

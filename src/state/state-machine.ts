@@ -54,6 +54,9 @@ import { StateSnapshot } from './snapshot.ts';
 
 export type { LeaseObserver } from '../lessor/apply.ts';
 
+/** Charged to each backend batch for its meta record. */
+const metaRecordBytes = 64;
+
 export class StateMachine {
   readonly lessor: Lessor;
   readonly alarms = new Alarms();
@@ -222,7 +225,8 @@ export class StateMachine {
   /** Approximate size of the next backend batch, or 0 if nothing was applied since the last one. */
   get pendingBackendBytes(): number {
     if (this.#appliedIndex === this.#lastBatch.index) return 0;
-    return this.#queues.reduce((sum, queue) => sum + queue.pendingBytes, 64 + this.lessor.pendingBackendBytes);
+    const queuedBytes = this.#queues.reduce((sum, queue) => sum + queue.pendingBytes, 0);
+    return metaRecordBytes + this.lessor.pendingBackendBytes + queuedBytes;
   }
 
   /** Returns the changes since the last batch plus the meta record, or undefined if nothing was applied. Valid until the next call. */

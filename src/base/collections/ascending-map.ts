@@ -6,9 +6,9 @@
 import { assert } from '../assert.ts';
 
 /** This many holes (deleted entries) never trigger a compaction. */
-const holesMin = 16;
+const holesTolerated = 16;
 /** Arrays longer than this are shrunk when they are compacted. */
-const capacityMin = 4_096;
+const retainedLengthMax = 4_096;
 
 export class AscendingMap<T extends object> {
   readonly #keys: number[] = [];
@@ -45,7 +45,8 @@ export class AscendingMap<T extends object> {
     const at = this.#indexOf(key);
     if (at < 0 || this.#values[at] === undefined) return false;
     this.#values[at] = undefined;
-    if (this.#end > 4 * --this.#size + holesMin) this.#compact();
+    this.#size--;
+    if (this.#end > 4 * this.#size + holesTolerated) this.#compact();
     return true;
   }
 
@@ -82,7 +83,7 @@ export class AscendingMap<T extends object> {
     }
     this.#end = this.#size;
     this.#lastIndex = 0;
-    if (keys.length <= capacityMin) return;
+    if (keys.length <= retainedLengthMax) return;
     keys.length = this.#end;
     values.length = this.#end;
   }

@@ -5,13 +5,13 @@
 import { assert } from '../assert.ts';
 import { allocStateMemory } from '../bytes.ts';
 
-/** The low bits of a handle encode its size class. A list of class n has 2^(n + 1) cells: its length, then its values. */
+/** The low bits of a handle hold its size class plus 1. A list of class n has 2^(n + 1) cells: its length, then its values. */
 const CLASS_BITS = 5;
 const CLASS_MASK = 31;
 /** A chunk has 2^14 cells. Larger lists get a chunk each. */
 const CHUNK_BITS = 14;
 
-/** All lists of one size class. */
+/** All lists of one size class. A list is identified by its index in the class, which is the high bits of its handle. */
 class SizeClass {
   readonly #cellBits: number;
   /** Log2 of the number of lists per chunk. */
@@ -38,29 +38,29 @@ class SizeClass {
 
   /** Returns an empty list. */
   allocate(): number {
-    const list = this.#freeHead > 0 ? this.#freeHead - 1 : this.#allocated++;
-    if (this.#freeHead > 0) this.#freeHead = this.chunk(list)[this.start(list) + 1] as number;
-    const at = list >>> this.#chunkBits;
+    const listIndex = this.#freeHead > 0 ? this.#freeHead - 1 : this.#allocated++;
+    if (this.#freeHead > 0) this.#freeHead = this.chunk(listIndex)[this.start(listIndex) + 1] as number;
+    const at = listIndex >>> this.#chunkBits;
     if (at === this.#chunks.length || this.#chunkBits === 0)
       this.#chunks[at] = new Uint32Array(allocStateMemory(4 << (this.#chunkBits + this.#cellBits)));
-    this.chunk(list)[this.start(list)] = 0;
-    return list;
+    this.chunk(listIndex)[this.start(listIndex)] = 0;
+    return listIndex;
   }
 
-  free(list: number): void {
+  free(listIndex: number): void {
     // A dedicated chunk is too large to keep for reuse.
-    if (this.#chunkBits === 0) this.#chunks[list] = new Uint32Array(2);
-    this.chunk(list)[this.start(list) + 1] = this.#freeHead;
-    this.#freeHead = list + 1;
+    if (this.#chunkBits === 0) this.#chunks[listIndex] = new Uint32Array(2);
+    this.chunk(listIndex)[this.start(listIndex) + 1] = this.#freeHead;
+    this.#freeHead = listIndex + 1;
   }
 
-  chunk(list: number): Uint32Array {
-    return this.#chunks[list >>> this.#chunkBits] as Uint32Array;
+  chunk(listIndex: number): Uint32Array {
+    return this.#chunks[listIndex >>> this.#chunkBits] as Uint32Array;
   }
 
   /** Returns the list's offset in its chunk. */
-  start(list: number): number {
-    return (list & ((1 << this.#chunkBits) - 1)) << this.#cellBits;
+  start(listIndex: number): number {
+    return (listIndex & ((1 << this.#chunkBits) - 1)) << this.#cellBits;
   }
 }
 
@@ -87,14 +87,14 @@ export class NumberLists {
     return from.chunk(at)[from.start(at) + 1 + index] as number;
   }
 
-  set(list: number, index: number, number: number): void {
+  set(list: number, index: number, value: number): void {
     const from = this.#classOf(list);
     const at = list >>> CLASS_BITS;
-    from.chunk(at)[from.start(at) + 1 + index] = number;
+    from.chunk(at)[from.start(at) + 1 + index] = value;
   }
 
   /** Appends a number. Returns the list's handle, which may have changed. */
-  push(list: number, number: number): number {
+  push(list: number, value: number): number {
     const length = this.length(list);
     const longer = list === 0 || length === this.#classOf(list).capacity ? this.#reallocate(list, 0, length + 1) : list;
     const to = this.#classOf(longer);
@@ -102,7 +102,7 @@ export class NumberLists {
     const chunk = to.chunk(at);
     const start = to.start(at);
     chunk[start] = length + 1;
-    chunk[start + 1 + length] = number;
+    chunk[start + 1 + length] = value;
     return longer;
   }
 

@@ -39,10 +39,10 @@ export class NumberQueue {
     return this.#end;
   }
 
-  push(number: number): void {
+  push(value: number): void {
     const at = this.#end - this.#origin;
     if (at >>> CHUNK_BITS === this.#chunks.length) this.#addChunk();
-    (this.#chunks[at >>> CHUNK_BITS] as Uint32Array)[at & CHUNK_MASK] = number;
+    (this.#chunks[at >>> CHUNK_BITS] as Uint32Array)[at & CHUNK_MASK] = value;
     this.#end += 1;
   }
 
@@ -70,7 +70,7 @@ export class NumberQueue {
     return readNumber(this.#chunks, index - this.#origin);
   }
 
-  set(index: number, number: number): void {
+  set(index: number, value: number): void {
     const at = index - this.#origin;
     let chunk = this.#chunks[at >>> CHUNK_BITS] as Chunk;
     if (chunk instanceof Uint16Array || this.#shared.has(chunk)) {
@@ -79,7 +79,7 @@ export class NumberQueue {
       for (let i = 0; i < CHUNK_LENGTH; i++) chunk[i] = readNumber(this.#chunks, (at & ~CHUNK_MASK) + i);
       this.#chunks[at >>> CHUNK_BITS] = chunk;
     }
-    chunk[at & CHUNK_MASK] = number;
+    chunk[at & CHUNK_MASK] = value;
   }
 
   /** Returns an immutable view of [from, to) without copying the values. */

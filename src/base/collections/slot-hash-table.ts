@@ -85,7 +85,8 @@ export class SlotHashTable {
       const cells = this.#pool.acquire();
       // Touch each page now, so that one step of filling the table does not take hundreds of page faults.
       for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
-      if (directory.push({ cells, size: 0, stride }) % segmentsPerStep === 0) yield;
+      directory.push({ cells, size: 0, stride });
+      if (directory.length % segmentsPerStep === 0) yield;
     }
     this.#directory = directory;
   }

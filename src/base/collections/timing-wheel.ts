@@ -16,7 +16,7 @@ const BUCKETS = 256;
 /** Head of the list of due slots, after those of the buckets. */
 const DUE_HEAD = LEVELS * BUCKETS;
 const SENTINELS = DUE_HEAD + 1;
-/** Special values of `#level`. The values 1 to LEVELS are the levels of the wheel. */
+/** Special values of `#level`. A slot on level n of the wheel has the value n + 1. */
 const UNLINKED = 0;
 const DUE = LEVELS + 1;
 /** Width in milliseconds of one bucket, by level. */
@@ -31,7 +31,7 @@ export class TimingWheel {
   readonly #prev = new Int32Column();
   /** Every slot due before this millisecond is in the list of due slots. */
   #cursor: number;
-  /** Number of slots on each level, used to skip empty intervals. The last element counts the due list. */
+  /** Number of slots with each value of `#level`, used to skip empty intervals. */
   readonly #counts = new Int32Array(DUE + 1);
 
   constructor(nowMs: number) {

@@ -123,10 +123,10 @@ export function* decodePayload(payload: Uint8Array): Steps<OriginatedCommand[] |
 
 /** Returns the tag after the origin, which is a command kind or announces an authenticated user (see `kinds.ts`). */
 function peekFirstTag(bytes: Uint8Array): number {
-  // Skip the array header and the member id.
-  const boot = (bytes[0] === 0xdc ? 3 : 1) + 9;
-  const seq = boot + uintLength(bytes[boot] as number);
-  return bytes[seq + uintLength(bytes[seq] as number)] as number;
+  // Skip the array header, which has 3 bytes for msgpack's array 16 (0xdc), and the 9 bytes of the member id.
+  const bootAt = (bytes[0] === 0xdc ? 3 : 1) + 9;
+  const seqAt = bootAt + uintLength(bytes[bootAt] as number);
+  return bytes[seqAt + uintLength(bytes[seqAt] as number)] as number;
 }
 
 /** Length of a non-negative number that begins with this byte, as written by msgpackr. */

@@ -216,6 +216,7 @@ export class KeyMerge {
     this.#ties = 0;
   }
 
+  /** Compares by rank. Equal ranks need a full comparison, which is counted in `#ties`. */
   #isBefore(cursor: ListCursor, other: ListCursor): boolean {
     if (cursor.rank !== other.rank) return cursor.rank < other.rank;
     this.#ties++;

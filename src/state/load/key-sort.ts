@@ -23,7 +23,7 @@ const keyBytesMax = 256;
 /** A digit is three key bytes, zero-padded, followed by the count of bytes present. Digits sort in the same order as their keys. */
 const DIGIT_BYTES = 3;
 
-/** Allocates scratch memory to reuse across sorts. V8 would not free separate allocations until loading ends. */
+/** Allocates three int32 arrays as scratch memory to reuse across sorts. V8 would not free separate allocations until loading ends. */
 export function allocSortScratch(countMax: number): SharedArrayBuffer {
   return allocBlockMemory(12 * countMax);
 }

@@ -20,6 +20,7 @@ export class NaturalMergeSort {
   readonly #blocks: Blocks;
   readonly #addresses: Uint32Array;
   readonly #merge: KeyMerge;
+  /** While scanning, the ascending segments found. While merging, the ranges copied. */
   #segmentCount = 0;
   /** Start index of the current segment. */
   #start = 0;

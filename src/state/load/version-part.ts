@@ -1,12 +1,13 @@
 /**
- * Loads a range of version records independently of `StateLoader` (`state-loader.ts`), so that it can run on a worker thread. Like that
- * loader, it verifies each record's checksum, layout and order. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
+ * Loads one part of a backend's key versions: all those in a range of revisions. It is independent of `StateLoader` (`state-loader.ts`), so
+ * that it can run on a worker thread. Like that loader, it verifies each record's checksum, layout and order.
+ * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used).
  */
 
 import { LastKey } from '../../base/binary/key-order.ts';
 import type { RecordOrPack } from '../../storage/format/backend.ts';
 import { RecordPack } from '../../storage/format/record-pack.ts';
-import { Blocks } from '../mvcc/memory/blocks.ts';
+import { Blocks, blockBytesMax } from '../mvcc/memory/blocks.ts';
 import { CRC_BYTES } from '../schema/fields.ts';
 import { RecordChecker } from '../schema/record-checker.ts';
 import { RecordSum } from '../schema/record-sum.ts';
@@ -14,7 +15,7 @@ import { addPackToSum } from '../schema/version-pack.ts';
 import { readVersion } from '../schema/version-record.ts';
 import { LoadedVersions, type TransferableVersions } from './loaded-versions.ts';
 
-/** Plain data that can be passed to another thread. */
+/** The loaded versions of a range of revisions, as plain data that can be passed to another thread. */
 export interface VersionPart {
   readonly versions: TransferableVersions;
   /** The sum of the records' hashes (`RecordSum`), in hexadecimal. `StateLoader` needs it to verify the hash of the whole state. */
@@ -24,12 +25,12 @@ export interface VersionPart {
 export class VersionPartLoader {
   readonly #checker = new RecordChecker();
   readonly #sum = new RecordSum();
-  readonly #versions = new LoadedVersions(new Blocks(true));
+  readonly #versions = new LoadedVersions(new Blocks(blockBytesMax));
   readonly #lastKey = new LastKey();
 
   /**
-   * Adds the next record or pack (a buffer of consecutive version records), in key order. Returns false unless it contains only valid
-   * versions.
+   * Adds the next record or pack (a buffer of consecutive version records), in key order. Returns false if a record is corrupt, is
+   * out of order, or is not a key version.
    */
   add(item: RecordOrPack): boolean {
     if (item instanceof RecordPack) return addPackToSum(item, this.#sum, this.#lastKey) && this.#versions.addPack(item);
@@ -41,6 +42,7 @@ export class VersionPartLoader {
     return this.#versions.add(version);
   }
 
+  /** Sorts the versions by key. Each step yields its cost in work units (see `base/load-steps.ts`). */
   *finishInSteps(): Generator<number, VersionPart> {
     return { versions: yield* this.#versions.toTransferable(), sum: this.#sum.hex() };
   }

@@ -38,10 +38,10 @@ export interface ElectionState {
   openRange(range: Range): OpenRead<RangeResult | Rejection>;
 }
 
-/** The search for the leader as of revision `at`. */
+/** The search for the leader as of `revision`. */
 interface Search {
   readonly state: ElectionState;
-  readonly at: number;
+  readonly revision: number;
   readonly read: OpenRead<RangeResult | Rejection>;
 }
 
@@ -52,8 +52,8 @@ export class ElectionObserver {
   #watcher: Watcher | undefined;
   /** True if `#watcher` follows a leader's key, false if it waits for a leader. */
   #hasLeader = false;
-  /** Revision at which to find the leader; 0 for the current one. */
-  #searchRevision = 0;
+  /** Revision at which to find the leader; undefined for the current one. */
+  #searchRevision: number | undefined;
   #search: Search | undefined;
   #lastSeen: KeyValue | undefined;
 
@@ -68,7 +68,7 @@ export class ElectionObserver {
   pull(state: ElectionState, bytesMax: number): ObserveResult {
     if (this.#watcher === undefined) return this.#findLeader(state);
     const result = this.#hub.pull(this.#watcher, bytesMax);
-    if (result.type === 'compacted') return this.#restart(0, []);
+    if (result.type === 'compacted') return this.#restart();
     const updates: LeaderUpdate[] = [];
     const events = result.type === 'large' ? toEventViews(runToCompletion(result.steps)) : result.events;
     for (const { type, kv } of events) {
@@ -86,9 +86,9 @@ export class ElectionObserver {
     this.#search = undefined;
   }
 
-  #restart(from: number, updates: readonly LeaderUpdate[]): ObserveResult {
+  #restart(revision?: number, updates: readonly LeaderUpdate[] = []): ObserveResult {
     this.close();
-    this.#searchRevision = from;
+    this.#searchRevision = revision;
     return { updates, more: true };
   }
 
@@ -97,27 +97,27 @@ export class ElectionObserver {
     if (this.#search?.state === state) this.#search.read.step();
     else {
       this.close();
-      const at = this.#searchRevision === 0 ? state.revision : this.#searchRevision;
-      this.#search = { state, at, read: state.openRange(oldestKeyRange(this.#prefix, at)) };
+      const revision = this.#searchRevision ?? state.revision;
+      this.#search = { state, revision, read: state.openRange(oldestKeyRange(this.#prefix, revision)) };
     }
     return this.#search;
   }
 
   #findLeader(state: ElectionState): ObserveResult {
-    const { at, read } = this.#stepSearch(state);
+    const { revision, read } = this.#stepSearch(state);
     const found = read.result?.value;
     if (found === undefined) return { updates: [], more: true, shouldYield: true };
     this.#search = undefined;
-    if (found.type === 'rejected') return this.#restart(0, []);
+    if (found.type === 'rejected') return this.#restart();
     const [kv] = found.kvs;
     this.#hasLeader = kv !== undefined;
-    const watcher = this.#hub.watch(this.#nextWatchSpec(kv, at + 1), this.#wake);
-    if ('type' in watcher) return this.#restart(0, []);
+    const watcher = this.#hub.watch(this.#nextWatchSpec(kv, revision + 1), this.#wake);
+    if ('type' in watcher) return this.#restart();
     this.#watcher = watcher;
     const more = !this.#hub.isSynced(watcher);
     if (kv === undefined || this.#wasSeen(kv)) return { updates: [], more };
     this.#lastSeen = kv;
-    return { updates: [{ kv, revision: at }], more };
+    return { updates: [{ kv, revision }], more };
   }
 
   /** Whether this value was delivered already, as may happen after a compaction. */

@@ -149,6 +149,7 @@ export class Compaction {
     if (visited === 0) return 0;
     const last = history.keys.versionAt(slot, visited - 1);
     const countBelowCompacted = history.keys.firstAfter(slot, revisions.compacted - 1);
+    // The last visited version is still the key's value at `position`, unless it is a tombstone.
     return Math.min(last.version === 0 ? visited : visited - 1, countBelowCompacted);
   }
 

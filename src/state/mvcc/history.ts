@@ -151,7 +151,7 @@ export class History {
       if (revision <= this.compactRevision) this.#eventCache.delete(revision);
   }
 
-  /** Called when all watchers are synced, or the cache is full. It keeps events from being promoted to V8's old generation. */
+  /** Called when all watchers are synced, or the cache is full. Clearing early keeps events from being promoted to V8's old generation. */
   clearEventCache(): void {
     if (this.#eventCache.size > 0) this.#eventCache = new Map();
     this.#eventCacheBytes = 0;

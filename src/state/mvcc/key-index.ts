@@ -200,8 +200,8 @@ export class KeyIndex {
       return slots;
     }) as [KeySlot[], KeySlot[]];
     // If a list was cut off, the page is complete only up to its last key.
-    const ends = [live, dead].flatMap(({ [keysMax - 1]: last }) => (last === undefined ? [] : keys.keyAt(last)));
-    const end = ends.sort()[0];
+    const lastSlots = [live[keysMax - 1], dead[keysMax - 1]].filter((slot) => slot !== undefined);
+    const [end] = lastSlots.map((slot) => keys.keyAt(slot)).sort();
     const readValues = (slots: readonly KeySlot[]): KeyVersion[] => {
       const versions: KeyVersion[] = [];
       for (const slot of slots) {

@@ -120,21 +120,21 @@ export class KvStore {
     const previous = newest !== undefined && newest.version > 0 ? newest : undefined;
     assert(previous !== undefined || !this.needsKey(put), 'K6: the key must exist for ignore_value or ignore_lease');
     const lease = put.ignoreLease && previous !== undefined ? previous.lease : put.lease;
-    const slot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
-    assert(lease === NO_LEASE || slot !== NO_SLOT, 'L9: the lease of a put must exist');
+    const leaseSlot = lease === NO_LEASE ? NO_SLOT : this.#lessor.slotOf(lease);
+    assert(lease === NO_LEASE || leaseSlot !== NO_SLOT, 'L9: the lease of a put must exist');
     const modRevision = this.revisions.pending;
     const content: VersionContent = {
       key: put.key,
       modRevision,
-      sub: this.revisions.nextSub(),
+      sub: this.revisions.allocateSub(),
       createRevision: previous === undefined ? modRevision : previous.createRevision,
       version: previous === undefined ? 1 : previous.version + 1,
       value: put.ignoreValue && previous !== undefined ? previous.valueBytes : put.value,
       lease,
     };
     const version = this.#add(newest, content, hash);
-    if (slot === NO_SLOT) this.#lessor.detach(version.slot);
-    else this.#lessor.attach(version.slot, slot);
+    if (leaseSlot === NO_SLOT) this.#lessor.detach(version.slot);
+    else this.#lessor.attach(version.slot, leaseSlot);
     this.records.putVersion(version);
     if (!put.prevKv || previous === undefined) return { type: 'put', prevKv: undefined };
     if (isSmallResult([previous])) return { type: 'put', prevKv: toKeyValue(previous) };
@@ -167,7 +167,7 @@ export class KvStore {
     const content: VersionContent = {
       key: newest.keyBytes,
       modRevision: this.revisions.pending,
-      sub: this.revisions.nextSub(),
+      sub: this.revisions.allocateSub(),
       createRevision: recordsCause ? cause : deleteCauses.unknown,
       version: 0,
       value: emptyBytes,
@@ -197,17 +197,18 @@ export class KvStore {
   /** Moves the remaining versions out of mostly freed blocks, and releases those blocks. */
   *defragment(): Steps<void> {
     const { keys } = this.index;
+    const { blocks } = keys;
     const pauses = new PauseCounter(this.changesPerStep * movesPerChange);
-    for (let block = keys.blocks.nextSparse(); block !== undefined; block = keys.blocks.nextSparse()) {
-      for (const from of keys.blocks.addressesIn(block)) {
-        const to = keys.blocks.move(from);
-        const version = keys.blocks.at(to);
+    for (let sparse = blocks.closeNextSparse(); sparse !== undefined; sparse = blocks.closeNextSparse()) {
+      for (const from of blocks.addressesIn(sparse)) {
+        const to = blocks.move(from);
+        const version = blocks.at(to);
         keys.onMoved(version.slot, from, to);
         this.history.onMoved(version, to);
         // Each KiB copied counts as one more version.
         if (pauses.due(1 + (wordsAt(version.block, version.at) >>> 8))) yield;
       }
-      keys.blocks.drop(block);
+      blocks.drop(sparse);
     }
   }
 

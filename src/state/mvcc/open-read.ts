@@ -8,7 +8,7 @@ import type { Steps } from '../../base/steps.ts';
 import type { Range, Txn } from '../commands/command.ts';
 
 export class OpenRead<T> {
-  /** The oldest revision that it reads. */
+  /** The oldest revision that the read needs. */
   readonly revision: number;
   readonly #openReads: Set<OpenRead<unknown>>;
   readonly #steps: Steps<T>;

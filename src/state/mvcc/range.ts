@@ -90,10 +90,10 @@ export function* selectRange(kv: KvStore, range: Range, revision: number): Steps
   }
   const count = knownCount ?? counted;
   if (range.countOnly) return { versions: [], more: false, count };
-  const ordered = collector.ordered();
+  const ordered = collector.finish();
   const sorted = 'next' in ordered ? yield* ordered : ordered;
   const more = range.limit > 0 && collector.count > range.limit;
-  return { versions: more && sorted.length > range.limit ? takeFirst(sorted, range.limit) : sorted, more, count };
+  return { versions: more && sorted.length > range.limit ? truncate(sorted, range.limit) : sorted, more, count };
 }
 
 /**
@@ -154,7 +154,7 @@ function* reverseInSteps(versions: Sequence<KeyVersion>): Steps<Sequence<KeyVers
   return reversed;
 }
 
-function takeFirst(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
+function truncate(versions: Sequence<KeyVersion>, count: number): Sequence<KeyVersion> {
   if (versions instanceof VersionList) versions.truncate(count);
   return Array.isArray(versions) ? versions.slice(0, count) : versions;
 }
@@ -193,8 +193,8 @@ interface Collector {
   /** Number of further versions needed, or infinity. */
   readonly remaining: number;
   add(version: KeyVersion): void;
-  /** Returns the versions in the requested order, in steps if necessary. */
-  ordered(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>>;
+  /** Returns the versions in the requested order, in steps if necessary. Call it once, because it may reorder them in place. */
+  finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>>;
 }
 
 function createCollector(range: Range): Collector {
@@ -230,7 +230,7 @@ class ListCollector implements Collector {
     this.count++;
   }
 
-  ordered(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
+  finish(): Sequence<KeyVersion> | Steps<Sequence<KeyVersion>> {
     const versions = this.#versions;
     const compareCost = 1 + this.#longestValue / valueBytesPerCompare;
     if (this.#range.sortTarget !== 'key')
@@ -264,7 +264,7 @@ class TopCollector implements Collector {
     top.splice(at, 0, version);
   }
 
-  ordered(): Sequence<KeyVersion> {
+  finish(): Sequence<KeyVersion> {
     return this.#versions;
   }
 }

@@ -57,8 +57,8 @@ export class Revisions {
     return this.#current + 1;
   }
 
-  /** Number of the next change within the revision being written. */
-  nextSub(): number {
+  /** Counts a change of the revision being written, and returns its `sub`. */
+  allocateSub(): number {
     return this.#sub++;
   }
 

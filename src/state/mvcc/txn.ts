@@ -212,7 +212,10 @@ class TxnExecutor {
   }
 }
 
-/** `deleted` contains the ranges that earlier operations delete. */
+/**
+ * Returns the error of an invalid operation, and records what later steps need: a delete adds its range to `deleted`, and a put marks the
+ * lease that it refers to in `leases`.
+ */
 function checkOp(
   kv: KvStore,
   op: LeafOp,

@@ -21,6 +21,7 @@ export class RecordSum {
     for (let lane = 0; lane < 4; lane++) this.lanes[lane] = (this.lanes[lane] as number) - (this.#hash[lane] as number);
   }
 
+  /** Subtracts a record and adds it to `other`. It reuses the hash that `subtract` leaves in `#hash`. */
   moveTo(other: RecordSum, bytes: Uint8Array, start: number, end: number, view?: DataView): void {
     this.subtract(bytes, start, end, view);
     for (let lane = 0; lane < 4; lane++)

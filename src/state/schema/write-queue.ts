@@ -28,20 +28,22 @@ const ENCODED_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A buffer of encoded operations. */
 class Chunk extends BufferView implements OpsPart {
-  /** Three numbers per operation. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
+  /** Three numbers per span. Put: start, key length, size. Delete: start, key length, -size. Pack: start, -count, size. */
   readonly #spans: number[] = [];
+  /** The number of operations. */
   length = 0;
   /** Offset of the unused space. */
   end = 0;
 
-  hasSpace(bytes: number): boolean {
-    return this.end + bytes <= this.bytes.length;
+  hasSpace(size: number): boolean {
+    return this.end + size <= this.bytes.length;
   }
 
   /** Encodes a version whose record has `size` bytes, and returns the record's offset. */
   addVersion(version: KeyVersion, size: number): number {
     const spans = this.#spans;
     const { end: at } = this;
+    // Start a pack, unless the last span is one. Then extend it by this record.
     if (spans.length === 0 || (spans[spans.length - 2] as number) > 0) spans.push(at, 0, 0);
     (spans[spans.length - 2] as number)--;
     (spans[spans.length - 1] as number) += size;
@@ -74,8 +76,8 @@ class Chunk extends BufferView implements OpsPart {
     }
   }
 
-  #advance(bytes: number): void {
-    this.end += bytes;
+  #advance(size: number): void {
+    this.end += size;
     this.length += 1;
   }
 }
@@ -99,26 +101,26 @@ export class WriteQueue {
   /** Buffers of the last drained batch, which may still be in use, and of the batch before it, which can be reused. */
   #inUse: Buffer[] = [];
   #spare: Buffer[] = [];
-  #bytes = 0;
+  #pendingBytes = 0;
   /** Used to encode records that are only hashed. */
   #scratch = new BufferView(Buffer.alloc(1024));
 
   get pendingBytes(): number {
-    return this.#bytes;
+    return this.#pendingBytes;
   }
 
   /** Queues a new version and adds it to the sum. */
   putVersion(version: KeyVersion): void {
     const size = versionRecordBytes(version);
-    this.#bytes += size;
-    if (this.#bytes <= ENCODED_BYTES_MAX) {
-      const chunk = this.#chunkFor(size);
+    this.#pendingBytes += size;
+    if (this.#pendingBytes <= ENCODED_BYTES_MAX) {
+      const chunk = this.#ensureChunk(size);
       this.sum.add(chunk.bytes, chunk.addVersion(version, size), chunk.end, chunk.view);
       return;
     }
     const { bytes, view } = this.#encodeToScratch(version, size);
     this.sum.add(bytes, 0, size - CRC_BYTES, view);
-    this.#deferred().versions.push(version);
+    this.#ensureDeferred().versions.push(version);
   }
 
   /** Queues the deletion of a version, and moves its hash from `sum` to `removedSum`. */
@@ -130,8 +132,8 @@ export class WriteQueue {
   /** Queues a complete record and adds it to the sum. `previous` is the record that it overwrites, if any. */
   putRecord(record: RawRecord, previous?: RawRecord): void {
     if (previous !== undefined) this.sum.subtract(previous.bytes, 0, hashedLength(previous));
-    this.#chunkFor(record.bytes.length).addRecord(record);
-    this.#bytes += record.bytes.length;
+    this.#ensureChunk(record.bytes.length).addRecord(record);
+    this.#pendingBytes += record.bytes.length;
     this.addToSum(record);
   }
 
@@ -153,14 +155,14 @@ export class WriteQueue {
       .flatMap((part) => (part instanceof Chunk && part.bytes.length === CHUNK_BYTES ? [part.bytes] : []))
       .slice(0, REUSED_CHUNKS_MAX);
     this.#parts = [];
-    this.#bytes = 0;
+    this.#pendingBytes = 0;
     return drained;
   }
 
   #remove(record: BufferView, keyLength: number, length: number, removedSum: RecordSum): void {
     this.sum.moveTo(removedSum, record.bytes, 0, length - CRC_BYTES, record.view);
-    this.#chunkFor(keyLength).addDeletion(record, keyLength, length);
-    this.#bytes += keyLength;
+    this.#ensureChunk(keyLength).addDeletion(record, keyLength, length);
+    this.#pendingBytes += keyLength;
   }
 
   #encodeToScratch(version: KeyVersion, length: number): BufferView {
@@ -169,7 +171,7 @@ export class WriteQueue {
     return this.#scratch;
   }
 
-  #chunkFor(length: number): Chunk {
+  #ensureChunk(length: number): Chunk {
     const last = this.#parts.at(-1);
     if (last instanceof Chunk && last.hasSpace(length)) return last;
     const chunk = new Chunk(
@@ -179,7 +181,7 @@ export class WriteQueue {
     return chunk;
   }
 
-  #deferred(): DeferredVersions {
+  #ensureDeferred(): DeferredVersions {
     const last = this.#parts.at(-1);
     if (last instanceof DeferredVersions) return last;
     const deferred = new DeferredVersions();

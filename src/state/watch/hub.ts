@@ -172,7 +172,8 @@ export class WatchHub {
     // Do not yield here: once the revision is updated, a synced watcher counts as up to date with `to` (W6).
     this.#advancingTo = undefined;
     this.#revision = to;
-    const woken = matches.filter((watcher) => watcher.commitMatches());
+    const woken: Watcher[] = [];
+    for (const watcher of matches) if (watcher.commitMatches()) woken.push(watcher);
     this.unsyncedCount += woken.length;
     this.waking = true;
     // Wake last, because the callbacks may cancel or add watchers.
@@ -305,7 +306,7 @@ export class WatchHub {
   }
 }
 
-/** Approximate size of an event on the wire; only used to bound a pull. */
+/** Approximate size of an event on the wire, with a fixed estimate for its numeric fields and tags. It is only used to bound a pull. */
 export function eventBytes({ kv, prevKv }: EventView): number {
   const prevBytes = prevKv === undefined ? 0 : prevKv.key.length + prevKv.value.length + 32;
   return kv.key.length + kv.value.length + 48 + prevBytes;

@@ -40,12 +40,14 @@ export class RangeIndex<T> {
   remove(range: Interval, watcher: T): void {
     if (isExact(range)) {
       const watchers = this.#exact.get(range.from);
-      assert(watchers?.delete(watcher) === true, 'W7: a removed watcher must be in the index');
+      const wasPresent = watchers?.delete(watcher) === true;
+      assert(wasPresent, 'W7: a removed watcher must be in the index');
       if (watchers.size === 0) this.#exact.delete(range.from);
       return;
     }
     const node = find(this.#root, range);
-    assert(node?.watchers.delete(watcher) === true, 'W7: a removed watcher must be in the index');
+    const wasPresent = node?.watchers.delete(watcher) === true;
+    assert(wasPresent, 'W7: a removed watcher must be in the index');
     if (node.watchers.size === 0) this.#root = remove(this.#root, range);
   }
 

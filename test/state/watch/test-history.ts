@@ -35,7 +35,7 @@ export class TestHistory extends History {
         key: latin1(key),
         createRevision: type === 'put' ? (before?.createRevision ?? modRevision) : 0,
         modRevision,
-        sub: this.revisions.nextSub(),
+        sub: this.revisions.allocateSub(),
         version: type === 'put' ? (before?.version ?? 0) + 1 : 0,
         value: latin1(value ?? ''),
         lease: NO_LEASE,

@@ -2,8 +2,8 @@
  * A block is an append-only, off-heap buffer of key versions. Once a version is assigned to its key, only its `freed` flag changes. A
  * reader can therefore keep using a version after the store has dropped it, by holding its block. `Blocks` (`blocks.ts`) is the allocator.
  *
- * A version consists of native-endian 32-bit words. This layout is never written to disk. The key slot is the key's index in `KeyTable`
- * (`key-table.ts`).
+ * A version consists of native-endian 32-bit words, and `at` is the word offset at which it starts. This layout is never written to disk.
+ * The key slot is the key's index in `KeyTable` (`key-table.ts`).
  *
  *     key slot | mod revision, low | flags u8 · mod revision, high u24
  *     value length u16 · sub u7 · key length u9     if `wide`: only the key length
@@ -94,6 +94,14 @@ export function narrowValueLength(word: number): number {
 
 export function flagsAt(words: Uint32Array, at: number): number {
   return (words[at + 2] as number) >>> 24;
+}
+
+export function isFreedAt(words: Uint32Array, at: number): boolean {
+  return (flagsAt(words, at) & FLAG.freed) !== 0;
+}
+
+export function markFreedAt(words: Uint32Array, at: number): void {
+  words[at + 2] = (words[at + 2] as number) | (FLAG.freed << 24);
 }
 
 export function keyLengthAt(words: Uint32Array, at: number): number {

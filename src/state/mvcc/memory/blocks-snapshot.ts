@@ -2,21 +2,21 @@
  * A point-in-time view of all key versions that does not copy them. Blocks, the buffers that hold the versions (see `block.ts`), are
  * append-only except for the `freed` flag, so it is enough to record the blocks, their lengths, and which versions were freed later.
  */
-import { type Block, FIRST_WORD, FLAG, flagsAt, wordsAt } from './block.ts';
+import { type Block, FIRST_WORD, isFreedAt, wordsAt } from './block.ts';
 import { KeyVersion } from './key-version.ts';
 
 const versionsPerStep = 4_096;
 
-/** The rest of an ascending sequence of versions in one block. */
+/** The unread part of a sequence of versions in one block that is in revision order. */
 interface Run {
   next: KeyVersion;
-  /** The word at which its last version begins. */
+  /** The word offset of the run's last version. */
   last: number;
 }
 
 export class BlocksSnapshot {
   readonly #ends = new Map<Block, number>();
-  /** For each block, a bitmap of the versions freed since the snapshot, with one bit per pair of words. */
+  /** For each block, a bitmap of the versions freed since the snapshot, with one bit per 8 bytes, the alignment of versions. */
   readonly #freedLater = new Map<Block, Uint8Array>();
 
   constructor(blocks: readonly (Block | undefined)[]) {
@@ -68,7 +68,7 @@ export class BlocksSnapshot {
   }
 
   #contains(block: Block, at: number): boolean {
-    if ((flagsAt(block.words, at) & FLAG.freed) === 0) return true;
+    if (!isFreedAt(block.words, at)) return true;
     return ((this.#freedLater.get(block)?.[at >>> 4] ?? 0) & bitMask(at)) !== 0;
   }
 }

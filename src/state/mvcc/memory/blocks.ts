@@ -8,26 +8,40 @@
 import { assert } from '../../../base/assert.ts';
 import { BufferView, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
 import type { VersionRecord } from '../../schema/version-record.ts';
-import { allocBlockMemory, Block, FIRST_WORD, FLAG, flagsAt, largeValueWord, valueLengthAt, wordsAt } from './block.ts';
-import type { BlocksSnapshot } from './blocks-snapshot.ts';
+import {
+  allocBlockMemory,
+  Block,
+  FIRST_WORD,
+  FLAG,
+  flagsAt,
+  isFreedAt,
+  largeValueWord,
+  markFreedAt,
+  valueLengthAt,
+  wordsAt,
+} from './block.ts';
+import { BlocksSnapshot } from './blocks-snapshot.ts';
 import { type KeySlot, KeyVersion, UNKNOWN_SLOT, type VersionContent } from './key-version.ts';
 import { contentWords, recordWords, writeRecord, writeVersion } from './version-writer.ts';
 
 /** 0 means "no version". */
 export type VersionAddress = number;
 
-/** An offset counts pairs of words. This limits the size of a block, unless it holds a single version with a huge key. */
+/** An address holds its offset in units of 8 bytes. This limits a block to 1 MiB, unless it holds a single version with a huge key. */
 const OFFSET_BITS = 17;
 const OFFSET_MASK = (1 << OFFSET_BITS) - 1;
 const blocksMax = 2 ** (32 - OFFSET_BITS);
-const blockBytesMax = 8 << OFFSET_BITS;
+/** An eighth of the blocks is reserved for defragmentation and in-flight writes. */
+const usableBlocksMax = blocksMax - blocksMax / 8;
+export const blockBytesMax = 8 << OFFSET_BITS;
 /** A small store gets small blocks. */
 const blockBytesMin = 16 * 1024;
 /** Size of a tombstone without its key: header, lease, two optional words for large field values, and padding. */
 const tombstoneHeaderBytesMax = 40;
 
 export class Blocks {
-  readonly snapshots = new Set<BlocksSnapshot>();
+  /** The open snapshots, which must be told of each freed version. */
+  readonly #snapshots = new Set<BlocksSnapshot>();
   /** Indexed by block number. Unused numbers are undefined. */
   readonly #blocks: (Block | undefined)[] = [];
   readonly #freeNumbers: number[] = [];
@@ -35,27 +49,27 @@ export class Blocks {
   readonly #sparse = new Set<number>();
   /** Number of the block being appended to, or -1. */
   #openNumber = -1;
-  #bytes = 0;
+  #allocatedBytes = 0;
   readonly #scratch = new BufferView(Buffer.alloc(wordCopyBytesMax));
-  readonly #blockBytesMin: number;
+  readonly #firstBlockBytes: number;
   /** Total bytes of blocks and large values released so far. V8 frees them once no reader holds them. */
   releasedBytes = 0;
   /** A block is sparse once its freed bytes exceed its used bytes by more than this. Tests lower it. */
   slackBytes = blockBytesMin / 2;
 
-  /** If `isLarge` is set, even the first block has the maximum size. */
-  constructor(isLarge = false) {
-    this.#blockBytesMin = isLarge ? blockBytesMax : blockBytesMin;
+  /** New blocks grow with the store, from `firstBlockBytes` to `blockBytesMax`. */
+  constructor(firstBlockBytes = blockBytesMin) {
+    this.#firstBlockBytes = firstBlockBytes;
   }
 
   /** Memory of all blocks, without large values. */
-  get bytes(): number {
-    return this.#bytes;
+  get allocatedBytes(): number {
+    return this.#allocatedBytes;
   }
 
-  /** Remaining address space, minus a reserve for defragmentation and in-flight writes. */
+  /** Remaining address space, without the reserved blocks. */
   get availableBytes(): number {
-    return (blocksMax * 0.875 - this.#blocks.length + this.#freeNumbers.length) * blockBytesMax;
+    return (usableBlocksMax - this.#blocks.length + this.#freeNumbers.length) * blockBytesMax;
   }
 
   at(address: VersionAddress): KeyVersion {
@@ -63,16 +77,27 @@ export class Blocks {
   }
 
   blockAt(address: VersionAddress): Block {
-    return this.#blocks[address >>> OFFSET_BITS] as Block;
+    return this.#blocks[blockNumberOf(address)] as Block;
   }
 
   all(): readonly (Block | undefined)[] {
     return this.#blocks.slice();
   }
 
+  /** Returns a view of the current versions. The caller must pass it to `closeSnapshot`. */
+  openSnapshot(): BlocksSnapshot {
+    const snapshot = new BlocksSnapshot(this.#blocks);
+    this.#snapshots.add(snapshot);
+    return snapshot;
+  }
+
+  closeSnapshot(snapshot: BlocksSnapshot): void {
+    this.#snapshots.delete(snapshot);
+  }
+
   add(slot: KeySlot, content: VersionContent): VersionAddress {
-    const number = this.#blockWithSpace(contentWords(content));
-    return makeAddress(number, writeVersion(this.#blocks[number] as Block, slot, content, this.#scratch));
+    const blockNumber = this.#ensureSpace(contentWords(content));
+    return makeAddress(blockNumber, writeVersion(this.#blocks[blockNumber] as Block, slot, content, this.#scratch));
   }
 
   /**
@@ -80,97 +105,98 @@ export class Blocks {
    * `key-table.ts`).
    */
   addRecord(record: VersionRecord): VersionAddress {
-    const number = this.#blockWithSpace(recordWords(record));
-    return makeAddress(number, writeRecord(this.#blocks[number] as Block, UNKNOWN_SLOT, record));
+    const blockNumber = this.#ensureSpace(recordWords(record));
+    return makeAddress(blockNumber, writeRecord(this.#blocks[blockNumber] as Block, UNKNOWN_SLOT, record));
   }
 
   /** Registers a block, which may already contain versions, and returns its number. */
   adopt(block: Block): number {
-    const number = this.#freeNumbers.pop() ?? this.#blocks.length;
-    assert(number < blocksMax, 'S5: a member must hold at most 32 GiB of keys and small values');
-    this.#blocks[number] = block;
-    this.#bytes += block.bytes.length;
-    return number;
+    const blockNumber = this.#freeNumbers.pop() ?? this.#blocks.length;
+    assert(blockNumber < blocksMax, 'S5: a member must hold at most 32 GiB of keys and small values');
+    this.#blocks[blockNumber] = block;
+    this.#allocatedBytes += block.bytes.length;
+    return blockNumber;
   }
 
   /** Frees a version, which its readers may still hold. */
   free(address: VersionAddress): void {
-    const number = address >>> OFFSET_BITS;
-    const block = this.#blocks[number] as Block;
-    const at = wordOffset(address);
-    const flags = flagsAt(block.words, at);
-    const largeBytes = (flags & FLAG.largeValue) === 0 ? 0 : valueLengthAt(block.words, at);
-    const size = wordsAt(block, at) * 4 + largeBytes;
-    assert((flags & FLAG.freed) === 0, 'K6: a version must be freed only once');
-    for (const snapshot of this.snapshots) snapshot.onFreed(block, at);
-    block.words[at + 2] = (((flags | FLAG.freed) << 24) | ((block.words[at + 2] as number) & 0xff_ffff)) >>> 0;
+    const block = this.blockAt(address);
+    const offset = wordOffset(address);
+    const largeBytes = (flagsAt(block.words, offset) & FLAG.largeValue) === 0 ? 0 : valueLengthAt(block.words, offset);
+    const size = wordsAt(block, offset) * 4 + largeBytes;
+    assert(!isFreedAt(block.words, offset), 'K6: a version must be freed only once');
+    for (const snapshot of this.#snapshots) snapshot.onFreed(block, offset);
+    markFreedAt(block.words, offset);
     block.usedBytes -= size;
     block.freedBytes += size;
     this.releasedBytes += largeBytes;
-    if (block.usedBytes === 0 || block.freedBytes > block.usedBytes + this.slackBytes) this.#sparse.add(number);
+    if (block.usedBytes === 0 || block.freedBytes > block.usedBytes + this.slackBytes)
+      this.#sparse.add(blockNumberOf(address));
   }
 
-  /** Returns the number of a mostly free block, if any. The caller must move its versions and drop it. */
-  nextSparse(): number | undefined {
-    const [number] = this.#sparse;
-    if (number === this.#openNumber) this.#openNumber = -1;
-    return number;
+  /** Closes a mostly free block to new versions, and returns its number, if there is one. The caller must move its versions and drop it. */
+  closeNextSparse(): number | undefined {
+    const [blockNumber] = this.#sparse;
+    if (blockNumber === this.#openNumber) this.#openNumber = -1;
+    return blockNumber;
   }
 
   /** Yields the addresses of a block's unfreed versions, in write order. */
-  *addressesIn(number: number): Generator<VersionAddress> {
-    const block = this.#blocks[number] as Block;
-    for (let at = FIRST_WORD; at < block.end; at += wordsAt(block, at))
-      if (flagsAt(block.words, at) < FLAG.freed) yield makeAddress(number, at);
+  *addressesIn(blockNumber: number): Generator<VersionAddress> {
+    const block = this.#blocks[blockNumber] as Block;
+    for (let offset = FIRST_WORD; offset < block.end; offset += wordsAt(block, offset))
+      if (!isFreedAt(block.words, offset)) yield makeAddress(blockNumber, offset);
   }
 
   /** Copies a version to the open block and frees the original. */
   move(address: VersionAddress): VersionAddress {
     const from = this.blockAt(address);
-    const start = wordOffset(address);
-    const size = wordsAt(from, start);
-    const number = this.#blockWithSpace(size);
-    const to = this.#blocks[number] as Block;
-    const at = to.end;
-    to.words.set(from.words.subarray(start, start + size), at);
+    const fromOffset = wordOffset(address);
+    const size = wordsAt(from, fromOffset);
+    const blockNumber = this.#ensureSpace(size);
+    const to = this.#blocks[blockNumber] as Block;
+    const offset = to.end;
+    to.words.set(from.words.subarray(fromOffset, fromOffset + size), offset);
     to.end += size;
     to.usedBytes += size * 4;
-    const flags = flagsAt(from.words, start);
+    const flags = flagsAt(from.words, fromOffset);
     if ((flags & FLAG.largeValue) !== 0) {
       const word = largeValueWord(flags);
-      const value = from.largeValues[from.words[start + word] as number] as Buffer;
-      to.words[at + word] = to.largeValues.length;
+      const value = from.largeValues[from.words[fromOffset + word] as number] as Buffer;
+      to.words[offset + word] = to.largeValues.length;
       to.largeValues.push(value);
       to.usedBytes += value.length;
+      // `free` counts the value as released, but it has only moved.
       this.releasedBytes -= value.length;
     }
     this.free(address);
-    return makeAddress(number, at);
+    return makeAddress(blockNumber, offset);
   }
 
   /** Releases a block whose versions are all freed. Readers may still hold it. */
-  drop(number: number): void {
-    const block = this.#blocks[number] as Block;
-    assert(block.usedBytes === 0 && number !== this.#openNumber, 'K6: a dropped block must be empty and closed');
-    this.#bytes -= block.bytes.length;
+  drop(blockNumber: number): void {
+    const block = this.#blocks[blockNumber] as Block;
+    assert(block.usedBytes === 0 && blockNumber !== this.#openNumber, 'K6: a dropped block must be empty and closed');
+    this.#allocatedBytes -= block.bytes.length;
     this.releasedBytes += block.bytes.length;
-    this.#blocks[number] = undefined;
-    this.#freeNumbers.push(number);
-    this.#sparse.delete(number);
+    this.#blocks[blockNumber] = undefined;
+    this.#freeNumbers.push(blockNumber);
+    this.#sparse.delete(blockNumber);
   }
 
   /** Returns the number of a block with space for `words`, allocating one if needed. */
-  #blockWithSpace(words: number): number {
+  #ensureSpace(words: number): number {
     // A negative index would permanently deoptimize this access.
     const open = this.#openNumber < 0 ? undefined : this.#blocks[this.#openNumber];
     if (open !== undefined && open.end + words <= open.words.length) return this.#openNumber;
-    const bytes = Math.min(blockBytesMax, Math.max(this.#blockBytesMin, 2 ** Math.floor(Math.log2(this.#bytes + 1))));
+    const powerOfTwo = 2 ** Math.floor(Math.log2(this.#allocatedBytes + 1));
+    const blockBytes = Math.min(blockBytesMax, Math.max(this.#firstBlockBytes, powerOfTwo));
     // A large version gets its own block, so that the open block is not closed while mostly empty.
-    const isDedicated = words * 4 > bytes / 4;
-    const block = new Block(allocBlockMemory(isDedicated ? (FIRST_WORD + words) * 4 : bytes));
-    const number = this.adopt(block);
-    if (!isDedicated) this.#openNumber = number;
-    return number;
+    const isDedicated = words * 4 > blockBytes / 4;
+    const block = new Block(allocBlockMemory(isDedicated ? (FIRST_WORD + words) * 4 : blockBytes));
+    const blockNumber = this.adopt(block);
+    if (!isDedicated) this.#openNumber = blockNumber;
+    return blockNumber;
   }
 }
 
@@ -185,10 +211,11 @@ export function wordOffset(address: VersionAddress): number {
   return (address & OFFSET_MASK) << 1;
 }
 
-export function makeAddress(number: number, at: number): VersionAddress {
-  return ((number << OFFSET_BITS) | (at >>> 1)) >>> 0;
+/** `offset` is in words, like all offsets outside an address. */
+export function makeAddress(blockNumber: number, offset: number): VersionAddress {
+  return ((blockNumber << OFFSET_BITS) | (offset >>> 1)) >>> 0;
 }
 
-export function blockNumber(address: VersionAddress): number {
+export function blockNumberOf(address: VersionAddress): number {
   return address >>> OFFSET_BITS;
 }

@@ -4,7 +4,7 @@
  */
 import type { GrowingList, List, Sequence } from '../../../base/collections/paged-list.ts';
 import type { Block } from './block.ts';
-import { blockNumber, makeAddress, type VersionAddress, wordOffset } from './blocks.ts';
+import { blockNumberOf, makeAddress, type VersionAddress, wordOffset } from './blocks.ts';
 import { KeyVersion } from './key-version.ts';
 
 const PAGE_BITS = 11;
@@ -27,7 +27,7 @@ export class VersionList<V extends KeyVersion | undefined = KeyVersion> implemen
     const address = index < this.#length ? (this.#pages[index >>> PAGE_BITS]?.[index & PAGE_MASK] ?? 0) : 0;
     return address === 0
       ? undefined
-      : (new KeyVersion(this.#blocks[blockNumber(address)] as Block, wordOffset(address)) as V);
+      : (new KeyVersion(this.#blocks[blockNumberOf(address)] as Block, wordOffset(address)) as V);
   }
 
   push(version: V): void {
@@ -81,7 +81,7 @@ export class VersionSlice implements Sequence<KeyVersion> {
     const address = this.#addresses.at(index);
     return address === undefined
       ? undefined
-      : new KeyVersion(this.#blocks[blockNumber(address)] as Block, wordOffset(address));
+      : new KeyVersion(this.#blocks[blockNumberOf(address)] as Block, wordOffset(address));
   }
 
   *[Symbol.iterator](): Generator<KeyVersion> {

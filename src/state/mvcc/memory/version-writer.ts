@@ -139,6 +139,6 @@ function recordFlags(record: VersionRecord): number {
 }
 
 function sizeInWords(flags: number, keyLength: number, valueLength: number): number {
-  const bytes = keyLength + ((flags & FLAG.largeValue) === 0 ? valueLength : 4);
-  return (largeValueWord(flags) + ((bytes + 3) >>> 2) + 1) & ~1;
+  const contentBytes = keyLength + ((flags & FLAG.largeValue) === 0 ? valueLength : 4);
+  return (largeValueWord(flags) + ((contentBytes + 3) >>> 2) + 1) & ~1;
 }

@@ -22,7 +22,7 @@ function populate(rounds: number, size: (round: number, key: number) => number) 
   for (let round = 0; round < rounds; round++) {
     for (let key = 0; key < keys; key++) apply(put(`k${key}`, String(round % 10).repeat(size(round, key))));
     compact();
-    max = Math.max(max, blocks.bytes);
+    max = Math.max(max, blocks.allocatedBytes);
   }
   return { machine, blocks, max, apply, compact };
 }
@@ -60,10 +60,10 @@ test('a small version between huge keys does not keep a huge block alive', () =>
   const addresses = Array.from({ length: 40 }, (_, i) =>
     blocks.add(slot(), { ...content, key: new Uint8Array(i % 2 === 0 ? 10 : 1_040_000) }),
   );
-  expect(blocks.bytes).toBeLessThan(22e6);
+  expect(blocks.allocatedBytes).toBeLessThan(22e6);
   for (const address of addresses) blocks.free(address);
-  for (let block = blocks.nextSparse(); block !== undefined; block = blocks.nextSparse()) blocks.drop(block);
-  expect([blocks.bytes, blocks.releasedBytes > 20e6]).toEqual([0, true]);
+  for (let block = blocks.closeNextSparse(); block !== undefined; block = blocks.closeNextSparse()) blocks.drop(block);
+  expect([blocks.allocatedBytes, blocks.releasedBytes > 20e6]).toEqual([0, true]);
 });
 
 test.each([
