@@ -13,7 +13,6 @@ import { crc32 } from 'node:zlib';
 /** The header holds checksums of the source and the code, because V8 compares only lengths. Eight bytes keep the code aligned. */
 const headerBytes = 8;
 
-/** Compiles the program in `file`, using the code cache if possible. */
 export function compileWithCache(file: string): Script {
   const source = readFileSync(file);
   const path = cachePath(file);
@@ -99,6 +98,6 @@ function removeIfPossible(path: string): void {
   try {
     rmSync(path);
   } catch {
-    // It is gone, or belongs to another user.
+    // The file is already gone, or belongs to another user.
   }
 }

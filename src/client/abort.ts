@@ -1,6 +1,6 @@
 /**
- * Utilities for AbortSignals. The library adds at most one listener to a signal, however many callbacks wait for it, and removes it after
- * the last one. Long-lived signals therefore accumulate no listeners, and Node does not warn of a leak.
+ * Utilities for AbortSignals. The library adds at most one listener to a signal, however many callbacks wait for it, and removes the
+ * listener when the last callback unsubscribes. Long-lived signals therefore accumulate no listeners, and Node warns of no leak.
  */
 import { onSettled } from './settled.ts';
 

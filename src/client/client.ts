@@ -170,7 +170,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /**
    * Watches a key or a range, from now or from a given revision. Each event arrives once and in order, even if members fail. The watch
-   * starts at once. If events were compacted, a `resync` event brings all current keys instead. The loop throws if the client is closed or
+   * starts at once. If events were compacted, a `resync` event lists all current keys instead. The loop throws if the client is closed or
    * a member returns a permanent error; it never ends silently. Close a watch that you do not read to its end.
    * @example
    * for await (const event of client.watch({ prefix: 'workers/' }, { signal })) {
@@ -183,7 +183,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return new Watch(this.lanes, range, options);
   }
 
-  /** Creates a local map that mirrors a range until it is closed. Resolves once it holds all current keys. */
+  /** Creates a local map that mirrors a range until it is closed. Resolves once the map holds all current keys. */
   view<T = Uint8Array>(range: KeyRange, codec?: Codec<T>, settings: CallSettings = {}): Promise<View<T>> {
     return View.open(this.lanes, range, codec, settings);
   }

@@ -143,7 +143,7 @@ function checkRangeEnd(to: KeyLike): Uint8Array {
   return end;
 }
 
-/** Returns the key with the namespace prepended. */
+/** Returns the key with the namespace prepended. Throws `invalid_argument` for an empty key. */
 export function wireKey(key: KeyLike, namespace: Uint8Array): Uint8Array {
   return wireRange(key, namespace).key;
 }
@@ -156,7 +156,7 @@ export function withoutNamespace(key: Uint8Array, namespace: Uint8Array): Uint8A
   return namespace.length === 0 ? key : key.subarray(namespace.length);
 }
 
-/** All keys that begin with `prefix`: up to the next byte string of its length, or up to the end if there is none. */
+/** Returns the range of all keys that begin with `prefix`, like etcd's `GetPrefixRangeEnd`. It is unbounded if all bytes are 0xff. */
 function prefixRange(prefix: Uint8Array): WireRange {
   if (prefix.length === 0) return { key: zero, rangeEnd: zero };
   let length = prefix.length;

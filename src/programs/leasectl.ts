@@ -13,10 +13,10 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSign
 // A reader that closes early (`| head`) is not an error.
 process.stdout.on('error', () => process.exit());
 
-/** Node opens standard input on first access, which most commands avoid. */
+/** Avoids `process.stdin.isTTY`, because that would open standard input, which most commands do not need. */
 const isInteractive = isatty(0);
 let hasReadLines = false;
-/** Enough time for connections to close. */
+/** How long connections get to close before the process exits. */
 const closeGraceMs = 100;
 const ctrlC = '\u0003';
 const backspaceKeys = ['\u007f', '\b'];
@@ -40,7 +40,7 @@ async function main(): Promise<void> {
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (receivedSignal !== undefined) process.exit();
   if (hasReadLines) process.stdin.destroy();
-  // A pending connection to an unreachable host would keep the process alive for two minutes.
+  // Flush the output, then force the exit: a pending connection to an unreachable host would keep the process alive for two minutes.
   for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
   setTimeout(() => process.exit(), closeGraceMs).unref();
 }

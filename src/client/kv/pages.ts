@@ -53,6 +53,7 @@ export async function* listPages<T>(
     yield { items: response.kvs.map((kv) => new KeyValue(kv, decoding)), revision };
     const last = response.kvs.at(-1);
     if (!response.more || last === undefined) return;
+    // The smallest key after `last`.
     key = concatBytes(last.key, zero);
   }
 }

@@ -5,7 +5,6 @@
 import { type Codec, decodeUtf8, json, withoutNamespace } from '../values.ts';
 import type { KeyValue as WireKeyValue } from '../wire/messages.ts';
 
-/** How stored bytes become a `KeyValue`. */
 export interface DecodeOptions<T> {
   readonly namespace: Uint8Array;
   readonly codec: Codec<T>;

@@ -65,7 +65,7 @@ export class LeasedTxns {
       // To the caller, `mayHaveApplied` is about its keys. The grant may have been applied, but no key was written.
       throw error instanceof LeaseError ? withFlags(error, { mayHaveApplied: false }) : error;
     });
-    // A lease that cannot be revoked in time expires.
+    // Errors are ignored, because the lease expires if it is not revoked.
     const revoke = (): Promise<void> => this.#leaseCalls.revoke(granted.id, budget()).catch(() => undefined);
     try {
       const response = await this.#core.calls.call('txn', buildTxn(granted.id), { kind: 'once' }, budget());

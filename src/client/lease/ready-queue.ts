@@ -55,7 +55,7 @@ export class ReadyQueue {
     return lease;
   }
 
-  /** All leases; a lease may be deleted during iteration. */
+  /** The caller may delete leases during iteration. */
   [Symbol.iterator](): IterableIterator<TrackedLease> {
     return this.#slotByLease.keys();
   }

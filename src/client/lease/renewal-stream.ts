@@ -42,10 +42,9 @@ interface StreamEnd {
 export class RenewalStream {
   readonly #core: Core;
   readonly #listener: RenewalStreamListener;
-  /** Members without the batch protocol, until their stream breaks: a member that restarts may have been upgraded. */
+  /** Members that lack the batch protocol. A member is removed when its stream breaks, because it may restart with a newer release. */
   readonly #batchUnsupported = new WeakSet<Channel>();
   #inFlight = new Map<bigint, RenewalBatch>();
-  /** The number of the last batch. */
   #batchCount = 0;
   #stop: AbortController | undefined;
   #active: ActiveStream | undefined;

@@ -39,7 +39,7 @@ export class Renewer {
   readonly #shortestTtl = new ShortestTtl();
   readonly #timer: WakeTimer;
   #flushScheduled = false;
-  /** Wall clock minus monotonic clock, when last read. */
+  /** Wall clock minus monotonic clock. Small gains are not recorded, so that they add up to a detectable jump. */
   #wallAheadMs: number;
   #idleSinceMs = 0;
   /** The timer last fired late, and its work was postponed. */
@@ -188,6 +188,7 @@ export class Renewer {
       for (let lease = this.#ready.take(); lease !== undefined; lease = this.#ready.take()) {
         // A lost lease is not renewed: a late success would contradict the loss reported to its listeners.
         if (!this.held(lease)) continue;
+        // An id has at most one renewal in flight. Setting `awaitedBatch` makes `#onResponse` enqueue the lease again.
         if (this.#stream.inFlightBatch(lease.id) === undefined) ids.push(lease.id);
         else lease.awaitedBatch = this.#stream.batchCount + 1;
         if (lease.confirmed) this.#renewAt(lease, nextDueMs(lease.dueMs, sentMs, lease.ttlMs));

@@ -12,7 +12,7 @@ export class TimerQueue<T> {
   /** The slot that `takeFirst` is emptying. */
   #cursor: { readonly slot: Set<T>; readonly items: Iterator<T> } | undefined;
 
-  /** Includes the entries of removed slots. */
+  /** For tests. Includes the entries of removed slots. */
   get heapSize(): number {
     return this.#heap.length;
   }

@@ -62,7 +62,7 @@ export class TrackedLease {
    */
   renewalSlot: number | undefined;
   deadlineSlot: number | undefined;
-  /** The first batch whose response a caller is waiting for; 0 if no caller waits. */
+  /** Another renewal is required, in this batch or a later one: a caller waits for it, or it fell due while one was in flight. Else 0. */
   awaitedBatch = 0;
   /** The lease is no longer renewed: it was lost, or its last listener has left. */
   removed = false;

@@ -58,9 +58,7 @@ export class Cleanup {
     this.#tracked.delete(key);
   }
 
-  /**
-   * Resolves when the key is gone, to false if it had already been deleted. If the request fails, rejects and retries in the background.
-   */
+  /** Deletes the key, and resolves to whether it existed. If the request fails, rejects and retries in the background. */
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
     this.track(removal.key);
     try {
@@ -89,7 +87,7 @@ export class Cleanup {
     this.untrack(key);
   }
 
-  /** Deletes the key with one call. Resolves to false if it had already been deleted. */
+  /** Like `remove`, but does not track the key, retry in the background or release a session. */
   async delete({ key, token }: Pick<Removal, 'key' | 'token'>, settings: CallSettings): Promise<boolean> {
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {

@@ -27,7 +27,7 @@ type TryResult = AcquiredKey | 'taken' | 'undecided';
 export class TryLockFastPath {
   readonly #context: LeaseContext;
   readonly #cleanup: Cleanup;
-  /** The last rejection. Its cause may have been a TTL below the minimum, so longer TTLs are still tried. */
+  /** The TTL of the last rejected request. It may have been below the minimum, so longer TTLs are still tried. */
   #lastRejection = { seconds: 0n, untilMs: 0 };
 
   constructor(context: LeaseContext, cleanup: Cleanup) {
@@ -87,7 +87,7 @@ export class TryLockFastPath {
     return 'undecided';
   }
 
-  /** Deletes the key that this attempt may have created. The fallback uses a different key, and would find the lock taken by this one. */
+  /** Deletes the key that this attempt may have created. Otherwise the fallback, which uses another key, would find the lock taken. */
   async #deleteOwnKey(key: Uint8Array, wait: Wait): Promise<void> {
     try {
       await wait.retry(() => this.#cleanup.delete({ key, token: undefined }, { signal: wait.signal }));
@@ -111,7 +111,7 @@ interface NewLease {
   readonly seconds: bigint;
 }
 
-/** When the attempts of one request were sent. */
+/** Records when the attempts of one request were sent, and whether any may have been applied. */
 class Attempts {
   /** The earliest attempt that may have been applied. */
   first: Instant;

@@ -50,8 +50,8 @@ export interface Blockers {
 }
 
 /**
- * Returns undefined if the waiter is admitted. The waiter watches the returned keys. Its own mode is checked first: otherwise all semaphore
- * waiters behind an exclusive holder would watch that key, and wake together.
+ * Returns undefined if the waiter is admitted. The waiter watches the returned keys. Keys of its own mode are checked first: otherwise
+ * all semaphore waiters behind an exclusive holder would watch the holder's key, and wake together.
  */
 export function findBlockers({ capacity }: Mode, { sameMode, otherMode }: Predecessors): Blockers | undefined {
   if (sameMode.length >= capacity) return { keys: sameMode, count: sameMode.length - capacity + 1 };

@@ -57,7 +57,7 @@ export async function* observeLeaders(
   }
 }
 
-/** Lists all candidates; retries until it succeeds. */
+/** Lists all candidates. Retries until it succeeds, `stop` aborts or an error is not retryable. */
 async function listCandidates(core: Core, range: KeyRange, stop: AbortSignal): Promise<Page<Uint8Array>> {
   for (let failures = 0; ; failures++) {
     try {

@@ -74,7 +74,7 @@ export interface Revisions {
 }
 
 export interface Entry extends Revisions {
-  /** True if the response proves that the candidate holds the lock. If false, it still may; `positionTxn` determines that. */
+  /** True if the response proves that the candidate holds the lock. If false, `positionTxn` determines whether it does. */
   readonly admitted: boolean;
 }
 
@@ -178,7 +178,6 @@ export function leaveTxn(key: Uint8Array, token: bigint | undefined): Txn {
   return { compare, success: [{ requestDeleteRange: { key } }] };
 }
 
-/** Returns the first key of the range response at `index`. */
 export function firstKv({ responses }: TxnResponse, index: number): KeyValue | undefined {
   return responses[index]?.responseRange?.kvs[0];
 }

@@ -50,7 +50,7 @@ export interface CandidateOptions {
   readonly handle: SessionHandle;
 }
 
-/** Above this many keys, a waiter opens one watch on the whole queue instead of one per key. */
+/** With this many blockers or more, a waiter opens one watch on the whole queue instead of one per key. */
 const keyWatchesMax = 16;
 
 /** A single attempt to acquire a lock or win an election. */

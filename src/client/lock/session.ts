@@ -104,7 +104,7 @@ interface ImplicitSession {
   refCount: number;
 }
 
-/** Manages the implicit sessions, one per TTL. */
+/** Opens sessions for the user, and shares one implicit session per TTL among locks and elections. */
 export class Sessions {
   readonly #createLease: LeaseFactory;
   readonly #implicitByTtl = new Map<number, ImplicitSession>();

@@ -73,7 +73,7 @@ export class Wait {
   }
 }
 
-/** The reason why a lease, lock or leadership is no longer held. */
+/** Returns the abort reason of the signal of a lease, lock or term as a `LeaseError`. */
 export function lostError(signal: AbortSignal): LeaseError {
   const { reason } = signal;
   return reason instanceof LeaseError ? reason : new LeaseError('lease_lost', 'the lease is lost', { cause: reason });

@@ -1,4 +1,4 @@
-/** Holds the latest value requested for a registered key, and the callers that wait until it or a newer one is written. */
+/** Holds the latest value requested for a registered key, and the callers that wait until their value or a newer one is written. */
 import { onAbort } from '../abort.ts';
 import type { Clock } from '../clock.ts';
 import { cancelledError, LeaseError } from '../errors.ts';
@@ -8,7 +8,7 @@ import { type Duration, durationMs } from '../values.ts';
 export interface PendingWrite {
   readonly value: Uint8Array;
   onWritten(): void;
-  /** Reports that the value can never be written. The last written one takes its place, unless a newer one is requested. */
+  /** Reports that the value can never be written. The last written value is restored, unless a newer one has been requested. */
   onRejected(error: LeaseError): void;
 }
 

@@ -10,7 +10,7 @@ import type { Registry, RegistryOptions } from './registry.ts';
 export interface GrpcResolverOptions {
   /** Scheme of the targets; `leasehold` by default. Process-wide: a second registration of a scheme replaces the first. */
   readonly scheme?: string | undefined;
-  /** A registry, or the options of one; by default etcd's gRPC naming. */
+  /** The registry to read, or options for creating one. The default format is `grpc-naming`. */
   readonly registry?: Registry | RegistryOptions | undefined;
 }
 
@@ -86,7 +86,7 @@ export function registerGrpcResolver(
       }
     }
 
-    /** An empty list is reported as an error too: with the list alone, calls under round_robin would wait for ever. */
+    /** An empty list is followed by an error. Without the error, calls under `round_robin` would wait indefinitely. */
     #publish(value: experimental.Endpoint[]): void {
       this.#listener({ ok: true, value }, {}, null, '');
       if (value.length === 0) this.#listener(resolutionFailure(this.#service, 'none is registered'), {}, null, '');

@@ -21,7 +21,7 @@ export interface Instance {
   readonly service: string;
   readonly id: string;
   readonly addr: string;
-  /** Undefined if it has none. */
+  /** Undefined if the instance has no metadata. */
   readonly metadata: unknown;
   /** Empty if the format has no version. */
   readonly version: string;
@@ -44,11 +44,17 @@ export interface Read {
 export interface Layout {
   /** Default prefix of all service keys. */
   readonly prefix: string;
-  /** The part of the key after the service's name and a `/`. Throws `invalid_argument` for an unusable id. */
+  /**
+   * Returns the part of the key after the service's name and a `/`. `lease` is the id of the key's lease, or 0 if the result is for
+   * `encode`. Throws `invalid_argument` for an unusable id.
+   */
   idOf(instance: InstanceInput, lease: bigint): string;
-  /** Throws `invalid_argument` for fields that the format cannot hold. */
+  /**
+   * Returns the value to store. `id` is `idOf(instance, 0n)`, because the value is reused under every lease. If `idOf` uses the lease, `id`
+   * therefore differs from the id in the key and should not be stored. Throws `invalid_argument` for fields that the format cannot hold.
+   */
   encode(service: string, id: string, instance: InstanceInput): string;
-  /** Undefined if this is not an instance of the service. May throw like JSON.parse. */
+  /** Returns undefined if the value is not an instance of the service. If it throws, the key is skipped too. */
   decode(service: string, bytes: Uint8Array): Read | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Supplies the lease of a registration (a key that is put again whenever it is lost): a session's lease, or dedicated leases that are
- * replaced when lost. Lost ones are remembered until they are revoked, because the key may still be attached to one of them.
+ * replaced when lost. Lost leases are remembered until they are revoked, because the key may still be attached to one of them.
  */
 
 import { backoffMs } from '../backoff.ts';
@@ -23,7 +23,7 @@ export interface LeaseSource {
   onRegistered(): void;
   /** True if no further lease will follow. */
   readonly exhausted: boolean;
-  /** Deletes the key if possible. Never rejects. */
+  /** Deletes the key, directly or by revoking its lease. `key` is undefined if no put was attempted. Never rejects. */
   release(key: KeyLike | undefined): Promise<void>;
 }
 
@@ -144,7 +144,6 @@ class SessionLeaseSource implements LeaseSource {
   }
 }
 
-/** Creates a source that uses the given session, or dedicated leases with the given TTL. */
 export function createLeaseSource(context: LeaseContext, sessionOrTtl: Session | Duration): LeaseSource {
   return typeof sessionOrTtl === 'object'
     ? new SessionLeaseSource(context, sessionOrTtl)

@@ -45,7 +45,7 @@ interface RegisteredKey {
 /** Another client has the key. */
 interface Conflict {
   readonly key: KeyLike;
-  /** The revision at which it had the key. */
+  /** A revision at which the other client had the key. */
   readonly revision: bigint;
 }
 
@@ -223,7 +223,7 @@ export class Registrar {
     }
   }
 
-  /** Resolves when the key seems to be free. */
+  /** Resolves when the key is deleted, the watch fails or `signal` aborts. The caller's put checks whether the key is free. */
   async #waitUntilFree({ key, revision }: Conflict, signal: AbortSignal): Promise<void> {
     try {
       for await (const event of new Watch(this.#context.watchPool, key, { from: revision + 1n, signal }))

@@ -1,6 +1,6 @@
 /**
- * A service registry. Instances are registrations under their service's name, in a format that other registries read too. Clients list or
- * follow them.
+ * A service registry. Each instance is a `Registration` of a key under its service's name, in a format (`Layout`) that other libraries can
+ * read too. Clients list or watch the instances of a service.
  */
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
@@ -19,10 +19,10 @@ import { type RegisterSettings, Registration } from './registration.ts';
 export interface RegistryOptions {
   /**
    * Format of keys and values. `grpc-naming`, the default: `SERVICE/ADDR`, as etcd's own resolver for Go reads it. `go-zero`:
-   * `SERVICE/LEASE`. `kratos`: `/microservices/SERVICE/ID`. Or a format of your own.
+   * `SERVICE/LEASE`. `kratos`: `/microservices/SERVICE/ID`. Pass a `Layout` for a custom format.
    */
   readonly format?: LayoutName | Layout | undefined;
-  /** Prefix of service names; by default the format's own. */
+  /** The key prefix that precedes each service name; by default the format's `prefix`. */
   readonly prefix?: string | undefined;
   /** How long an instance outlives its process; 15 s by default. */
   readonly ttl?: Duration | undefined;
@@ -31,11 +31,12 @@ export interface RegistryOptions {
 export interface FollowOptions {
   /** Ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
-  /** Called with the error of each failed attempt to start; retries follow automatically. */
+  /** Called with the error of each failed attempt to read the first list of instances. The attempt is retried automatically. */
   readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
-   * Called for each removed instance. The reason is `left` if it deregistered, `lost` if its lease expired after a crash or partition, and
-   * undefined if the cluster does not report causes.
+   * Called for each removed instance. The reason is `lost` if its lease expired, as after a crash or partition. It is `left` if the key was
+   * deleted or the lease revoked, whether by the instance itself or by an operator. It is undefined if the cause is unknown: on etcd, or if
+   * the deletion was compacted before it was read.
    */
   readonly gone?: ((instance: Instance, reason: 'left' | 'lost' | undefined) => void) | undefined;
 }
@@ -67,12 +68,13 @@ export class Registry {
   ): Promise<Registration<InstanceInput>> {
     const prefix = this.#servicePrefix(service);
     const layout = this.#layout;
-    // The key stays the same when the value changes.
+    // The id comes from the original `instance`, so `update` cannot change the key.
     const idOf = (lease: bigint): string => layout.idOf(instance, lease);
     const spec = {
       keyOf: (lease: bigint) => `${prefix}${idOf(lease)}`,
       encode: (input: InstanceInput) => {
         if (input.addr === '') throw invalidArgument('addr is empty');
+        // A value is encoded before a lease is granted, and is reused under later leases. The lease id is therefore given as 0.
         return toBytes(layout.encode(service, idOf(0n), input));
       },
       value: instance,
@@ -120,14 +122,14 @@ export class Registry {
       let { revision } = view;
       const changes = view.changes({ signal });
       let next = changes.next();
-      // Starts following changes before the first list is read. The loop below reports a failure.
+      // `next` may reject while the consumer handles the first list. The loop below throws that error, so it is not unhandled.
       next.catch(() => {});
       yield this.#toInstances(service, view.entries());
       for (;;) {
         const change = await next;
         if (change.done === true) return;
         if (onRemoved !== undefined) this.#notifyRemoved(service, change.value, onRemoved);
-        // Changes arrive per key; the last list may already contain this one.
+        // The view may be ahead of `changes`, so the list that was last yielded may already include this change.
         if (view.revision !== revision) {
           ({ revision } = view);
           yield this.#toInstances(service, view.entries());

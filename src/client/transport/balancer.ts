@@ -23,7 +23,7 @@ interface Endpoint {
   failures: number;
   /** Other endpoints are preferred until this time on the monotonic clock. */
   avoidedUntilMs: number;
-  /** Error of the last attempt to reach it. */
+  /** The message of the endpoint's last failure, for `explain`. */
   lastError: string | undefined;
 }
 
@@ -139,7 +139,7 @@ export class Balancer {
     endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
   }
 
-  /** Continues until a member is connected or the client is closed. */
+  /** Retries until a member is connected or the client is closed. */
   async #connectToAny(): Promise<Endpoint> {
     const { signal } = this.#closed;
     for (;;) {

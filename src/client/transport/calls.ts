@@ -73,7 +73,7 @@ export class Calls {
   readonly #tokens: Tokens | undefined;
   readonly #timeoutMs: number;
   readonly #closed: AbortSignal;
-  /** Reset whenever the channel responds. */
+  /** A channel's entry is deleted whenever the channel responds. */
   readonly #unresponsive = new WeakMap<Channel, UnresponsiveTime>();
 
   /** No request is sent after `closed` has aborted. */

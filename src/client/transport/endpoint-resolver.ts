@@ -30,7 +30,7 @@ class EndpointResolver implements experimental.Resolver {
   #lastLookupMs = Number.NEGATIVE_INFINITY;
   /** True once addresses were reported. A literal address needs no second look-up. */
   #hasResolved = false;
-  /** By host. Kept across look-ups, as grpc-js keeps using the first address object that it got for a host. */
+  /** One per IP address. Kept across look-ups, as grpc-js keeps using the first address object that it got for a host. */
   readonly #sockets = new Map<string, SocketCloser>();
 
   constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener) {

@@ -9,7 +9,7 @@ export interface Endpoint {
   readonly endpoint: string;
   /** `host:port`, or `unix:` and a path. */
   readonly target: string;
-  /** Whether it uses TLS. */
+  /** Whether the endpoint uses TLS. */
   readonly secure: boolean;
 }
 
@@ -17,6 +17,7 @@ export interface Endpoint {
 export function parseEndpoint(endpoint: string, secureByDefault: boolean): Endpoint {
   const invalid = (text: string): LeaseError =>
     invalidArgument(`endpoint ${JSON.stringify(endpoint.replace(/[^/]*@/, '***@'))} ${text}`);
+  // `unix:2379` is a host and port, so the path must not consist only of digits.
   const [, socketScheme, path] = /^(unixs?):(?:\/\/)?(\D.*|\d.*\D.*)$/.exec(endpoint) ?? [];
   if (path !== undefined) return { endpoint, target: `unix:${path}`, secure: socketScheme === 'unixs' };
   const [, rawScheme, address = '', rest = ''] = /^(?:(\w+):\/\/)?([^/\s]+)(\/\S*)?$/.exec(endpoint) ?? [];

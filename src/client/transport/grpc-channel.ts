@@ -194,6 +194,7 @@ class GrpcChannel implements Channel {
         resolve(error?.details ?? ''),
       );
     });
+    // grpc-js formats the details as "No connection established. Last error: Error: CAUSE. Resolution note: ...".
     const lastError = /Last error: (?:Error: )?(.*?)\.?(?: Resolution note: .*)?$/s.exec(details)?.[1];
     const reason = lastError === undefined ? details : await (this.#diagnosis?.explain(lastError) ?? lastError);
     return reason === '' ? '' : `: ${reason}`;

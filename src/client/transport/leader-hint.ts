@@ -1,6 +1,6 @@
 /**
  * Implements `prefer: 'leader'`: polls every member's status and directs new calls and streams to the leader, which saves a hop. The result
- * is only a hint, since any voting member serves every request. Learners serve none and are avoided.
+ * is only a hint, since any voting member serves every request. Learners serve no requests and are avoided.
  */
 import type { Clock } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
@@ -21,7 +21,7 @@ interface MemberStatus {
   readonly status: StatusResponse;
 }
 
-/** Starts with the first connection and stops with the client. */
+/** Polls from the client's first connection until the client is closed. */
 export function preferLeader(clock: Clock, balancer: Balancer, calls: Calls): void {
   startPolling(clock, balancer, intervalMs, async () => {
     const results = await Promise.all(balancer.channels.map((channel) => fetchStatus(channel, calls)));

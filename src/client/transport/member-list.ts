@@ -33,7 +33,7 @@ export async function listMembers(calls: Calls, settings?: CallSettings): Promis
   }));
 }
 
-/** Adds members' client URLs to the endpoints. Starts with the first connection and stops with the client. */
+/** Adds members' client URLs to the endpoints. Polls from the client's first connection until the client is closed. */
 export function discover(
   clock: Clock,
   balancer: Balancer,

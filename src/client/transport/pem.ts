@@ -109,7 +109,9 @@ function missingBlock(source: PemSource, expected: string): PemError {
   const label = /-----BEGIN ([A-Z0-9 ]{1,40})-----/.exec(text)?.[1];
   if (label !== undefined) return error(`it contains a block of type ${label}; use the ${expected} file instead`);
   if (text === '') return error(`it is empty; supply the ${expected}`);
+  // This is "-----BEGIN" in base64.
   if (text.startsWith('LS0tLS1CRUdJTi')) return error('it is base64-encoded PEM; decode it with "base64 -d"');
+  // DER is binary and starts with the SEQUENCE tag 0x30, which is the character 0.
   if (/^0.*[^\s -~]/s.test(text)) return error('it looks like DER or PKCS #12; convert it to PEM with openssl');
   if (/^.*\.(pem|crt|cer|key)$/.test(text)) return error('it looks like a file name; supply the contents of the file');
   return error('expected a line that starts with "-----BEGIN"');

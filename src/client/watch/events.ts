@@ -1,4 +1,4 @@
-/** Events of a watch. Values are decoded on first access, so an invalid one does not end the watch. */
+/** Events of a watch. Values are decoded on first access, so an invalid value does not end the watch. */
 import { type DecodeOptions, KeyValue } from '../kv/results.ts';
 import { decodeUtf8 } from '../values.ts';
 import type { DeletionCause, EventWithCause } from './causes.ts';

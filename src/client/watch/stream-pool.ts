@@ -44,7 +44,7 @@ export class WatchStreamPool {
     onAbort(core.closed, () => this.#close());
   }
 
-  /** Notifies the watch when the client is closed, until `remove`. */
+  /** Registers a watch to be notified when the client is closed. `join` puts it on a stream. */
   add(watch: OpenWatch): void {
     if (this.core.closed.aborted) watch.clientClosed(closedError('the client'));
     else this.#openWatches.add(watch);
@@ -54,7 +54,7 @@ export class WatchStreamPool {
     this.#openWatches.delete(watch);
   }
 
-  /** Creates the watch on a stream, and again whenever that breaks, until `leave`. */
+  /** Creates the watch on a stream, and on a new stream whenever that one breaks, until `leave` is called. */
   join(subscriber: Subscriber): void {
     if (this.core.closed.aborted) return;
     let group = this.#groups.find(({ size }) => size < watchesPerStreamMax);

@@ -110,7 +110,7 @@ export class WatchStream implements StreamSink {
       const subscriber = this.#byId.get(watchId);
       if (subscriber === undefined) return;
       this.#forget(watchId);
-      // Some servers keep the id in use until this is sent.
+      // After a compaction, some servers keep the watch id in use until the client cancels the watch.
       if (response.compactRevision > 0n) this.#send({ cancelRequest: { watchId } });
       notifyCancelled(subscriber, response);
     } else if (watchId === allWatches)

@@ -37,7 +37,7 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     void this.#follow();
   }
 
-  /** Resolves once it holds all current keys. Rejects with a `LeaseError` if they cannot be read in time. */
+  /** Resolves once the view holds all current keys. Rejects with a `LeaseError` if they cannot be read in time. */
   static async open<T>(
     pool: WatchStreamPool,
     range: KeyRange,

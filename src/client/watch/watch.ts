@@ -91,7 +91,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
 
   /**
    * Resolves with the first revision that the watch delivers. Without `from`, it waits until a member has created the watch. Later writes
-   * are certain to be seen. Rejects if the watch ends before.
+   * are certain to be seen. Rejects if the watch ends first.
    */
   started(): Promise<bigint> {
     if (this.#firstRevision !== 0n) return Promise.resolve(this.#firstRevision);

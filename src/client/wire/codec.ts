@@ -18,7 +18,6 @@ export type Sparse<T> = T extends bigint | Uint8Array | string | boolean | numbe
 export type RequestOf<N extends CallName> = Sparse<Messages[RequestName<N>]>;
 export type ResponseOf<N extends CallName> = Messages[ResponseName<N>];
 
-/** The path and codec of one RPC. */
 export interface WireCall<N extends CallName> {
   /** gRPC's name of the method: `/package.Service/Method`. */
   readonly path: string;

@@ -1,6 +1,6 @@
 /**
- * The two protocols for renewals, encoded by hand because a client with many leases does little else: `leasehold.v1.Lease` takes many ids
- * per message, etcd's takes one. A test compares both with protobufjs.
+ * The two protocols for renewals, encoded by hand because they dominate the CPU time of a client with many leases. `leasehold.v1.Lease`
+ * takes many ids per message, etcd's takes one. A test compares both with protobufjs.
  */
 import { CallFailure, grpcCodes } from '../errors.ts';
 import { calls } from './schema.ts';
