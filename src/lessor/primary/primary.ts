@@ -33,7 +33,7 @@ export interface PrimaryOptions {
   readonly graceMs: number;
   /** Receives, for each expired lease, the milliseconds from its deadline until this member applied the expiry. */
   readonly observeLag?: (lagMs: number) => void;
-  /** Receives, for each renewal request, the lease's remaining time, at least 0, and its granted TTL, in milliseconds. */
+  /** Receives, for each renewal of a lease with a known deadline, its remaining time, at least 0, and its granted TTL, in milliseconds. */
   readonly observeMargin?: (remainingMs: number, grantedMs: number) => void;
 }
 
@@ -307,7 +307,7 @@ export class Primary<Key> {
     if (slot === NO_SLOT) return;
     const deadlineMs = leaderState.expiry.deadlineMsOf(slot);
     const grantedMs = this.#table.grantedMsAt(slot);
-    if (Number.isFinite(deadlineMs)) {
+    if (deadlineMs !== 0) {
       const remainingMs = Math.max(0, timeToLiveMs(deadlineMs, query.receiptMs));
       this.#options.observeMargin?.(remainingMs, grantedMs);
     }

@@ -8,6 +8,7 @@ import { FakeLeaseTable } from './fake-table.ts';
 export class PrimaryHarness {
   readonly table = new FakeLeaseTable();
   readonly lagsMs: number[] = [];
+  readonly marginsMs: number[] = [];
   readonly primary: Primary<string>;
   readonly clock = new LessorClock();
   nowMs = 1_000;
@@ -24,7 +25,9 @@ export class PrimaryHarness {
 
   constructor(limits: Partial<PrimaryLimits> = {}, graceMs = 1_000) {
     this.limits = { ...defaultPrimaryLimits, ...limits };
-    this.primary = new Primary({ graceMs, observeLag: (lagMs) => this.lagsMs.push(lagMs) }, this.table);
+    const observeLag = (lagMs: number): void => void this.lagsMs.push(lagMs);
+    const observeMargin = (remainingMs: number): void => void this.marginsMs.push(remainingMs);
+    this.primary = new Primary({ graceMs, observeLag, observeMargin }, this.table);
   }
 
   /** Promotes the primary in a new term. */

@@ -285,6 +285,14 @@ test('demotion discards deadlines and decisions, and returns the waiting queries
   expect(expiredIds(harness.decide())).toEqual([1n, 2n]);
 });
 
+test('a renewal reports no margin if the promotion has not yet set the deadline of its lease', () => {
+  const harness = new PrimaryHarness().grant(1n, 10_000).lead(false);
+  harness.query('a', 1n);
+  expect(harness.marginsMs).toEqual([]);
+  harness.query('b', 1n);
+  expect(harness.marginsMs).toEqual([10_000]);
+});
+
 test('during a sliced promotion nothing expires, but renewals and grants take effect', () => {
   const harness = new PrimaryHarness();
   const leases = promotionSliceLeasesMax + 10;
