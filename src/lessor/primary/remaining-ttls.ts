@@ -69,6 +69,10 @@ export class RemainingTtls {
       this.#transferEnd = undefined;
   }
 
+  get hasTransfer(): boolean {
+    return this.#transferEnd !== undefined;
+  }
+
   discardTransfer(): void {
     this.#transferEnd = undefined;
     this.#transferStamps = new Float64Column();

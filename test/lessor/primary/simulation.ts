@@ -295,10 +295,7 @@ export class PrimarySimulation {
       if (!member.isLeader || term !== member.term || primary.term === term) return;
       const before = { index: member.applied - 1, term: member.log[member.applied - 2]?.term ?? 0 };
       primary.promote(term, before, clock.leaseMs, clock.dueMs);
-      const slots = Array.from({ length: member.table.slotCount }, (_, slot) => slot);
-      const isTransferred = (slot: number): boolean =>
-        member.table.isLive(slot) && primary.remainingTtls.transferredDeadlineMs(slot) !== undefined;
-      if (slots.some(isTransferred)) this.coverage.transfersUsed++;
+      if (primary.remainingTtls.hasTransfer) this.coverage.transfersUsed++;
       while (!primary.continuePromotion(clock.leaseMs));
       return;
     }
