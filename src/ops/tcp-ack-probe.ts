@@ -64,10 +64,10 @@ export class TcpAckProbe {
     const acks = new Map<string, boolean | undefined>();
     try {
       for await (const rows of this.#read()) {
-        for (const [, local = '', remote = '', bytes = ''] of rows.matchAll(row)) {
+        for (const [, local = '', remote = '', unackedHex = ''] of rows.matchAll(rowPattern)) {
           const key = local + remote;
           if (!keys.has(key)) continue;
-          const isAcked = Number.parseInt(bytes, 16) === 0;
+          const isAcked = Number.parseInt(unackedHex, 16) === 0;
           acks.set(key, acks.has(key) && acks.get(key) !== isAcked ? undefined : isAcked);
         }
       }
@@ -79,7 +79,7 @@ export class TcpAckProbe {
 }
 
 /** Columns: sl, local address:port, remote address:port, state, unacknowledged bytes:unread bytes. */
-const row = /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]{2} ([0-9A-F]{8}):/gm;
+const rowPattern = /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]+:([0-9A-F]{4}) [0-9A-F]{2} ([0-9A-F]{8}):/gm;
 
 function connectionKey({ local, remote }: TcpPorts): string {
   return [local, remote].map((port) => port.toString(16).toUpperCase().padStart(4, '0')).join('');

@@ -1,7 +1,7 @@
 /**
- * Throttles a member that is catching up, by pausing for as long as its turns (iterations of the Raft loop) took. The other members serve
- * without it and may share its CPU cores, so catching up at full speed would slow their clients. A leader never pauses, nor does a member
- * that replays its own log after a restart.
+ * Throttles a member that is catching up, by pausing for as long as its turns (iterations of the Raft loop) took. The other members can
+ * serve clients without this one and may share its CPU cores, so catching up at full speed would slow those clients. A leader never pauses,
+ * nor does a member that replays its own log after a restart.
  */
 import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
@@ -27,8 +27,8 @@ export class CatchUpThrottle {
     if (commit > prevIndex + entries.length) this.#targetIndex = Math.max(this.#targetIndex, commit);
   }
 
-  /** Returns how long to pause after a turn. `startMs` is from `performance.now()`. */
-  pauseMs({ machine, raft }: Pick<Node, 'machine' | 'raft'>, startMs: number): number {
+  /** Records a turn that began at `startMs` (`performance.now()`). Returns the milliseconds to pause before the next. */
+  recordTurn({ machine, raft }: Pick<Node, 'machine' | 'raft'>, startMs: number): number {
     if (machine.appliedIndex >= this.#targetIndex) {
       this.#pausedMs = 0;
       return 0;

@@ -83,7 +83,7 @@ export function createHostPorts(options: HostPortsOptions): Ports {
   };
 }
 
-/** Never rejects: reports a failed transfer after a delay, and the node retries if the snapshot is still needed. */
+/** Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed. */
 async function sendSnapshot(options: HostPortsOptions, to: MemberId, term: number): Promise<void> {
   const result = await streamSnapshot(options, to, term).catch((error: unknown) => {
     options.log.warn('failed to send a snapshot', { to, error });

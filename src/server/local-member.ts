@@ -47,7 +47,7 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   readonly clock?: HostClock;
   /** Initial 48-bit counter for generated lease IDs. Random by default. */
   readonly firstLeaseNumber?: bigint;
-  /** Called for each request that ended without an outcome. */
+  /** Called for each proposal that ended without an outcome. */
   onUnavailable(): void;
 }
 
@@ -98,7 +98,7 @@ export class LocalMember implements Member {
     };
   }
 
-  /** False for a new member that is a learner only until its automatic promotion. */
+  /** A new member that is waiting for its automatic promotion is not reported as a learner. */
   get isLearner(): boolean {
     const { raft, machine } = this.#node;
     const { learners } = raft.configuration;
@@ -160,7 +160,7 @@ export class LocalMember implements Member {
     if (waiting === undefined) this.#propose(waiter, command, context, 0);
     else
       void waiting.then((waited) => {
-        if (typeof waited === 'string') waiter.failed(this.#unavailableError(waited));
+        if (waited === 'timedOut') waiter.failed(this.#recordFailedProposal(waited));
         else this.#propose(waiter, command, context, waited);
       });
   }
@@ -173,17 +173,16 @@ export class LocalMember implements Member {
       timeoutMs: this.#timeoutMs(context, waitedMs),
       reply: (response) => {
         if (response.type === 'outcome') this.#afterTurn.resolve(waiter, response.outcome);
-        else this.#afterTurn.reject(waiter, this.#unavailableError(response.reason));
+        else this.#afterTurn.reject(waiter, this.#recordFailedProposal(response.reason));
       },
     });
   }
 
-  #unavailableError(reason: UnavailableReason): UnavailableError {
+  #recordFailedProposal(reason: UnavailableReason): UnavailableError {
     this.#config.onUnavailable();
     return new UnavailableError(reason);
   }
 
-  /** Waits until this member has applied everything that was committed before the call, as a linearizable read requires. */
   barrier(context: RequestContext): Promise<void> {
     return toPromise((waiter) => this.barrierFor(waiter, context));
   }
@@ -207,13 +206,14 @@ export class LocalMember implements Member {
   async waitForSweep(revision: number, context: RequestContext): Promise<void> {
     const deadlineMs = this.clock.nowMs() + (context.timeoutMs ?? Number.POSITIVE_INFINITY);
     for (;;) {
-      const before = this.#node.machine.compaction.position;
+      const positionBefore = this.#node.machine.compaction.position;
       const timeoutMs = Math.min(this.#config.requestTimeoutMs, deadlineMs - this.clock.nowMs());
       const response = await new Promise<BarrierResponse>((reply) => {
         this.#node.enqueue({ type: 'awaitCompaction', revision, timeoutMs, reply });
       });
       if (response.type === 'reached') return;
-      const shouldGiveUp = this.#node.machine.compaction.position === before || this.clock.nowMs() >= deadlineMs;
+      const shouldGiveUp =
+        this.#node.machine.compaction.position === positionBefore || this.clock.nowMs() >= deadlineMs;
       if (response.reason !== 'timedOut' || shouldGiveUp || context.signal.aborted)
         throw new UnavailableError(response.reason);
     }
@@ -273,7 +273,7 @@ export class LocalMember implements Member {
     return { ...machine.digestAtIndex(), revision: machine.revision };
   }
 
-  /** Starts a leadership transfer and waits until `target` leads or the attempt fails. */
+  /** Starts a leadership transfer and waits until `target` leads or the attempt fails. With `NO_MEMBER`, any other member may lead. */
   async moveLeader(target: MemberId, context: RequestContext): Promise<boolean> {
     const hasStarted = await new Promise<boolean>((reply) => {
       this.#node.enqueue({ type: 'transfer', target, reply });

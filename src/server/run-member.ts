@@ -61,10 +61,10 @@ export async function runMember(
       log.info('stopped before startup completed');
       return 0;
     }
-    const expected = error instanceof StartupError || error instanceof DataDirError || error instanceof TlsConfigError;
-    process.stderr.write(
-      `leasehold: ${expected ? error.message : error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`,
-    );
+    const isExpected =
+      error instanceof StartupError || error instanceof DataDirError || error instanceof TlsConfigError;
+    const details = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    process.stderr.write(`leasehold: ${isExpected ? error.message : details}\n`);
     return 1;
   }
 }
@@ -88,8 +88,8 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
     await checkClientPorts(config);
     await nextIteration();
     stop.throwIfAborted();
-    // 3. With an empty directory, query the peers first. If they have seen this member before, it has lost its votes and acknowledged
-    // entries, and must not start under the same ID.
+    // 3. With an empty directory, query the peers first. If they know this member, it has lost the record of its votes and the entries
+    // that it acknowledged, and must not start under the same ID.
     if (self.fresh && self.joins !== true) await peerPort.confirmBootstrap(self.membership, stop);
     // 4. Lock the directory.
     const lock = await lockDataDir(paths);
@@ -155,7 +155,7 @@ async function loadMember(
   return member;
 }
 
-/** Determines a new member's identity. Discovery registers it permanently, so a port conflict must be found before that. */
+/** Determines a new member's identity. A discovery service registers the member permanently, so the ports are checked first. */
 async function bootstrap({ config, credentials, log }: StartOptions, stop: AbortSignal): Promise<NewMember> {
   checkBootstrapFlags(config);
   if (config.discovery !== undefined) await checkAllPorts(config);

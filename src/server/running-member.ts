@@ -55,13 +55,17 @@ import { ShutdownDeadline } from './shutdown-deadline.ts';
 import { TurnLoop } from './turn-loop.ts';
 
 const leaderPollMs = 100;
+const lostLeasePollMs = 200;
 const totalsIntervalMs = 5_000;
 /** How long open client requests may continue during shutdown. */
 const drainMsMax = 1_000;
+/** During shutdown, the time between closing the listeners and stopping the node, which fails the requests that are still pending. */
+const nodeStopDelayMs = 20;
 const transferTimeoutMs = 2_000;
 
 export interface RunningMemberDeps {
   readonly config: MemberConfig;
+  /** What startup has opened and loaded from the data directory, except for the state and the log entries. */
   readonly booted: BootResources;
   readonly peerPort: PeerPort;
   readonly credentials: ServerCredentials;
@@ -86,7 +90,7 @@ export class RunningMember {
   readonly #timers: NodeJS.Timeout[] = [];
   #resolveExitCode: (code: number) => void = () => undefined;
   readonly #exitCode = new Promise<number>((resolve) => (this.#resolveExitCode = resolve));
-  #stopping = false;
+  #isStopping = false;
 
   constructor(deps: RunningMemberDeps, { machine, entries }: BootState) {
     this.#deps = deps;
@@ -100,7 +104,7 @@ export class RunningMember {
     this.#loop = new TurnLoop(options.tickMs, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
       readScheduler.priority.afterTurn();
-      return catchUp.pauseMs(node, startMs);
+      return catchUp.recordTurn(node, startMs);
     });
     const { storage, hardState, base, needsSnapshot } = booted;
     const { configuration } = booted.membership;
@@ -123,7 +127,8 @@ export class RunningMember {
     );
     this.space = new SpaceMonitor({ storage, log: log.child('space'), node: this.#node, config });
     this.#integrity = new DiskIntegrity({
-      booted,
+      storage,
+      diskRepair: booted.repair,
       node: this.#node,
       peers: peerPort.peers,
       log: log.child('disk'),
@@ -143,7 +148,7 @@ export class RunningMember {
       maxRequestBytes: config.requestBytesMax,
       electionTimeoutMs: config.electionMs,
       requestTimeoutMs: config.requestTimeoutMs,
-      diskDamage: () => this.#integrity.repair.status,
+      diskDamage: () => this.#integrity.selfRepair.status,
       maintenance: new BackendMaintenance(this.#node, maintenanceDeps),
       onUnavailable: () => this.#nodeMetrics.proposalsFailed++,
       recentLines: () => deps.recentLines.lines,
@@ -151,7 +156,7 @@ export class RunningMember {
     });
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
-    this.#loop.every(200, createLostLeaseLog(this.#member, log.child('lease')));
+    this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
     this.#logins = new Logins(this.#member, { ...config, tokenKeys: deps.credentials.tokenKeys });
     this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
     this.#portOptions = {
@@ -177,9 +182,9 @@ export class RunningMember {
           membershipVersion(booted.membership),
         ),
       report: () =>
-        encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.reportErrors),
+        encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.statusErrors),
       onRemoved: () => {
-        if (!this.#stopping)
+        if (!this.#isStopping)
           log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
         this.#member.isRemoved = true;
         this.#beginStop();
@@ -211,15 +216,15 @@ export class RunningMember {
       const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
       const healthLog = new HealthLog(log.child('health'), this.#member);
       this.#loop.every(leaderPollMs, () => {
-        this.#nodeMetrics.countLeaderChanges(raft.leader);
+        this.#nodeMetrics.recordLeader(raft.leader);
         leaderLog.poll();
         healthLog.update(performance.now());
       });
-      const isStopping = (): boolean => signal.aborted || this.#stopping;
+      const isStopping = (): boolean => signal.aborted || this.#isStopping;
       await waitUntilAdded(booted, this.#node, isStopping);
       await bumpRevision(config, this.#member, log, isStopping);
       if (signal.aborted) stop();
-      if (this.#stopping) return await this.#exitCode;
+      if (this.#isStopping) return await this.#exitCode;
       const clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
@@ -227,7 +232,7 @@ export class RunningMember {
       if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
       const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
       const publication = { config: advertisedConfig, self: raft.id, member: this.#member, log };
-      void publish(publication, () => this.#stopping).then((isPublished) => isPublished && this.#ready());
+      void publish(publication, () => this.#isStopping).then((isPublished) => isPublished && this.#onPublished());
       return await this.#exitCode;
     } finally {
       signal.removeEventListener('abort', stop);
@@ -254,7 +259,7 @@ export class RunningMember {
     return clientUrls;
   }
 
-  #ready(): void {
+  #onPublished(): void {
     this.#member.isPublished = true;
     if (this.#deps.booted.foundDamage) void this.#deps.peerPort.peers.reportDiskDamage();
     void this.#logins.syncTokenActivity();
@@ -269,8 +274,8 @@ export class RunningMember {
 
   /** Starts a graceful shutdown. Idempotent. */
   #beginStop(): void {
-    if (this.#stopping) return;
-    this.#stopping = true;
+    if (this.#isStopping) return;
+    this.#isStopping = true;
     this.#stop().then(
       () => this.#resolveExitCode(0),
       (error: unknown) => {
@@ -280,7 +285,6 @@ export class RunningMember {
     );
   }
 
-  /** Transfers leadership, closes the listeners, and then completes pending requests. */
   async #stop(): Promise<void> {
     const { log, booted, peerPort } = this.#deps;
     log.info('stopping');
@@ -288,7 +292,7 @@ export class RunningMember {
     const deadline = new ShutdownDeadline(log);
     await deadline.waitFor('the leadership transfer', transferLeadership(this.#node, this.#member, log));
     const drained = Promise.all(this.#listeners.map(({ listener }) => listener.close(drainMsMax)));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, nodeStopDelayMs));
     this.#node.enqueue({ type: 'stop' });
     await deadline.waitFor('client requests', drained);
     this.#listeners.length = 0;

@@ -1,20 +1,22 @@
 /**
- * Drives the member's *Raft loop* from Node.js's event loop. A turn is one iteration of the Raft loop: a call of `Node.turn`, which handles
- * the queued input as a batch. libuv's poll phase collects input, and the check phase processes all of it in one turn. Clients that get
- * responses in the same turn send their next requests microseconds apart, so a turn is delayed by up to a millisecond while each poll
- * brings more input, and those requests share one WAL write (docs/decisions/0026). `CatchUpThrottle` (`catch-up-throttle.ts`) may add
- * pauses. There is one timer for ticks and one for the next deadline, never one per lease. An exception in the node is fatal.
+ * Drives the member's Raft loop from Node.js's event loop. A turn is one iteration of the Raft loop: a call of `Node.turn`, which handles
+ * the queued input as a batch. An exception in a turn is fatal.
+ *
+ * libuv's poll phase collects input, and the turn runs in the following check phase. Clients that get responses in the same turn send their
+ * next requests microseconds apart. While each poll brings more input, the turn therefore waits for another poll, for up to a millisecond,
+ * so that those requests share one WAL write (docs/decisions/0026).
+ *
+ * There is one timer for ticks and one for the next deadline, never one per lease.
  */
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
 import { recordWork } from '../transport/socket/long-turn.ts';
 
-/**
- * With only one client, delaying a turn for another poll only adds latency. After this many turns in a row whose extra poll brought no
- * input, a turn with a single queued input starts immediately. One turn in this many still polls again, to detect new clients.
- */
-export const emptyPollsMax = 16;
+/** With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no longer waits. */
+export const emptyPollTurnsMax = 16;
+/** From then on, one turn in this many still waits for an extra poll, to detect new clients. */
+export const probePeriodTurns = 16;
 
 export class TurnLoop {
   readonly #tickMs: number;
@@ -23,12 +25,12 @@ export class TurnLoop {
   #node: Node | undefined;
   #ticks = 0;
   readonly #periodicTasks: { readonly periodTicks: number; readonly task: () => void }[] = [];
-  #scheduled = false;
-  /** For the upcoming turn: the number of polls, the time of the first, and the queue length at the last. */
+  #isScheduled = false;
+  /** Polls that have brought input for the upcoming turn. */
   #polls = 0;
   #firstPollMs = 0;
-  #lastQueued = 0;
-  /** Turns since an extra poll last brought input. */
+  #queuedAtLastPoll = 0;
+  /** Turns since an extra poll (any but a turn's first) last brought input. */
   #emptyPollTurns = 0;
   #turnStartMs = 0;
   /** Earliest time of the next turn. */
@@ -53,7 +55,7 @@ export class TurnLoop {
   start(node: Node): void {
     this.#node = node;
     this.#ticker = setInterval(() => this.#tick(node), this.#tickMs);
-    if (this.#scheduled) setImmediate(this.#turn);
+    if (this.#isScheduled) setImmediate(this.#turn);
   }
 
   /** Runs `task` between turns, about every `periodMs`. It shares the tick's timer, which saves an idle member a wake-up. */
@@ -69,8 +71,8 @@ export class TurnLoop {
 
   /** Schedules a turn. */
   wake(): void {
-    if (this.#scheduled) return;
-    this.#scheduled = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     if (this.#node !== undefined) setImmediate(this.#turn);
   }
 
@@ -111,20 +113,21 @@ export class TurnLoop {
       setTimeout(this.#turn, Math.ceil(this.#pausedUntilMs - nowMs));
       return;
     }
-    if (this.#shouldPollAgain(nowMs)) {
+    if (this.#recordPoll(nowMs) === 'pollAgain') {
       setImmediate(this.#turn);
       return;
     }
     this.#polls = 0;
-    this.#lastQueued = 0;
+    this.#queuedAtLastPoll = 0;
     this.#emptyPollTurns++;
-    this.#scheduled = false;
+    this.#isScheduled = false;
     const node = this.#node;
     if (node === undefined) return;
     this.#turnStartMs = nowMs;
     this.#wakeAtMs = Number.POSITIVE_INFINITY;
     try {
       node.turn(nowMs);
+      // If the turn was slow, this postpones bulk socket work.
       recordWork(nowMs);
       const pauseMs = this.#afterTurn(node, nowMs);
       if (pauseMs > 0) this.#pausedUntilMs = performance.now() + pauseMs;
@@ -134,16 +137,17 @@ export class TurnLoop {
     }
   };
 
-  /** Whether the last poll brought input, and there is time for another one. */
-  #shouldPollAgain(nowMs: number): boolean {
+  /** Records the poll that has just ended. The turn waits for another if this one brought input and the limits allow it. */
+  #recordPoll(nowMs: number): 'pollAgain' | 'runTurn' {
     const queued = this.#node?.queued ?? 0;
-    if (queued <= this.#lastQueued) return false;
-    if (this.#polls > 0) this.#emptyPollTurns = 0;
-    else if (queued === 1 && this.#emptyPollTurns > emptyPollsMax && this.#emptyPollTurns % emptyPollsMax !== 0)
-      return false;
-    else this.#firstPollMs = nowMs;
-    this.#lastQueued = queued;
+    if (queued <= this.#queuedAtLastPoll) return 'runTurn';
+    if (this.#polls === 0) {
+      const hasOneClient = queued === 1 && this.#emptyPollTurns > emptyPollTurnsMax;
+      if (hasOneClient && this.#emptyPollTurns % probePeriodTurns !== 0) return 'runTurn';
+      this.#firstPollMs = nowMs;
+    } else this.#emptyPollTurns = 0;
+    this.#queuedAtLastPoll = queued;
     this.#polls++;
-    return this.#polls < turnPollsMax && nowMs - this.#firstPollMs < turnGatherMsMax;
+    return this.#polls < turnPollsMax && nowMs - this.#firstPollMs < turnGatherMsMax ? 'pollAgain' : 'runTurn';
   }
 }

@@ -1,5 +1,5 @@
-/** Loads the protobuf types and generates their codecs in small background steps, so that the first RPCs do not block on it. */
-import { setImmediate as nextIteration, setTimeout as pause } from 'node:timers/promises';
+/** Loads the protobuf types and generates their codecs in small background steps, so that the first RPCs do not have to. */
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { precompileCodecs, stepTypeLoading } from '../api/wire/codec.ts';
 import { isLongTurn } from '../transport/socket/long-turn.ts';
 
@@ -19,7 +19,7 @@ let loading: Promise<void> | undefined;
 
 /** Call at the beginning of startup. If startup is slow, the types are loaded in the meantime. */
 export async function warmUpDuringStartup(stop: AbortSignal): Promise<void> {
-  await pause(longStartMs, undefined, { ref: false });
+  await sleep(longStartMs, undefined, { ref: false });
   await loadTypes(stop);
 }
 
@@ -36,14 +36,14 @@ async function runLoadSteps(stop: AbortSignal): Promise<void> {
 }
 
 export async function warmUpCodecs(stop: AbortSignal): Promise<void> {
-  await pause(initialDelayMs, undefined, { ref: false });
+  await sleep(initialDelayMs, undefined, { ref: false });
   for (const steps = precompileCodecs(); steps.next().done !== true && !stop.aborted; ) await waitForIdle();
 }
 
 async function waitForIdle(): Promise<void> {
   for (let postponements = 0; postponements <= postponementsMax; postponements++) {
     const before = performance.eventLoopUtilization();
-    await pause(stepIntervalMs, undefined, { ref: false });
+    await sleep(stepIntervalMs, undefined, { ref: false });
     if (!isLongTurn() && performance.eventLoopUtilization(before).utilization < busyUtilization) return;
   }
 }

@@ -17,7 +17,7 @@ const append = (prevIndex: number, commit: number): Input =>
 function pauseAfterTurn(throttle: CatchUpThrottle, appliedIndex: number, role = 'follower', tookMs = turnMs): number {
   const startMs = performance.now();
   vi.advanceTimersByTime(tookMs);
-  return throttle.pauseMs({ machine: { appliedIndex }, raft: { role } } as unknown as Node, startMs);
+  return throttle.recordTurn({ machine: { appliedIndex }, raft: { role } } as unknown as Node, startMs);
 }
 
 test('pauses as long as each turn took, until it reaches the commit index', () => {

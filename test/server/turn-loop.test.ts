@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
 import type { Node } from '../../src/node/node.ts';
-import { emptyPollsMax, TurnLoop } from '../../src/server/turn-loop.ts';
+import { emptyPollTurnsMax, probePeriodTurns, TurnLoop } from '../../src/server/turn-loop.ts';
 import { isLongTurn, longTurnMsMin } from '../../src/transport/socket/long-turn.ts';
 
 const tickMs = 20;
@@ -151,11 +151,11 @@ test('a single input rarely waits for a second poll while those are empty, and a
     }
     return count;
   };
-  expect(await countSecondPolls(emptyPollsMax + 1)).toBe(emptyPollsMax + 1);
-  expect(await countSecondPolls(3 * emptyPollsMax)).toBe(3);
+  expect(await countSecondPolls(emptyPollTurnsMax + 1)).toBe(emptyPollTurnsMax + 1);
+  expect(await countSecondPolls(3 * probePeriodTurns)).toBe(3);
   second = 1;
-  await countSecondPolls(emptyPollsMax);
-  expect(await countSecondPolls(emptyPollsMax)).toBe(emptyPollsMax);
+  await countSecondPolls(probePeriodTurns);
+  expect(await countSecondPolls(probePeriodTurns)).toBe(probePeriodTurns);
   loop.stop();
 });
 

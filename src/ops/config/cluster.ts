@@ -1,7 +1,7 @@
 /**
  * Parses and validates the flags that define the initial members. Validation is strict, because members that start with different lists
- * never form a cluster. Errors are returned instead of thrown: these flags apply only at bootstrap, and only the data directory shows
- * whether this start is one.
+ * never form a cluster. Errors are returned instead of thrown: these flags apply only at the first start, and only the data directory
+ * shows whether this is the first start.
  */
 import { isIP } from 'node:net';
 import { ConfigError } from './error.ts';

@@ -93,12 +93,14 @@ function decodeText(bytes: Buffer): string {
 }
 
 type Section = YAMLMap<Node, Node | null>;
+/** `merged`: the key is in a mapping that YAML's `<<` includes from elsewhere. */
+type KeyOrigin = 'direct' | 'merged';
 
 class ConfigFileReader {
   readonly #path: string;
   readonly #document: Document;
   readonly #lines: LineCounter;
-  readonly #values = new Map<string, FlagValue & { line: number; merged: boolean }>();
+  readonly #values = new Map<string, FlagValue & { line: number; origin: KeyOrigin }>();
   /** Unknown keys that have a value other than false. */
   readonly #ignored: { readonly path: string; readonly line: number }[] = [];
   readonly #warnings: string[] = [];
@@ -111,7 +113,7 @@ class ConfigFileReader {
 
   read(): ConfigFile {
     const root = this.#document.contents;
-    if (isMap(root)) this.#readSection('', root as Section, false);
+    if (isMap(root)) this.#readSection('', root as Section, 'direct');
     else if (root !== null && !(isScalar(root) && root.value === ''))
       throw new ConfigError('config-file', `${this.#path} is not a mapping; write one "name: value" per line`);
     for (const { path, line } of this.#ignored) this.#checkIgnored(path, line);
@@ -131,26 +133,26 @@ class ConfigFileReader {
       );
   }
 
-  /** `<<` merges a mapping from elsewhere; keys beside it win. `merged` is true inside such a mapping. */
-  #readSection(path: string, { items }: Section, merged: boolean): void {
+  /** Reads merged mappings first, so that the section's own keys override them. */
+  #readSection(path: string, { items }: Section, origin: KeyOrigin): void {
     const named = items.map((pair) => ({ key: isScalar(pair.key) ? String(pair.key.value).trim() : '', pair }));
     for (const { key, pair } of named) {
       const source = key === '<<' ? this.#resolveAlias(pair.value) : undefined;
       for (const one of isSeq(source) ? source.items : [source]) {
         const found = this.#resolveAlias(one as Node | null);
-        if (isMap(found)) this.#readSection(path, found as Section, true);
+        if (isMap(found)) this.#readSection(path, found as Section, 'merged');
       }
     }
     // As in etcd, case does not matter.
-    for (const { key, pair } of named) if (key !== '<<') this.#readPair(path, key.toLowerCase(), pair, merged);
+    for (const { key, pair } of named) if (key !== '<<') this.#readPair(path, key.toLowerCase(), pair, origin);
   }
 
-  #readPair(section: string, key: string, pair: Pair<Node, Node | null>, merged: boolean): void {
+  #readPair(section: string, key: string, pair: Pair<Node, Node | null>, origin: KeyOrigin): void {
     const value = this.#resolveAlias(pair.value);
     const path = section === '' ? key : `${section}.${key}`;
     const line = this.#lines.linePos(pair.key.range?.[0] ?? 0).line;
     if (sections.has(path)) {
-      if (isMap(value)) this.#readSection(path, value as Section, merged);
+      if (isMap(value)) this.#readSection(path, value as Section, origin);
       else if (this.#text(path, line, value) !== '')
         throw this.#error(line, `${path} is a section: indent its keys below it`);
       return;
@@ -167,7 +169,7 @@ class ConfigFileReader {
     }
     const text = this.#text(path, line, value);
     const before = this.#values.get(flag.name);
-    if (before !== undefined && !before.merged)
+    if (before?.origin === 'direct')
       this.#warnings.push(
         `${this.#path} has ${flag.name} in line ${before.line} and in line ${line}; the latter applies`,
       );
@@ -177,7 +179,7 @@ class ConfigFileReader {
     if (text === '' && !isAllowList) this.#values.delete(flag.name);
     else {
       const source = `--${flag.name} (from line ${line} of ${this.#path})`;
-      this.#values.set(flag.name, { text: flagText(flag, text), items, source, line, merged });
+      this.#values.set(flag.name, { text: flagText(flag, text), items, source, line, origin });
     }
   }
 

@@ -27,8 +27,8 @@ export function checkDataDir(dataDir: string): string | undefined {
 }
 
 /**
- * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in its name. Such a directory is used if
- * it contains a member and the intended one does not.
+ * Chooses the data directory. Earlier releases kept quotes and whitespace from environment files in the directory's name (`rawDataDir`).
+ * That directory is used if it contains a member and `dataDir` does not.
  */
 export function resolveDataDir({ dataDir, rawDataDir }: { dataDir: string; rawDataDir: string | undefined }): string {
   const hasMember = (path: string): boolean => existsSync(join(resolve(path), 'member'));

@@ -133,7 +133,7 @@ function allowList(values: FlagValues, flag: string): readonly string[] {
   throw new ConfigError(flag, 'has only empty names; list the allowed names, or leave the flag out');
 }
 
-/** As in etcd, these certificates only encrypt: everyone is admitted. */
+/** As in etcd, a self-signed certificate only provides encryption. The other side of a connection is not authenticated. */
 function selfSignedTls(
   values: FlagValues,
   { prefix, folder }: Side,

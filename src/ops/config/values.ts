@@ -103,7 +103,7 @@ export class FlagValues {
     return undefined;
   }
 
-  /** etcd ignores these silently; we warn, as users may expect file and flags to combine. */
+  /** etcd silently ignores flags and variables if a file is used. We warn, because users may expect them to be combined. */
   #overriddenByFile(): readonly string[] {
     if (this.#file === undefined) return [];
     const sources = memberFlags

@@ -39,11 +39,11 @@ export function createLogger(
   const gapMessage = 'dropped log lines that could not be written';
   const sink = openSink((lines, error) => formatLine(format, 'warn', 'log', gapMessage, { lines, error }));
   const minLevel = lineLevels.indexOf(level === 'panic' ? 'fatal' : level);
-  const emit = (line: LineLevel, caller: string, msg: string, fields?: LogFields): void => {
-    if (lineLevels.indexOf(line) < minLevel) return;
-    sink.write(formatLine(format, line, caller, msg, fields));
+  const emit = (lineLevel: LineLevel, caller: string, msg: string, fields?: LogFields): void => {
+    if (lineLevels.indexOf(lineLevel) < minLevel) return;
+    sink.write(formatLine(format, lineLevel, caller, msg, fields));
     // The process ends soon after a fatal line.
-    if (line === 'fatal') sink.flushSync();
+    if (lineLevel === 'fatal') sink.flushSync();
   };
   const loggerFor = (caller: string): Logger => ({
     debug: (message, fields) => emit('debug', caller, message, fields),

@@ -41,7 +41,7 @@ export class LogOutput {
 
   /** `line` must end with a newline. */
   write(line: string): void {
-    if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#drop('the reader is stalled');
+    if (this.#bufferedBytes + line.length > bufferedBytesMax) this.#dropBuffered('the reader is stalled');
     this.#buffered.push(line);
     this.#bufferedBytes += line.length;
     // A pending batch is in flight or has a retry timer. Either one sends this line afterwards.
@@ -53,8 +53,8 @@ export class LogOutput {
     const endMs = performance.now() + flushMsMax;
     if (this.#writingSinceMs !== undefined) {
       if (performance.now() - this.#writingSinceMs > hangingMs) return;
-      // An asynchronous write is in flight, and its callback cannot run while we block. Give its thread time, and assume that it succeeded.
-      sleep(10);
+      // An asynchronous write is in flight, and its callback cannot run while we block. Wait briefly, and assume that the write succeeded.
+      sleepSync(10);
       // The write may have failed, in which case a partial line still needs its newline.
       const endedMidLine = this.#endsMidLine;
       this.#onWritten(this.#batch.length);
@@ -66,7 +66,7 @@ export class LogOutput {
       } catch (error) {
         if (!isPipeFull(error)) this.#onError(error);
         if (!isPipeFull(error) || performance.now() >= endMs) return;
-        sleep(5);
+        sleepSync(5);
       }
     }
   }
@@ -77,7 +77,7 @@ export class LogOutput {
     const batch = this.#batch;
     const reportedDrops = this.#reportedDrops;
     this.#writingSinceMs = performance.now();
-    write(this.#fd, batch, 0, batch.length, null, (error, bytes) => {
+    write(this.#fd, batch, 0, batch.length, null, (error, byteCount) => {
       this.#writingSinceMs = undefined;
       if (this.#batch !== batch) {
         // `flushSync` assumed that this batch was written.
@@ -87,7 +87,7 @@ export class LogOutput {
         }
         return this.#send();
       }
-      if (error === null) this.#onWritten(bytes);
+      if (error === null) this.#onWritten(byteCount);
       else if (isPipeFull(error)) return this.#retryAfter(fullPipeMs);
       else {
         this.#onError(error);
@@ -115,9 +115,9 @@ export class LogOutput {
     return true;
   }
 
-  #onWritten(bytes: number): void {
-    if (bytes > 0) this.#endsMidLine = this.#batch[bytes - 1] !== newline;
-    this.#batch = this.#batch.subarray(bytes);
+  #onWritten(byteCount: number): void {
+    if (byteCount > 0) this.#endsMidLine = this.#batch[byteCount - 1] !== newline;
+    this.#batch = this.#batch.subarray(byteCount);
     if (this.#batch.length > 0) return;
     this.#droppedLines -= this.#reportedDrops;
     this.#reportedDrops = 0;
@@ -127,10 +127,10 @@ export class LogOutput {
     if (this.#reportedDrops === 0) this.#droppedLines += countLines(this.#batch);
     this.#reportedDrops = 0;
     this.#batch = Buffer.alloc(0);
-    this.#drop(errorCode(error));
+    this.#dropBuffered(errorCode(error));
   }
 
-  #drop(reason: string): void {
+  #dropBuffered(reason: string): void {
     this.#droppedLines += this.#buffered.length;
     this.#dropReason = reason;
     this.#buffered = [];
@@ -149,6 +149,6 @@ function isPipeFull(error: unknown): boolean {
   return errorCode(error) === 'EAGAIN';
 }
 
-function sleep(ms: number): void {
+function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

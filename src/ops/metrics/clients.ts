@@ -61,18 +61,19 @@ export class ClientMetrics {
   recordSample(heaviest: readonly ClientLoad[]): void {
     this.heaviest = heaviest;
     const delayed = heaviest.find(({ delayMs }) => delayMs >= loggedDelayMsMin);
-    if (delayed !== undefined && this.#mayLog('delay'))
+    if (delayed !== undefined && this.#takeLogSlot('delay'))
       this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
   }
 
   /** `client` is a user or a host. */
   rejected(limit: LimitName, client: string): void {
     this.#rejected.get(limit)?.add(1);
-    if (this.#mayLog(limit))
+    if (this.#takeLogSlot(limit))
       this.log?.warn('a shared limit is nearly reached, so its heaviest clients are rejected', { limit, client });
   }
 
-  #mayLog(topic: string): boolean {
+  /** Returns true at most once per interval for each topic. */
+  #takeLogSlot(topic: string): boolean {
     const nowMs = performance.now();
     if (nowMs - (this.#loggedAtMs.get(topic) ?? Number.NEGATIVE_INFINITY) < logIntervalMs) return false;
     this.#loggedAtMs.set(topic, nowMs);

@@ -47,25 +47,25 @@ export class EtcdCounters {
   applied(type: Command['type'], result: Result): void {
     if (type === 'sweep' && result.type === 'done') this.#compactedVersions.add(result.touched);
     if (result.type === 'done' || result.type === 'grant') return;
-    const only = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
-    if (only?.type === 'put') this.#add('put', 1);
+    const single = result.type === 'txn' && result.responses.length === 1 ? result.responses[0] : result;
+    if (single?.type === 'put') this.#add('put', 1);
     else if (result.type === 'txn') {
-      const count = { put: 0, delete: 0, range: 0 };
-      this.#continueCounting(countTxn(result, count, new PauseCounter(resultsPerStep)), count);
+      const counts = { put: 0, delete: 0, range: 0 };
+      this.#continueCounting(countTxn(result, counts, new PauseCounter(resultsPerStep)), counts);
     } else if (result.type === 'deleteRange') this.#add('delete', 1);
     else if (result.type === 'range') this.#add('range', 1);
   }
 
-  #continueCounting(steps: Steps<void>, count: Counts): void {
-    if (steps.next().done === true) this.#addCounts(count);
-    else setImmediate(() => this.#continueCounting(steps, count));
+  #continueCounting(steps: Steps<void>, counts: Counts): void {
+    if (steps.next().done === true) this.#addCounts(counts);
+    else setImmediate(() => this.#continueCounting(steps, counts));
   }
 
-  #addCounts(count: Counts): void {
-    this.#add('put', count.put);
-    this.#add('delete', count.delete);
-    this.#add('range', count.range);
-    if (count.put + count.delete + count.range > 1) this.#add('txn', 1);
+  #addCounts(counts: Counts): void {
+    this.#add('put', counts.put);
+    this.#add('delete', counts.delete);
+    this.#add('range', counts.range);
+    if (counts.put + counts.delete + counts.range > 1) this.#add('txn', 1);
   }
 
   /** Counts a Range request. It does not go through the Raft log, so `applied` never sees it. */
@@ -82,12 +82,12 @@ export class EtcdCounters {
   }
 }
 
-function* countTxn({ responses }: TxnResult, count: Counts, pauses: PauseCounter): Steps<void> {
+function* countTxn({ responses }: TxnResult, counts: Counts, pauses: PauseCounter): Steps<void> {
   for (const response of responses) {
-    if (response.type === 'txn') yield* countTxn(response, count, pauses);
-    else if (response.type === 'put') count.put++;
-    else if (response.type === 'deleteRange') count.delete++;
-    else if (response.type === 'range') count.range++;
+    if (response.type === 'txn') yield* countTxn(response, counts, pauses);
+    else if (response.type === 'put') counts.put++;
+    else if (response.type === 'deleteRange') counts.delete++;
+    else if (response.type === 'range') counts.range++;
     if (pauses.due()) yield;
   }
 }

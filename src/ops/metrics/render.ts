@@ -6,7 +6,7 @@ import type { Registry } from 'prom-client';
 import { stepsMsMax } from '../../base/steps.ts';
 import { CounterVec, HistogramVec, MetricRegistry } from './collectors.ts';
 
-/** Rendering yields after a metric of this many characters. Raft's and the store's gauges are shorter, so they are read together. */
+/** Rendering yields after a metric of at least this many characters. The gauges of Raft and the store are shorter, so they share a step. */
 const longTextMin = 1_000;
 /** The RPC counters by method and status alone have over a thousand series. */
 export const seriesPerStepMax = 128;

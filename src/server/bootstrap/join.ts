@@ -4,7 +4,7 @@
  * an empty directory. A voter has acknowledged entries, so if it loses its data it must be removed and added again.
  * Invariants (docs/internals/invariants.md): R13 (no participation after data loss).
  */
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { oldestDataFormat } from '../../base/data-format.ts';
 import { findJoinStatus } from '../../node/join.ts';
 import type { Node } from '../../node/node.ts';
@@ -37,7 +37,7 @@ export async function joinCluster(
   const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOurs(url));
   if (urls.length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
   const startMs = performance.now();
-  for (let lastLogged = ''; ; await pause(retryMs, undefined, { signal: stop })) {
+  for (let lastLogged = ''; ; await sleep(retryMs, undefined, { signal: stop })) {
     const failures: string[] = [];
     for (const url of urls) {
       const response = await requestJoin(url, { timings: defaultTimings, tls: acceptor }, stop);
@@ -81,7 +81,7 @@ export async function waitUntilAdded(
   if (membership.change === undefined || needsSnapshot) return;
   const self = identity.memberId;
   let promotionWaitMs = 0;
-  for (; !isStopping(); await pause(pollIntervalMs)) {
+  for (; !isStopping(); await sleep(pollIntervalMs)) {
     const applied = decodeMembership(node.machine.configuration);
     if (applied?.members.some(({ id }) => id === self) !== true) continue;
     if (applied.change?.autoPromote.includes(self) !== true || promotionWaitMs >= promotionWaitMsMax) return;

@@ -106,7 +106,7 @@ export function deriveCluster(token: string, list: readonly InitialMember[]): In
   return validateInitialMembers(members) ?? initialMembership(token, members);
 }
 
-/** Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides their URLs. */
+/** Returns the addresses at which to dial the other members. An address from --peer-dial is `fixed`: it overrides the peer URLs. */
 export function peerAddresses(
   config: MemberConfig,
   self: MemberId,

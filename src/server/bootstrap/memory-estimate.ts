@@ -1,6 +1,6 @@
 /**
- * Estimates from the backend's records how much memory the state will need. Startup fails if it does not fit, instead of being killed for
- * lack of memory during the load. Also chooses the number of threads for that load. Changes nothing on disk.
+ * Estimates from the backend's records how much memory the state will need. If the state does not fit, startup fails with an error before
+ * the system kills the process for lack of memory. Also chooses the number of threads that load the backend. Changes nothing on disk.
  */
 
 import { readdir } from 'node:fs/promises';
@@ -30,7 +30,7 @@ type ScannableBackend = Pick<DiskBackend, 'directory' | 'scan'> & {
   readonly level: Pick<DiskBackend['level'], 'readTables'>;
 };
 
-/** Skips leases, which are small, and unreadable records, which the load will report. */
+/** Returns bytes. Skips leases, which are small, and unreadable records, which the load will report. */
 export async function estimateMemory(backend: Omit<ScannableBackend, 'directory'>): Promise<number> {
   const checker = new RecordChecker();
   let bytes = 0;

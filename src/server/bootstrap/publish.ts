@@ -1,4 +1,4 @@
-/** Publishes this member's name and client URLs to the cluster, with retries. Warns if its name has changed. */
+/** Publishes this member's name and client URLs to the cluster, with retries. Warns if the name has changed. */
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
@@ -25,14 +25,14 @@ export async function publish(
       // After a start this member may not yet have applied its last `publish` command, so wait as for a linearizable read.
       await member.barrier(context);
       const members = member.members();
-      const known = members.find(({ id }) => id === self);
-      if (known?.name === name && known.clientUrls.join() === clientUrls.join()) return true;
+      const published = members.find(({ id }) => id === self);
+      if (published?.name === name && published.clientUrls.join() === clientUrls.join()) return true;
       await member.propose({ type: 'publish', member: self, name, clientUrls }, context);
-      if (known !== undefined && known.name !== '' && known.name !== name) {
-        const duplicateHint = members.some((one) => one !== known && one.name === name)
+      if (published !== undefined && published.name !== '' && published.name !== name) {
+        const duplicateHint = members.some((one) => one !== published && one.name === name)
           ? ', which another member also uses; is this the right --data-dir?'
           : '';
-        log.warn(`--name: this member was renamed from ${known.name} to ${name}${duplicateHint}`);
+        log.warn(`--name: this member was renamed from ${published.name} to ${name}${duplicateHint}`);
       }
       log.info('published', { name, clientUrls });
       return true;

@@ -4,7 +4,7 @@
  * advances faster than any cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump, and only
  * the first proposal takes effect. Invariants (docs/internals/invariants.md): S8 (restores get new IDs and revisions).
  */
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
@@ -12,7 +12,7 @@ import type { LocalMember } from '../local-member.ts';
 
 const attemptTimeoutMs = 2_000;
 const retryMs = 100;
-/** A revision ahead of our clock suggests that the clock is wrong. This much is tolerated, as another member's clock may have set it. */
+/** A revision ahead of our clock suggests that the clock is wrong. This lead is tolerated, as another member may have set the revision. */
 const clockSkewUsMax = 5_000_000;
 
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
@@ -24,15 +24,16 @@ export async function bumpRevision(
   log: Logger,
   isStopping: () => boolean,
 ): Promise<void> {
+  const onlyIfPending = !bumpRevisionOnStart;
   const isNeeded = (): boolean => bumpRevisionOnStart || member.state.scalars.get('bumpPending') > 0;
   if (bumpRevisionOnStart)
     log.warn('--bump-revision-on-start: remove this flag after the recovery; every start with it compacts all history');
-  for (let logged = ''; isNeeded() && !isStopping(); await pause(retryMs)) {
+  for (let lastLogged = ''; isNeeded() && !isStopping(); await sleep(retryMs)) {
     try {
-      if (await attempt(member, !bumpRevisionOnStart, log)) return;
+      if (await tryBump(member, onlyIfPending, log)) return;
     } catch (error) {
-      if (String(error) === logged) continue;
-      logged = String(error);
+      if (String(error) === lastLogged) continue;
+      lastLogged = String(error);
       const remedy = 'start a majority of the members, all with release 0.3.0 or later';
       log.info(`client ports stay closed until the revision is bumped; ${remedy}`, { error });
     }
@@ -43,7 +44,7 @@ export async function bumpRevision(
  * Returns whether this member's proposal took effect. A restore sets the stored flag `bumpPending`, and the first bump clears it. The
  * result of a skipped bump has `touched` 0.
  */
-async function attempt(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
+async function tryBump(member: Proposer, onlyIfPending: boolean, log: Logger): Promise<boolean> {
   const { signal } = new AbortController();
   await member.barrier({ timeoutMs: attemptTimeoutMs, signal });
   const { revision: previous, scalars } = member.state;

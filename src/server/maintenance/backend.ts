@@ -32,7 +32,7 @@ export class BackendMaintenance {
   #caughtUp = false;
   #defragmentation: Promise<void> | undefined;
 
-  /** Call before `node` starts running, so that its indexes are still those from the disk. */
+  /** Call before `node` starts running, while its Raft indexes are still those loaded from disk. */
   constructor(node: Node, deps: MaintenanceDeps) {
     this.#node = node;
     this.#deps = deps;
@@ -40,7 +40,7 @@ export class BackendMaintenance {
     this.#committedAtStart = node.raft.commit;
   }
 
-  /** Concurrent callers share one run. `timeoutMs` limits the write of the applied state. */
+  /** Concurrent callers share one run. `timeoutMs` limits only the flush that precedes it. */
   async defragment(timeoutMs: number): Promise<void> {
     await this.#flush(timeoutMs);
     this.#defragmentation ??= this.#runDefragmentation();
@@ -60,8 +60,8 @@ export class BackendMaintenance {
   }
 
   /**
-   * Waits until the entries found at startup are applied. If there is no leader for half of the remaining time, those known to be committed
-   * suffice, because backups matter most when the quorum is lost.
+   * Waits until the entries found at startup are applied. If there is no leader for half of the remaining time, the entries known to be
+   * committed suffice, because backups matter most when the quorum is lost.
    */
   async #waitForReplay(deadlineMs: number): Promise<void> {
     while (this.#node.machine.appliedIndex < this.#committedAtStart) {
@@ -107,9 +107,9 @@ export class BackendMaintenance {
     } catch (error) {
       if (current.damage === undefined) throw error;
     }
-    await integrity.repair.attempt();
+    await integrity.selfRepair.attempt();
     // A successful repair replaces `storage.current`, the open WAL and backend.
-    if (storage.current === current) throw new Error(integrity.repair.status);
+    if (storage.current === current) throw new Error(integrity.selfRepair.status);
     return true;
   }
 
@@ -127,7 +127,7 @@ export class BackendMaintenance {
     return rpcError('backendUnreadable');
   }
 
-  /** Waits until the backend has all applied state, or is known to be damaged, because a repair suspends its writes. */
+  /** Waits until the backend has all applied state, or is known to be damaged. A repair suspends writes to a damaged backend. */
   async #flush(timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     const flushed = new Promise<true>((resolve) =>

@@ -10,8 +10,9 @@ import { toNumber } from '../../api/wire/int64.ts';
 import type { Node } from '../../node/node.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
-import type { BootResources } from '../../storage/boot.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
+import type { DiskRepair } from '../../storage/repair.ts';
+import type { MemberStorage } from '../../storage/storage.ts';
 import type { Peers } from '../../transport/peer/peers.ts';
 import { Scrubber } from './scrubber.ts';
 import { SelfRepair } from './self-repair.ts';
@@ -19,7 +20,9 @@ import { SelfRepair } from './self-repair.ts';
 const pollMs = 20;
 
 export interface DiskIntegrityOptions {
-  readonly booted: Pick<BootResources, 'storage' | 'repair'>;
+  readonly storage: MemberStorage;
+  /** Reads and rewrites the files. `Scrubber` and `SelfRepair` decide when. */
+  readonly diskRepair: DiskRepair;
   readonly node: Node;
   readonly peers: Peers;
   readonly log: Logger;
@@ -27,32 +30,32 @@ export interface DiskIntegrityOptions {
 }
 
 export class DiskIntegrity {
-  readonly repair: SelfRepair;
+  readonly selfRepair: SelfRepair;
   readonly scrubber: Scrubber;
   readonly #options: DiskIntegrityOptions;
 
   constructor(options: DiskIntegrityOptions) {
-    const { booted, node, peers, log } = options;
-    const { storage, repair: disk } = booted;
+    const { storage, diskRepair, node, peers, log } = options;
     this.#options = options;
-    this.repair = new SelfRepair(disk, log);
+    this.selfRepair = new SelfRepair(diskRepair, log);
     this.scrubber = new Scrubber({
       intervalMs: options.scrubIntervalMs,
       log,
-      scrub: (throttle) => disk.scrub(throttle),
+      scrub: (throttle) => diskRepair.scrub(throttle),
       sizeBytes: () => node.machine.sizeBytes + storage.current.wal.sizeBytes,
-      isUrgent: () => !storage.hasSpareSpace,
+      isDiskSpaceLow: () => !storage.hasSpareSpace,
     });
-    disk.host = {
+    diskRepair.host = {
       state: () => (node.corruptionChecker.suspendReason === undefined ? node.machine : undefined),
       onDamage: (damage) => {
-        this.repair.onDamage(damage);
+        this.selfRepair.onDamage(damage);
         this.scrubber.request();
         void peers.reportDiskDamage();
       },
       onMemoryDamage: () => {
+        // Despite its name, this starts a check of the state in memory.
         node.corruptionChecker.onBackendCorrupt();
-        // Give up leadership, because this member has no intact state to send to a follower (V4).
+        // This member has no intact state to send to a follower, so it gives up leadership (V4). `NO_MEMBER` lets Raft pick the successor.
         node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
       },
     };
@@ -63,14 +66,14 @@ export class DiskIntegrity {
   }
 
   registerMetrics(registry: MetricRegistry): void {
-    const { repair, scrubber } = this;
+    const { selfRepair, scrubber } = this;
     const gauge = registry.observeGauge.bind(registry);
     const counter = registry.observeCounter.bind(registry);
     const damaged = 'Whether the data directory has damage that is not repaired yet.';
-    gauge('leasehold_disk_damaged', damaged, () => repair.status !== undefined);
-    counter('leasehold_disk_repairs_total', 'Completed repairs of the data directory.', () => repair.repairs);
+    gauge('leasehold_disk_damaged', damaged, () => selfRepair.status !== undefined);
+    counter('leasehold_disk_repairs_total', 'Completed repairs of the data directory.', () => selfRepair.repairs);
     const failed = 'Failed attempts to repair the data directory.';
-    counter('leasehold_disk_repair_failures_total', failed, () => repair.failures);
+    counter('leasehold_disk_repair_failures_total', failed, () => selfRepair.failures);
     const completed = 'Unix time at which the last scrub ended, or the member started.';
     gauge('leasehold_disk_scrub_last_completed_timestamp_seconds', completed, () => scrubber.completedAtMs / 1_000);
     const intervalSeconds = this.#options.scrubIntervalMs / 1_000;
@@ -82,7 +85,8 @@ export class DiskIntegrity {
     if (this.scrubber.hasPendingRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
     while (this.scrubber.hasPendingRequest) await sleep(pollMs);
     let reported: Promise<void> | undefined;
-    await this.repair.waitUntilSafe(async () => {
+    await this.selfRepair.waitUntilSafe(async () => {
+      // The cluster does not need the state of a removed member, and cannot trust that of a suspended one.
       if (member.isRemoved || member.suspendReason !== undefined) return true;
       // A peer may have undetected damage too. This makes each peer scrub its files, and report an error until it has finished.
       reported ??= this.#options.peers.reportDiskDamage();
@@ -93,11 +97,11 @@ export class DiskIntegrity {
 
   /** Stops scrubbing and repairs, so that storage can be closed. */
   async stop(): Promise<void> {
-    await Promise.all([this.scrubber.stop(), this.repair.stop()]);
+    await Promise.all([this.scrubber.stop(), this.selfRepair.stop()]);
   }
 
   /** Errors to add to this member's status report, so that a stopping peer does not rely on data that is still being checked. */
-  get reportErrors(): readonly string[] {
+  get statusErrors(): readonly string[] {
     return this.scrubber.hasPendingRequest ? ['leasehold: this member is verifying its data directory'] : [];
   }
 

@@ -5,7 +5,7 @@
 import type { Logger } from '../../ops/log/logger.ts';
 
 const mebibyte = 1024 * 1024;
-/** The rates of scheduled and of urgent passes. Both are raised if a pass would otherwise take more than half of the interval. */
+/** Scheduled passes normally use the slow rate. Both rates are raised if a pass would otherwise take more than half of the interval. */
 const slowBytesPerMs = mebibyte / 2 / 1_000;
 const fastBytesPerMs = (64 * mebibyte) / 1_000;
 /** Shorter pauses between reads are postponed until they add up to this. */
@@ -20,18 +20,18 @@ export interface ScrubberOptions {
   scrub(throttle: (bytes: number) => Promise<void>): Promise<void>;
   /** Approximately how much a pass reads. */
   sizeBytes(): number;
-  /** Whether a pass should hurry because disk space is low. Obsolete files cannot be deleted until the pass has read them. */
-  isUrgent(): boolean;
+  /** A pass runs at the fast rate while this is true, because it keeps obsolete files from being deleted until it has read them. */
+  isDiskSpaceLow(): boolean;
 }
 
 export class Scrubber {
-  /** Unix time at which the last pass ended. The start of the member counts as one, because it reads all data. */
+  /** Unix time at which the last pass ended. Startup counts as a pass, because it reads all data. */
   completedAtMs = Date.now();
   readonly #options: ScrubberOptions;
   #timer: NodeJS.Timeout | undefined;
   #pass: Promise<void> | undefined;
   #isFast = false;
-  /** Whether `request` has asked for the next pass, and whether it asked for the one in progress. */
+  /** Whether the next pass and the current pass are due to `request`, rather than to the schedule. */
   #isNextRequested = false;
   #isCurrentRequested = false;
   #isStopped = false;
@@ -103,8 +103,8 @@ export class Scrubber {
 
   async #throttle(bytes: number): Promise<void> {
     if (this.#isStopped) throw new Error('the member is stopping');
-    const { intervalMs, sizeBytes, isUrgent } = this.#options;
-    const bytesPerMs = this.#isFast || isUrgent() ? fastBytesPerMs : slowBytesPerMs;
+    const { intervalMs, sizeBytes, isDiskSpaceLow } = this.#options;
+    const bytesPerMs = this.#isFast || isDiskSpaceLow() ? fastBytesPerMs : slowBytesPerMs;
     this.#delayMs += bytes / Math.max(bytesPerMs, intervalMs === 0 ? 0 : (2 * sizeBytes()) / intervalMs);
     if (this.#delayMs < delayMsMin) return;
     await new Promise<void>((resolve) => {

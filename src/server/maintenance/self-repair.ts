@@ -11,12 +11,12 @@ const retryMsMin = 1_000;
 const retryMsMax = 60_000;
 const progressIntervalMs = 5_000;
 const remedy =
-  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#disk-corruption';
+  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#diskRepair-corruption';
 
 export class SelfRepair {
   repairs = 0;
   failures = 0;
-  readonly #disk: DiskRepair;
+  readonly #diskRepair: DiskRepair;
   readonly #log: Logger;
   #attempt: Promise<void> | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -26,14 +26,14 @@ export class SelfRepair {
   #loggedAtMs = 0;
   #isStopped = false;
 
-  constructor(disk: DiskRepair, log: Logger) {
-    this.#disk = disk;
+  constructor(diskRepair: DiskRepair, log: Logger) {
+    this.#diskRepair = diskRepair;
     this.#log = log;
   }
 
   /** One line for health checks and status responses; undefined if no damage is known. */
   get status(): string | undefined {
-    const { damage } = this.#disk;
+    const { damage } = this.#diskRepair;
     if (damage === undefined) return undefined;
     const state = this.#lastError === undefined ? 'a repair is in progress' : `cannot repair it: ${this.#lastError}`;
     return `the data directory is damaged (${damage}); ${state}`;
@@ -49,19 +49,19 @@ export class SelfRepair {
 
   /** Starts an attempt if one is needed, or joins the one in progress. Never rejects. */
   async attempt(): Promise<void> {
-    if (this.#disk.damage === undefined) this.#lastError = undefined;
+    if (this.#diskRepair.damage === undefined) this.#lastError = undefined;
     else if (!this.#isStopped) this.#attempt ??= this.#run();
     await this.#attempt;
   }
 
   /**
-   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `hasOtherCopy` says that the state in its
-   * memory is not the only intact copy.
+   * Resolves when the member may exit: the damage is repaired, or an attempt has failed and `isStateExpendable` says that the cluster
+   * does not need the state in this member's memory.
    */
-  async waitUntilSafe(hasOtherCopy: () => Promise<boolean>): Promise<void> {
-    if (this.#disk.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
+  async waitUntilSafe(isStateExpendable: () => Promise<boolean>): Promise<void> {
+    if (this.#diskRepair.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
-    for (let checks = 0; this.#disk.damage !== undefined && !(await hasOtherCopy()); checks++) {
+    for (let checks = 0; this.#diskRepair.damage !== undefined && !(await isStateExpendable()); checks++) {
       if (checks === 0)
         this.#log.error(
           'shutdown is postponed: memory may hold the only intact copy; let the repair succeed, or save a snapshot and send SIGKILL',
@@ -81,11 +81,11 @@ export class SelfRepair {
     clearTimeout(this.#timer);
     const startMs = performance.now();
     const logProgress = (): void =>
-      this.#log.info('repairing the data directory', { writtenBytes: this.#disk.writtenBytes });
+      this.#log.info('repairing the data directory', { writtenBytes: this.#diskRepair.writtenBytes });
     const progress = setInterval(logProgress, progressIntervalMs);
     try {
-      do await this.#disk.run();
-      while (this.#disk.damage !== undefined);
+      do await this.#diskRepair.run();
+      while (this.#diskRepair.damage !== undefined);
       this.repairs++;
       this.#lastError = undefined;
       this.#retryMs = retryMsMin;
@@ -109,7 +109,7 @@ export class SelfRepair {
       this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
     }
     // Only attempts that have written data are expensive, so only they back off.
-    this.#retryMs = this.#disk.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);
+    this.#retryMs = this.#diskRepair.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);
     this.#timer = setTimeout(() => void this.attempt(), this.#retryMs).unref();
   }
 }

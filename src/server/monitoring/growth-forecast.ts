@@ -11,7 +11,7 @@ const bucketsMax = 48;
 /** When there are too many buckets, pairs are merged and the bucket length doubles, until it reaches `bucketMsMax`. */
 const bucketMsMin = minuteMs;
 const bucketMsMax = 2 * hourMs;
-/** A forecast reaches at most this many times the length of the history ahead: about two days for one hour. */
+/** A forecast is limited to this multiple of the history's length: one hour of history predicts about two days. */
 const horizonFactor = 50;
 /** Minimum history for a forecast, because applications often write a lot at startup. */
 const historyMsMin = 10 * minuteMs;
@@ -34,13 +34,13 @@ export class GrowthForecast {
 
   /**
    * `retentionMs` is the minimum age at which revisions are compacted, or 0 if unknown. The size grows until the first compaction even
-   * under a steady load, so forecasts wait for several such periods.
+   * under a steady load, so forecasts wait for five such periods.
    */
   constructor(retentionMs = 0) {
     this.#historyMsMin = Math.max(historyMsMin, 5 * retentionMs);
   }
 
-  /** Records the current size. Any rate of calls is fine. */
+  /** Records the current size. May be called at any rate. */
   record(nowMs: number, sizeBytes: number): void {
     this.#sizeBytes = sizeBytes;
     const last = this.#buckets.at(-1);
@@ -68,8 +68,8 @@ export class GrowthForecast {
     return fullMs <= historyMs * horizonFactor ? fullMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns `fullInMs` if a warning is due. */
-  warning(quotaBytes: number): number | undefined {
+  /** Returns `fullInMs` if a warning is due, and records that warning as given. */
+  takeWarning(quotaBytes: number): number | undefined {
     const fullMs = this.fullInMs(quotaBytes);
     const threshold = warnAtMs.findLast((atMs) => fullMs <= atMs) ?? Number.POSITIVE_INFINITY;
     if (fullMs > this.#warnedThresholdMs * rearmFactor) this.#warnedThresholdMs = threshold;

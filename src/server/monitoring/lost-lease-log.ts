@@ -8,6 +8,7 @@ import type { Member } from '../../api/member.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
 const linesPerSecond = 10;
+const keyLengthMax = 256;
 
 const clientStateTexts: Readonly<Record<ClientState, string>> = {
   unknown: 'unknown',
@@ -23,14 +24,14 @@ export function createLostLeaseLog(
   member: Pick<Member, 'lostLeases' | 'state' | 'clock'>,
   log: Pick<Logger, 'info'>,
 ): () => void {
-  let [sinceMs, lines, suppressed] = [0, 0, 0];
+  let [windowStartMs, lines, suppressed] = [0, 0, 0];
   return () => {
     const { lostLeases, clock } = member;
     lostLeases.poll();
     const nowMs = clock.nowMs();
-    if (nowMs - sinceMs >= 1_000) {
+    if (nowMs - windowStartMs >= 1_000) {
       if (suppressed > 0) log.info('more previously renewed leases expired', { count: suppressed });
-      [sinceMs, lines, suppressed] = [nowMs, 0, 0];
+      [windowStartMs, lines, suppressed] = [nowMs, 0, 0];
     }
     const { leases, omitted } = lostLeases.takeDiagnosed(linesPerSecond - lines);
     for (const lost of leases) log.info('a previously renewed lease expired', logFields(member, lost));
@@ -49,7 +50,7 @@ function logFields({ state }: Pick<Member, 'state'>, { revocation, revokedMs, re
     lease: BigInt.asUintN(64, id),
     ttlMs: grantedMs,
     ...(isKeyInHistory
-      ? { key: Buffer.from(history.changeAt(revision, 0).key, 'latin1').toString().slice(0, 256) }
+      ? { key: Buffer.from(history.changeAt(revision, 0).key, 'latin1').toString().slice(0, keyLengthMax) }
       : {}),
     keys: keyCount,
     renewedBy: address,

@@ -21,7 +21,7 @@ interface StateMemory extends Pick<KeyTable, 'availableBytes'> {
 export class MemoryMonitor {
   /** Less available memory than this is a shortage. */
   readonly reserveBytes: number;
-  readonly #available: () => number;
+  readonly #readAvailableBytes: () => number;
   /** As of the last check. */
   availableBytes = Number.POSITIVE_INFINITY;
   /** Whether the state had nearly reached the maximum size of its tables at the last check. More memory does not help then. */
@@ -31,19 +31,19 @@ export class MemoryMonitor {
   readonly #collect: () => void;
   /** The allocator at the last check. Installing a snapshot replaces it. */
   #blocks: StateMemory['blocks'] | undefined;
-  /** The bytes that it had released by the last garbage collection. */
+  /** The allocator's `releasedBytes` at the last garbage collection. */
   #collectedBytes = 0;
 
-  constructor(available = availableMemory, limitBytes = memoryLimit(), collect = requestGc) {
+  constructor(readAvailableBytes = availableMemory, limitBytes = memoryLimit(), collect = requestGc) {
     this.reserveBytes = memoryReserve(limitBytes);
-    this.#available = available;
+    this.#readAvailableBytes = readAvailableBytes;
     this.#collect = collect;
   }
 
-  /** Returns true if writes that add data must be rejected. Called about once per second. */
-  check(nowMs: number, { blocks, availableBytes }: StateMemory): boolean {
-    this.availableBytes = Math.min(this.#available(), availableBytes);
-    this.isAtLimit = availableBytes < this.reserveBytes;
+  /** Measures memory, and may start a collection. Returns true if writes that add data must be rejected. Called about once per second. */
+  check(nowMs: number, { blocks, availableBytes: tableRoomBytes }: StateMemory): boolean {
+    this.availableBytes = Math.min(this.#readAvailableBytes(), tableRoomBytes);
+    this.isAtLimit = tableRoomBytes < this.reserveBytes;
     this.#collectIfNeeded(blocks);
     if (this.availableBytes >= this.reserveBytes) {
       this.#shortSinceMs = undefined;

@@ -25,7 +25,7 @@ export class NodeMetrics {
   }
 
   /** Call periodically with the current leader, to notice the changes between scrapes. Returns the total number of changes. */
-  countLeaderChanges(leader: MemberId): number {
+  recordLeader(leader: MemberId): number {
     if (leader !== this.#leader && leader !== NO_MEMBER) this.#leaderChanges++;
     this.#leader = leader;
     return this.#leaderChanges;
@@ -40,7 +40,7 @@ export class NodeMetrics {
     gauge('etcd_server_is_leader', '1 if this member is the leader.', () => raft.role === 'leader');
     const isLearner = (): boolean => raft.configuration.learners.includes(raft.id);
     gauge('etcd_server_is_learner', '1 if this member is a learner.', isLearner);
-    const leaderChanges = (): number => this.countLeaderChanges(raft.leader);
+    const leaderChanges = (): number => this.recordLeader(raft.leader);
     counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.', leaderChanges);
     gauge('etcd_server_proposals_committed_total', 'Raft commit index.', () => raft.commit);
     gauge('etcd_server_proposals_applied_total', 'Raft applied index.', () => node.machine.appliedIndex);

@@ -28,16 +28,16 @@ export interface SpaceLine {
 /** `limit`: see `SpaceSample.isAtLimit`. `alarm`: there is space, but this member's NOSPACE alarm is still raised. */
 type Cause = 'disk' | 'memory' | 'limit' | 'quota' | 'other member' | 'alarm';
 
-/** A request that would exceed the quota raises NOSPACE early. Above this ratio, or within these bytes, the quota is the cause. */
+/** A request that would exceed the quota raises NOSPACE early. So the quota counts as the cause above this ratio, or within these bytes. */
 const nearlyFullRatio = 0.9;
 const largeRequestBytes = 4 * 1024 * 1024;
 const disarm = 'leasectl alarm disarm';
 const alarmText = `puts and grants are rejected until the NOSPACE alarm is disarmed: ${disarm}`;
 
 export class SpaceLog {
-  /** The cause last logged, and the cause last sampled. Without an alarm, a change is logged after two equal samples. */
   #loggedCause: Cause | undefined;
-  #lastCause: Cause | undefined;
+  /** The cause in the previous sample. Without an alarm, a new cause is logged only after two samples in a row have it. */
+  #sampledCause: Cause | undefined;
   /** Alarms at the last logged line. While they are disarmed one by one, the remaining ones are not logged again. */
   #loggedAlarms: readonly MemberId[] = [];
   /** Whether all alarms were disarmed since the last message. The next alarm is then logged again. */
@@ -46,8 +46,8 @@ export class SpaceLog {
   /** Returns the message to log for this sample, if any. */
   update(sample: SpaceSample): SpaceLine | undefined {
     const cause = findCause(sample);
-    const isStable = cause === this.#lastCause || sample.alarms.length > 0;
-    this.#lastCause = cause;
+    const isStable = cause === this.#sampledCause || sample.alarms.length > 0;
+    this.#sampledCause = cause;
     if (sample.alarms.length === 0) this.#disarmed = this.#loggedAlarms.length > 0;
     const isRaisedAgain = this.#disarmed && sample.alarms.length > 0;
     if ((cause === this.#loggedCause && !isRaisedAgain) || !isStable) return undefined;

@@ -38,11 +38,11 @@ export class SpaceMonitor {
     this.#clock = deps.clock ?? (() => performance.now());
     const { quotaBytes, autoCompaction } = deps.config;
     this.#forecast = new GrowthForecast(autoCompaction?.mode === 'periodic' ? autoCompaction.periodMs : 0);
-    const effective = deps.node.options.quotaBytes;
-    if (effective < quotaBytes) {
+    const effectiveBytes = deps.node.options.quotaBytes;
+    if (effectiveBytes < quotaBytes) {
       const reason = 'the quota is too large for the memory of this host or container';
       // The log field `counts` is the quota that applies, in bytes.
-      deps.log.warn(`--quota-backend-bytes: ${reason}, so a lower one applies`, { quotaBytes, counts: effective });
+      deps.log.warn(`--quota-backend-bytes: ${reason}, so a lower one applies`, { quotaBytes, counts: effectiveBytes });
     }
   }
 
@@ -81,7 +81,7 @@ export class SpaceMonitor {
     });
     if (line !== undefined) log[line.level](line.text, line.fields);
     this.#forecast.record(nowMs, sizeBytes);
-    const fullInMs = this.#forecast.warning(options.quotaBytes);
+    const fullInMs = this.#forecast.takeWarning(options.quotaBytes);
     if (fullInMs === undefined) return;
     const remedy =
       config.autoCompaction === undefined

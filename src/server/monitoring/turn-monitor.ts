@@ -44,6 +44,6 @@ export class TurnMonitor {
   }
 
   #warn(message: string, fields: LogFields): void {
-    if (this.#logThrottle.shouldLog(message)) this.#log.warn(message, fields);
+    if (this.#logThrottle.tryAcquire(message)) this.#log.warn(message, fields);
   }
 }

@@ -107,7 +107,7 @@ async function freeLoopbackPort(): Promise<number> {
         return port;
       });
     } catch (error) {
-      // Taken at ::1 only: another port may be free at both.
+      // The port was in use at ::1, so try another.
       if (errorCode(error) !== 'EADDRINUSE' || tries === 100) throw error;
     }
   }

@@ -53,8 +53,8 @@ export async function openPeerPort(
   // `start` sets these three.
   let booted: BootResources | undefined;
   let names: MemberNames = new Map();
-  let running: PeerPortHost | undefined;
-  const enqueue = (input: Input): void => running?.enqueue(input);
+  let host: PeerPortHost | undefined;
+  const enqueue = (input: Input): void => host?.enqueue(input);
   const peers = new Peers({
     clusterId: self.clusterId,
     member: self.memberId,
@@ -65,15 +65,15 @@ export async function openPeerPort(
       // caught up.
       const isOlder = listNumber < membershipVersion(booted?.membership);
       const ids = new Set(members.map(({ id }) => id));
-      const more = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
-      return peerAddresses(config, self.memberId, [...members, ...more], names);
+      const missing = isOlder ? (booted?.membership.members ?? []).filter(({ id }) => !ids.has(id)) : [];
+      return peerAddresses(config, self.memberId, [...members, ...missing], names);
     },
     steadyMs: config.steadyMs,
     ...(config.advertisePeerUrls[0] === undefined ? {} : { url: config.advertisePeerUrls[0] }),
     dataFormat: () => sharedDataFormat(booted?.storage.identity.dataFormat ?? self.dataFormat),
-    membersForJoiner: () => running?.membersForJoiner() ?? Promise.resolve(undefined),
-    report: () => running?.report() ?? Promise.resolve(new Uint8Array()),
-    listNumber: () => running?.listNumber() ?? self.membership?.change?.number ?? 1,
+    membersForJoiner: () => host?.membersForJoiner() ?? Promise.resolve(undefined),
+    report: () => host?.report() ?? Promise.resolve(new Uint8Array()),
+    listNumber: () => host?.listNumber() ?? self.membership?.change?.number ?? 1,
     // Before `start`, no boots are known and only the queries of members with empty data directories are served.
     knownBoots: {
       highestBoot: (member) => booted?.knownBoots.highestBoot(member) ?? 0,
@@ -81,7 +81,7 @@ export async function openPeerPort(
       record: (member, boot, token) => booted?.knownBoots.record(member, boot, token) ?? Promise.resolve(),
     },
     secrets: () => booted?.secrets,
-    fresh: () => (running === undefined ? self.fresh : running.fresh()),
+    fresh: () => (host === undefined ? self.fresh : host.fresh()),
     snapshots: createSnapshotReceiver(() => booted?.storage, log, enqueue),
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),
@@ -90,7 +90,7 @@ export async function openPeerPort(
       onRejected: (rejection) => {
         const { who, member, address, reason, text, fatal } = rejection;
         const fields = { address, reason, ...(member === undefined ? {} : { member }) };
-        if (fatal) onDataRejected(config.dataDir, rejection, booted, running);
+        if (fatal) onDataRejected(config.dataDir, rejection, booted, host);
         else if (reason === 'notReady') log.debug(text, fields);
         else log.warn(who === 'us' ? `rejected by a peer: ${text}` : `rejected a peer: ${text}`, fields);
       },
@@ -98,7 +98,7 @@ export async function openPeerPort(
   });
   for (const { url, schemes } of groupByAddress(config.listenPeerUrls)) {
     const listener: Listener = {
-      listen: (host, port) => peers.listen(host, port, schemes),
+      listen: (address, port) => peers.listen(address, port, schemes),
       listenPath: (path) => peers.listenPath(path),
     };
     await listenAt('listen-peer-urls', url, listener, config);
@@ -117,22 +117,22 @@ export async function openPeerPort(
       if (decision.type === 'refuse') throw new StartupError(`--${decision.flag}: ${decision.text}`);
       log.info(decision.text);
     },
-    start(resources, publishedNames, host) {
-      [booted, names, running] = [resources, publishedNames, host];
+    start(resources, publishedNames, runningMember) {
+      [booted, names, host] = [resources, publishedNames, runningMember];
       const { identity, membership, knownBoots } = resources;
-      knownBoots.onFatalError = (error) => host.fatal(error);
+      knownBoots.onFatalError = (error) => runningMember.fatal(error);
       peers.setPeers(peerAddresses(config, identity.memberId, membership.members, names));
       peers.start(identity.boot, identity.bootToken, identity.earlierTokens);
     },
   };
 }
 
-/** Stops this member, and marks its data so that it is not used again, unless file locks failed and another process now owns it. */
+/** Stops this member, and marks its data as unusable. The mark is skipped if file locks failed and another process owns the directory. */
 function onDataRejected(
   dataDir: string,
   { reason, text }: RejectionEvent,
   booted?: BootResources,
-  running?: PeerPortHost,
+  host?: PeerPortHost,
 ): void {
   const isRemoved = reason === 'removed';
   let isTakenOver = false;
@@ -140,8 +140,8 @@ function onDataRejected(
     isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved);
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
-    if (isTakenOver) running?.fatal(new StartupError(takeoverMessage));
-    else if (isRemoved) running?.onRemoved();
-    else running?.fatal(new StartupError(`a peer rejected this member: ${text}`));
+    if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));
+    else if (isRemoved) host?.onRemoved();
+    else host?.fatal(new StartupError(`a peer rejected this member: ${text}`));
   }
 }

@@ -11,19 +11,20 @@ const curves: Readonly<Record<string, string>> = { ES256: 'prime256v1', ES384: '
 /** Throws a `StartupError`. */
 export async function loadTokenKeys(settings: JwtSettings): Promise<JwtKeys> {
   const { signMethod, publicKeyFile, privateKeyFile, ttlMs } = settings;
-  const publicFile = await readKeyFile('pub-key', publicKeyFile);
-  const privateFile = await readKeyFile('priv-key', privateKeyFile);
+  const publicBytes = await readKeyFile('pub-key', publicKeyFile);
+  const privateBytes = await readKeyFile('priv-key', privateKeyFile);
   if (signMethod.startsWith('HS')) {
     // An empty secret would let anyone sign tokens.
-    if (privateFile === undefined || privateFile.length === 0)
+    if (privateBytes === undefined || privateBytes.length === 0)
       throw new StartupError(`--auth-token: priv-key=${privateKeyFile}: the file is empty; it must contain a secret`);
-    const secret = createSecretKey(privateFile);
+    const secret = createSecretKey(privateBytes);
     return { signMethod, signing: secret, verifying: secret, ttlMs };
   }
   const signing =
-    privateFile && parseKey('priv-key', privateKeyFile, () => checkKeyType(createPrivateKey(privateFile), signMethod));
+    privateBytes &&
+    parseKey('priv-key', privateKeyFile, () => checkKeyType(createPrivateKey(privateBytes), signMethod));
   const publicKey =
-    publicFile && parseKey('pub-key', publicKeyFile, () => checkKeyType(parsePublicKey(publicFile), signMethod));
+    publicBytes && parseKey('pub-key', publicKeyFile, () => checkKeyType(parsePublicKey(publicBytes), signMethod));
   const verifying = signing === undefined ? publicKey : createPublicKey(signing);
   if (verifying === undefined) throw new StartupError('--auth-token: no key is specified; add priv-key=FILE');
   if (publicKey?.equals(verifying) === false)
@@ -57,10 +58,10 @@ function parseKey(option: string, path: string | undefined, parse: () => KeyObje
 }
 
 /** Also accepts a certificate. Unlike Node, rejects a private key, which a member that only verifies tokens should not have. */
-function parsePublicKey(file: Buffer): KeyObject {
-  if (/-----BEGIN ([^-]*)-----/.exec(file.toString('latin1'))?.[1]?.endsWith('PRIVATE KEY') === true)
+function parsePublicKey(bytes: Buffer): KeyObject {
+  if (/-----BEGIN ([^-]*)-----/.exec(bytes.toString('latin1'))?.[1]?.endsWith('PRIVATE KEY') === true)
     throw new Error('the file contains a private key; specify the public key');
-  return createPublicKey(file);
+  return createPublicKey(bytes);
 }
 
 function checkKeyType(key: KeyObject, signMethod: SignMethod): KeyObject {

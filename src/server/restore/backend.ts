@@ -35,7 +35,7 @@ export interface RestoredState {
   readonly keys: number;
   readonly leases: number;
   /** The size that counts toward the quota. */
-  readonly quotaBytes: number;
+  readonly sizeBytes: number;
   /** A hash of the whole state, including its revision, as 32 hexadecimal digits. */
   readonly digest: string;
 }
@@ -54,10 +54,10 @@ export async function buildRestoredBackend(
   const lessor = new Lessor();
   const records = new WriteQueue();
   const markerKeys = new Set<string>();
-  let [keys, quotaBytes] = [0, 0];
+  let [keys, sizeBytes] = [0, 0];
   const put = (version: KeyVersion): void => {
     records.putVersion(version);
-    quotaBytes += quotaSize(version);
+    sizeBytes += quotaSize(version);
   };
   for (const { id, grantedMs, remainingMs, withKeys } of contents.leases()) {
     const leaseSlot = lessor.grant(id, grantedMs, withKeys);
@@ -91,5 +91,5 @@ export async function buildRestoredBackend(
   const meta: BackendMeta = { appliedIndex: restoredAt.index, appliedTerm: restoredAt.term, digest, ...counters };
   await write(records.drain());
   await write([...lessor.drainBackendOps(), ...scalars.records.drain(), sealRecord(metaRecord(meta))]);
-  return { digest, keys, leases: lessor.count, quotaBytes: quotaBytes + lessor.sizeBytes };
+  return { digest, keys, leases: lessor.count, sizeBytes: sizeBytes + lessor.sizeBytes };
 }

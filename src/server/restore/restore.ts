@@ -78,7 +78,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
   const paths = dataPaths(resolve(config.dataDir));
   const sourcePath = resolveSource(options.source);
   await checkTarget(config, paths, sourcePath);
-  const isNew = !(await pathExists(paths.root));
+  const isRootNew = !(await pathExists(paths.root));
   const lock = await lockDataDir(paths);
   let isDone = false;
   try {
@@ -89,20 +89,20 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
     await lock.release();
     if (!isDone) {
       await removePath(paths.memberNew);
-      if (isNew) await removePath(paths.lock);
-      if (isNew) await rmdir(paths.root).catch(() => undefined);
+      if (isRootNew) await removePath(paths.lock);
+      if (isRootNew) await rmdir(paths.root).catch(() => undefined);
     }
   }
 }
 
-/** Validates the target directory and the flags without changing anything. `source` must be a real path. */
-async function checkTarget(config: MemberConfig, paths: DataPaths, source: string): Promise<void> {
+/** Validates the target directory and the flags without changing anything. `sourcePath` must be a real path. */
+async function checkTarget(config: MemberConfig, paths: DataPaths, sourcePath: string): Promise<void> {
   if (await memberExists(paths)) {
     const remedy = 'name another directory, or move that one away';
     throw new RestoreError(`--data-dir: ${paths.root} already holds a member, which is left as it is; ${remedy}`);
   }
   const ancestors = await listAncestors(paths.root);
-  if (ancestors.includes(source))
+  if (ancestors.includes(sourcePath))
     throw new RestoreError(`--data-dir: ${paths.root} lies within the source, which is only read; name another`);
   for (const directory of ancestors)
     if (await holdsMember(directory))
@@ -154,16 +154,16 @@ async function restoreInto(
 }
 
 /** Does not read the clock, because members that are restored at different times must get equal backends. */
-function restoredRevision(source: number, bump: number | undefined): RestoredRevision {
+function restoredRevision(revision: number, bump: number | undefined): RestoredRevision {
   if (bump !== undefined) {
-    if (Number.isSafeInteger(source + bump)) return { revision: source + bump, bumpPending: false };
-    throw new RestoreError(`--bump-revision: ${source} plus ${bump} exceeds 2^53; use a smaller value`);
+    if (Number.isSafeInteger(revision + bump)) return { revision: revision + bump, bumpPending: false };
+    throw new RestoreError(`--bump-revision: ${revision} plus ${bump} exceeds 2^53; use a smaller value`);
   }
-  if (source + 2 * fixedBump > bumpedRevisionMax)
-    throw new RestoreError(`the source's revision, ${source}, is too high for the default bump; set --bump-revision`);
-  // A source that was itself restored has a time in microseconds as its revision. Adding `fixedBump` (10^9) could put it ahead of the
-  // clock, and the move to the current time at startup would then not give two restores of one backup different revisions.
-  return { revision: source + (source < clockRevisionMin ? fixedBump : 1), bumpPending: true };
+  if (revision + 2 * fixedBump > bumpedRevisionMax)
+    throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
+  // A source that was itself restored has a time in microseconds as its revision. Adding `fixedBump` (10^9) could put the revision
+  // ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its own start time.
+  return { revision: revision + (revision < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
 
 /** Derives the new cluster. The result is the same on all members that are restored from the same state with the same flags. */
@@ -197,6 +197,8 @@ interface RestoreResult extends RestoredRevision {
 
 /** The part of the quota that a restored state may take before a larger one is advised. */
 const quotaShareMax = 0.8;
+/** The advised quota, as a multiple of the state's size. */
+const advisedQuotaFactor = 1.5;
 const gibibyte = 2 ** 30;
 const bumpNote = 'the revision moves to the Unix time in microseconds when the cluster starts; check the clocks first';
 
@@ -218,8 +220,8 @@ function formatSummary(restored: RestoreResult): string {
     ...source.notes.map((note) => `  note        ${note}`),
     ...options.config.initialWarnings.map((note) => `  note        ${note}`),
   ];
-  if (state.quotaBytes > options.config.quotaBytes * quotaShareMax) {
-    const quota = Math.ceil((state.quotaBytes * 1.5) / gibibyte) * gibibyte;
+  if (state.sizeBytes > options.config.quotaBytes * quotaShareMax) {
+    const quota = Math.ceil((state.sizeBytes * advisedQuotaFactor) / gibibyte) * gibibyte;
     lines.push(`  space       start it with --quota-backend-bytes=${quota}`);
   }
   const nextStep =

@@ -75,7 +75,8 @@ async function openByKind(path: string, options: SourceOptions): Promise<Source>
 
 function openSnapshot(path: string, { progress, skipHashCheck }: SourceOptions): Source {
   const file = openFile(path);
-  if (file.read(0, Math.min(9, file.length)).toString('latin1') === 'leasehold')
+  const magic = 'leasehold';
+  if (file.read(0, Math.min(magic.length, file.length)).toString('latin1') === magic)
     return memberSource(
       readSnapshotFile(file, progress.track('reading', file.length)),
       'a snapshot of leasehold 0.1.0',

@@ -30,7 +30,7 @@ function observeNode({ registry }: Metrics) {
   const space = { quotaFullInMs: Number.POSITIVE_INFINITY };
   const nodeMetrics = new NodeMetrics(registry, node as never, member as never, turns as never, space as never);
   nodeMetrics.proposalsFailed = 1;
-  for (const leader of [1n, 0n, 2n, 3n]) nodeMetrics.countLeaderChanges(leader);
+  for (const leader of [1n, 0n, 2n, 3n]) nodeMetrics.recordLeader(leader);
   return node;
 }
 

@@ -17,7 +17,13 @@ function start(intervalMs) {
     durationsMs.push(Math.round((Date.now() - startMs) / 100) * 100);
   });
   const log = { debug: vi.fn(), warn: vi.fn() };
-  const scrubber = new Scrubber({ intervalMs, log, scrub, sizeBytes: () => 64 * mebibyte, isUrgent: () => false });
+  const scrubber = new Scrubber({
+    intervalMs,
+    log,
+    scrub,
+    sizeBytes: () => 64 * mebibyte,
+    isDiskSpaceLow: () => false,
+  });
   scrubber.start();
   return { scrubber, scrub, durationsMs, log };
 }

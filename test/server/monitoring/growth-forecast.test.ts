@@ -15,7 +15,7 @@ function simulate(
   const warnings: { at: number; full: number }[] = [];
   for (let ms = 0; ms <= forMs; ms += 20_000) {
     forecast.record(ms, size(ms));
-    const full = forecast.warning(quota);
+    const full = forecast.takeWarning(quota);
     if (full !== undefined) warnings.push({ at: ms / hour, full: full / hour });
   }
   return warnings;

@@ -26,5 +26,5 @@ test('a scrape right after an election counts it, and the change is still logged
   leaderLog.poll();
   leaderLog.poll();
   expect(info.mock.calls).toEqual([['elected leader', { leader: 1n, term: raft.term }]]);
-  expect(metrics.countLeaderChanges(raft.leader)).toBe(1);
+  expect(metrics.recordLeader(raft.leader)).toBe(1);
 });

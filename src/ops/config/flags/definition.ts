@@ -30,7 +30,7 @@ export interface MemberFlag {
 }
 
 interface FlagOptions extends Partial<Pick<MemberFlag, 'kind' | 'harmless' | 'isExtension'>> {
-  /** Its older name has the prefix `experimental-`. */
+  /** Whether the flag has an older name with the prefix `experimental-`. */
   readonly experimental?: boolean;
 }
 

@@ -35,7 +35,7 @@ export const securityFlags: readonly MemberFlag[] = [
     { experimental: true },
   ),
   ...rejected('use --peer-trusted-ca-file', 'peer-ca-file'),
-  usedSwitch('auto-tls', false, 'Without --cert-file: encrypt with a self-signed certificate and verify nobody'),
+  usedSwitch('auto-tls', false, 'Without --cert-file: use a self-signed certificate, and do not verify clients'),
   usedSwitch('peer-auto-tls', false, 'Like --auto-tls, for connections between members'),
   used('self-signed-cert-validity', '1', 'Validity of self-signed certificates, in years'),
   used(
