@@ -83,7 +83,7 @@ export class Call
   readonly #arrivedMs: number;
   /** The client compresses its messages, so responses are compressed too. */
   readonly #usesGzip: boolean;
-  /** Identifies its entry in `Deadlines`. */
+  /** The RPC's entry in `Deadlines`. */
   #deadlineSlot = noSlot;
   #abort: AbortController | undefined;
   /** The RPC has completed, failed, been cancelled or timed out. Later input is ignored. */
@@ -157,7 +157,7 @@ export class Call
   done(response: UnaryResponse): void {
     if (response instanceof Uint8Array && !this.#usesGzip) {
       // The response counts against the budget but is never rejected, because the command has already been applied.
-      this.tryReserve(response.length);
+      this.connection.tryReserve(response.length);
       if (!this.#finished) this.#stream.sendMessage(response);
       this.end();
     } else this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
@@ -200,10 +200,6 @@ export class Call
 
   #isWritable(): boolean {
     return this.#finished || this.#stream.bufferedBytes < this.connection.options.streamBufferBytesMax;
-  }
-
-  tryReserve(bytes: number): boolean {
-    return this.connection.tryReserve(bytes);
   }
 
   /** Fails the RPC if the send budget is exceeded. Returns whether the RPC is still open. */
@@ -329,7 +325,6 @@ export class Call
     if (this.#halfClosed && !this.#paused && this.#pausedInput === undefined) this.#endInput();
   }
 
-  /** Handles the end of the client's messages. */
   #endInput(): void {
     if (this.#finished || this.#inputEnded || this.#requestReceived) return;
     this.#inputEnded = true;

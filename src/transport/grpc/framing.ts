@@ -5,6 +5,7 @@
 
 import { RpcError } from '../../api/wire/errors.ts';
 import { statusTextBytesMax } from '../../base/limits.ts';
+import { readUint32 } from '../http2/frame-reader.ts';
 import { decompress } from './compression.ts';
 
 const prefixBytes = 5;
@@ -92,10 +93,7 @@ export class MessageReader {
 
   #readLength(bytes: Uint8Array, offset: number): number {
     if (bytes[offset] !== uncompressed) this.#checkFlag(bytes[offset] as number);
-    const high = bytes[offset + 1] as number;
-    const low =
-      ((bytes[offset + 2] as number) << 16) | ((bytes[offset + 3] as number) << 8) | (bytes[offset + 4] as number);
-    const length = high * 2 ** 24 + low;
+    const length = readUint32(bytes, offset + 1);
     if (length > this.#bytesMax)
       throw new RpcError(
         'ResourceExhausted',

@@ -25,8 +25,8 @@ export interface ResponseTarget extends Outgoing {
   readonly hasEnded: boolean;
   /** A message is only partly written. */
   isMidMessage: boolean;
-  /** Charges `bytes` to the limit on buffered output (`SendBudget` in `listener/send-budget.ts`). Returns false if they do not fit. */
-  tryReserve(bytes: number): boolean;
+  /** `tryReserve` charges `bytes` to the send budget (`listener/send-budget.ts`), and returns false if they do not fit. */
+  readonly connection: { tryReserve(bytes: number): boolean };
   /** Resolves when at most `bytes` are buffered. */
   whenWritable(bytes?: number): Promise<void>;
 }
@@ -55,7 +55,7 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
     // `readScheduler` shares encoding time between clients. A short chunk holds many small messages, and costs as much as a full one.
     readScheduler.charge(Math.max(next.value.length, responsePartBytes));
     // Chunks are sent even over budget, or the response might never finish.
-    const bytesMax = call.tryReserve(next.value.length) ? bufferedBytesMax : 0;
+    const bytesMax = call.connection.tryReserve(next.value.length) ? bufferedBytesMax : 0;
     stream.sendRaw(next.value);
     queued.push(next.value);
     if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);

@@ -37,7 +37,7 @@ export const errorCodes = {
   enhanceYourCalm: 11,
 } as const;
 
-/** The client connection preface. */
+/** The first bytes that a client sends. */
 export const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 export const frameHeaderBytes = 9;
 /** The default SETTINGS_MAX_FRAME_SIZE. The server neither accepts nor sends larger payloads. */

@@ -93,9 +93,8 @@ async function probePeer(context: PeerContext, peer: PeerEndpoints, signal: Abor
   const frame = await result.channel.read();
   result.channel.destroy('probe finished');
   const response = frame?.type === 'askAnswer' ? readProbeResponse(frame.body) : undefined;
-  return response === undefined
-    ? { type: 'unreachable', reason: 'malformed response' }
-    : { type: 'response', ...response };
+  if (response === undefined) return { type: 'unreachable', reason: 'malformed response' };
+  return { type: 'response', ...response };
 }
 
 /** Probes until there is a decision. Returns undefined if `signal` aborts first. `onWaiting` receives each new reason for waiting. */

@@ -22,7 +22,7 @@ import { dial, type KnownBoots, type PeerContext } from './dial.ts';
 import { type DnsLookup, PeerEndpoints, type Resolver, systemLookup } from './endpoints.ts';
 import { localPeerInfo } from './handshake/hello.ts';
 import type { RejectionEvent } from './handshake/rejection.ts';
-import { type PeerSecrets, unauthenticatedSuffix } from './handshake/secrets.ts';
+import type { PeerSecrets } from './handshake/secrets.ts';
 import type { Schemes } from './handshake/tls-negotiator.ts';
 import { type HandshakeContext, hex, isFatal } from './handshake/validate.ts';
 import { Link, type LinkCounters } from './link.ts';
@@ -201,9 +201,8 @@ export class Peers implements PeersPort {
   /** Fetches another member's status. Returns undefined if it does not respond in time. */
   async fetchStatus(member: MemberId): Promise<Uint8Array | undefined> {
     const link = this.#links.get(member);
-    return link?.remoteHello?.servesStatus === true
-      ? fetchPeerStatus(this.#context, link.peer, this.#stop.signal)
-      : undefined;
+    if (link?.remoteHello?.servesStatus !== true) return undefined;
+    return fetchPeerStatus(this.#context, link.peer, this.#stop.signal);
   }
 
   /** Notifies the connected members that this member found corrupt files on its disk. */
@@ -263,7 +262,8 @@ export class Peers implements PeersPort {
     return new Link(endpoints, this.#context, {
       onRejected: ({ url, by, isAuthenticated, rejection }) => {
         const isFinal = by === 'peer' && isFatal(rejection.reason, this.#context.local.boot);
-        const text = isFinal && !isAuthenticated ? rejection.text + unauthenticatedSuffix(member) : rejection.text;
+        const ignoredNote = `; ignored, because the sender did not authenticate as member ${hex(member)}`;
+        const text = isFinal && !isAuthenticated ? rejection.text + ignoredNote : rejection.text;
         const who = by === 'peer' ? 'us' : 'them';
         this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
       },

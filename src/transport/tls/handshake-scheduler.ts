@@ -13,11 +13,6 @@ const batchMsMax = 2;
  */
 const perAddressMax = 16;
 
-interface PendingHandshake {
-  readonly socket: Socket;
-  readonly begin: () => void;
-}
-
 interface AddressQueue {
   /** Handshakes that are scheduled or in progress. */
   activeCount: number;
@@ -25,8 +20,8 @@ interface AddressQueue {
 }
 
 export class HandshakeScheduler {
-  /** Handshakes that are about to begin. A batch is scheduled or running whenever there are any. */
-  readonly #admitted: PendingHandshake[] = [];
+  /** Each function begins one handshake. A batch is scheduled or running whenever there are any. */
+  readonly #admitted: (() => void)[] = [];
   readonly #byAddress = new Map<string, AddressQueue>();
 
   /** Schedules `begin`, which is skipped if the socket closes first. The handshake counts until `done` is called or the socket closes. */
@@ -52,7 +47,9 @@ export class HandshakeScheduler {
       };
       socket.once('close', done);
       queue.activeCount++;
-      this.#admitted.push({ socket, begin: () => begin(done) });
+      this.#admitted.push(() => {
+        if (!socket.destroyed) begin(done);
+      });
       if (this.#admitted.length === 1) this.#scheduleBatch();
     }
     if (queue.activeCount === 0) this.#byAddress.delete(address);
@@ -64,8 +61,7 @@ export class HandshakeScheduler {
 
   /** Starts at most `count` handshakes, and none after `untilMs`. */
   #runBatch(count: number, untilMs: number): void {
-    const { socket, begin } = this.#admitted[0] as PendingHandshake;
-    if (!socket.destroyed) begin();
+    this.#admitted[0]?.();
     // Node processes the ClientHello in a tick that runs before this one, so the batch's time includes that work.
     process.nextTick(() => {
       this.#admitted.shift();

@@ -29,7 +29,7 @@ async function arrivesIntact(first: number, lag: number): Promise<boolean> {
       if (unsent.push(piece) > lag) copies.push(Buffer.from(unsent.shift() as Uint8Array));
     },
   };
-  const receiver = { peer: `caller ${first}`, hasEnded: false, tryReserve: () => true };
+  const receiver = { peer: `caller ${first}`, hasEnded: false, connection: { tryReserve: () => true } };
   await sendLargeResponse(response, receiver as unknown as ResponseTarget, stream as unknown as Stream, false);
   await nextTurn();
   return Buffer.concat([...copies, ...unsent])

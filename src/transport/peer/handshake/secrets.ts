@@ -76,9 +76,8 @@ export function isAuthenticRejection(
 ): boolean {
   if (secrets === undefined || secrets.known.size <= 1) return true;
   const secret = secrets.known.get(dialerHello.target);
-  return secret === undefined
-    ? reason === 'emptyReturn'
-    : secretsEqual(proof, computeProof(secret, dialerHello, reason));
+  if (secret === undefined) return reason === 'emptyReturn';
+  return secretsEqual(proof, computeProof(secret, dialerHello, reason));
 }
 
 /**
@@ -122,11 +121,6 @@ function secretsEqual(claimed: string | undefined, known: string): boolean {
   // `timingSafeEqual` throws unless the byte lengths match, and a peer may send non-ASCII text.
   const [a, b] = [Buffer.from(claimed), Buffer.from(known)];
   return a.length === b.length && timingSafeEqual(a, b);
-}
-
-/** Appended to the log message of a fatal rejection that is ignored because it is not authenticated. */
-export function unauthenticatedSuffix(member: MemberId): string {
-  return `; ignored, because the sender did not authenticate as member ${hex(member)}`;
 }
 
 function authenticationFailure(member: MemberId): Rejection {

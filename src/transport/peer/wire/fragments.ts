@@ -83,8 +83,7 @@ export class Reassembler {
     this.#buffer = undefined;
     this.#filled = 0;
     const type = decodeFrameType(frame[0]);
-    return type === undefined || type === 'part'
-      ? 'unknown frame type'
-      : { type, body: frame.subarray(1), owned: true };
+    if (type === undefined || type === 'part') return 'unknown frame type';
+    return { type, body: frame.subarray(1), owned: true };
   }
 }
