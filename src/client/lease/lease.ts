@@ -230,8 +230,8 @@ export class Lease extends EventTarget implements AsyncDisposable {
 
   override removeEventListener(type: 'lost', listener: (event: LeaseLostEvent) => void): void;
   override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
-  override removeEventListener(type: string, listener: unknown): void {
-    super.removeEventListener(type, listener as (event: Event) => void);
+  override removeEventListener(type: string, listener: unknown, options?: ListenOptions): void {
+    super.removeEventListener(type, listener as (event: Event) => void, options);
   }
 
   #release(reason: LostReason): void {

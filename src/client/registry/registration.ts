@@ -129,7 +129,7 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
   override removeEventListener(type: 'registered', listener: (event: RegisteredEvent) => void): void;
   override removeEventListener(type: 'lost', listener: (event: RegistrationLostEvent) => void): void;
   override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
-  override removeEventListener(type: string, listener: unknown): void {
-    super.removeEventListener(type, listener as (event: Event) => void);
+  override removeEventListener(type: string, listener: unknown, options?: ListenOptions): void {
+    super.removeEventListener(type, listener as (event: Event) => void, options);
   }
 }
