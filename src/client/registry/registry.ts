@@ -79,8 +79,8 @@ export class Registry {
       },
       value: instance,
     };
-    const ttl = settings.session === undefined ? this.#ttl : undefined;
-    return await Registration.open(this.#context, spec, { ttl, ...settings });
+    const { ttl = settings.session === undefined ? this.#ttl : undefined } = settings;
+    return await Registration.open(this.#context, spec, { ...settings, ttl });
   }
 
   /** Lists the current instances of a service, in key order. */
