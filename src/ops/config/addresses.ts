@@ -1,5 +1,6 @@
 /** Parses the listen and advertise URLs. Rejects conflicting listeners and warns about unauthenticated ones. */
 import { isIP } from 'node:net';
+import { parseBool } from '../../base/argv.ts';
 import type { TlsSettings } from '../../transport/tls/settings.ts';
 import { ConfigError } from './error.ts';
 import { clientSide, peerSide, readTls, tlsWarnings } from './tls.ts';
@@ -63,7 +64,7 @@ export function readAddresses(values: FlagValues, dataDir: string, warnings: str
 /** Uses etcd's error text, which its tools match. */
 function checkMetricsTls(values: FlagValues, urls: readonly ListenUrl[]): void {
   const secure = urls.find((url) => url.secure);
-  if (secure === undefined || values.text('cert-file') !== '' || values.text('auto-tls') === 'true') return;
+  if (secure === undefined || values.text('cert-file') !== '' || parseBool(values.text('auto-tls')) === true) return;
   const message = 'client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url';
   throw new ConfigError('listen-metrics-urls', `${message} ${secure.text}`);
 }

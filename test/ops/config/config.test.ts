@@ -27,6 +27,11 @@ function bootstrapErrorFor(argv: readonly string[], env: Record<string, string> 
 }
 
 describe('valid configurations', () => {
+  it.each(['true', 'True', '1'])('--auto-tls=%s allows an https metrics URL', (value) => {
+    const { clientTls } = config([`--auto-tls=${value}`, '--listen-metrics-urls=https://127.0.0.1:2381']);
+    expect(clientTls?.selfSigned?.hosts).toEqual(['127.0.0.1']);
+  });
+
   it('the default is one member on etcd’s loopback ports', () => {
     expect(config([])).toEqual({
       name: 'default',
