@@ -37,7 +37,7 @@ export async function joinCluster(
   const urls = initialCluster.flatMap(({ peerUrls }) => peerUrls).filter((url) => !isOurs(url));
   if (urls.length === 0) throw new StartupError('--initial-cluster: lists no other member to join');
   const startMs = performance.now();
-  for (let lastLogged = ''; ; await sleep(retryMs, undefined, { signal: stop })) {
+  for (let lastLogged = ''; ; ) {
     const failures: string[] = [];
     for (const url of urls) {
       const response = await requestJoin(url, { timings: defaultTimings, tls: acceptor }, stop);
@@ -65,6 +65,8 @@ export async function joinCluster(
     const text = `joining: no response yet from ${failures.join(', ')}`;
     if (failures.length === urls.length && text !== lastLogged) log.info(text);
     lastLogged = text;
+    // `sleep` rejects with an error of its own, but only the abort reason counts as a clean stop.
+    await sleep(retryMs, undefined, { signal: stop }).catch(() => stop.throwIfAborted());
   }
 }
 
