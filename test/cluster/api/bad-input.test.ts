@@ -52,7 +52,7 @@ afterAll(async () => {
 async function expectHealthy(): Promise<void> {
   expect(member.exits, member.logTail()).toEqual([]);
   await retry(() => client.put('alive'), 10_000);
-  expect(await metric(member, 'etcd_server_leader_changes_seen_total')).toBe(1);
+  await expect.poll(() => metric(member, 'etcd_server_leader_changes_seen_total')).toBe(1);
   expect(residentBytes(member.pid)).toBeLessThan(residentBytesMax);
 }
 

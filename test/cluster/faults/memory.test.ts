@@ -53,7 +53,7 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
   });
   await cluster.ready(90_000);
   const [member] = cluster.members as [MemberProcess];
-  expect(await metric(member, 'etcd_server_quota_backend_bytes')).toBe(quotaBytes);
+  await expect.poll(() => metric(member, 'etcd_server_quota_backend_bytes')).toBe(quotaBytes);
 
   const client = connectTo(member);
   let rejection: unknown;

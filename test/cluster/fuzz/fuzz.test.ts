@@ -7,7 +7,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { metric } from '../../../cluster/launcher/member-process.ts';
-import { retry } from '../../../cluster/launcher/poll.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { declaredMethods, methodTypes } from '../../../src/api/wire/codec.ts';
 import { errorText } from '../../../src/api/wire/errors.ts';
 import { Prng } from '../../../src/base/prng.ts';
@@ -156,8 +156,8 @@ test('unauthenticated and impersonating peers on the peer ports of a live cluste
   const { clusterId } = initialMembership(cluster.directory, members);
   const idOf = (name: string): bigint => members.find((member) => member.name === name)?.id ?? 0n;
   await third.stop('SIGKILL');
-  const leaderChanges = async (): Promise<number> =>
-    (await metric(first, 'etcd_server_leader_changes_seen_total')) ?? Number.NaN;
+  const leaderChanges = () =>
+    until(() => metric(first, 'etcd_server_leader_changes_seen_total'), 'the member serves its metrics');
   await cluster.leader();
   openConnections.push(openConnection(first.endpoint));
   const testClient = new TestClient((openConnections[0] as GrpcConnection).client);
