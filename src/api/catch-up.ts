@@ -1,7 +1,7 @@
 /**
- * Delays serializable reads and new watches until a restarted member has caught up. It restarts without the entries that it applied last
- * or missed while down. It would serve an older state than before, and a watch from the current revision would receive old events as new
- * ones. The delay is bounded, so that a partitioned or last surviving member can still be read (K5).
+ * Delays serializable reads and new watches until a restarted member has caught up. At first, such a member lacks the entries that it
+ * applied last or missed while down. Without the delay it would serve an older state than before, and a watch from the current revision
+ * would receive old events as new ones. The delay is bounded, so that a partitioned or last surviving member can still be read (K5).
  * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
 import { NO_MEMBER } from '../storage/format/entry.ts';

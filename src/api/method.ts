@@ -1,6 +1,11 @@
 /**
  * Building blocks for RPC handlers: adapters that decode the request and encode the response, and `write`, which proposes a command to the
  * Raft log and returns its result.
+ *
+ * The adapters build on each other: `unary` on `encodedUnary`, and that on `callbackUnary`. The response to a write returns as follows:
+ * 1. The member applies the command, and passes its outcome to `onApplied` in `writeFor`.
+ * 2. `onApplied` throws if the command was rejected. Otherwise it calls the handler's `toResponse`, which encodes the response.
+ * 3. `ChainedWaiter` passes the response or error to the RPC's `reply`, which leads through the interceptors to the transport.
  */
 
 import { unreachable } from '../base/assert.ts';
@@ -121,8 +126,8 @@ export function write<Type extends Result['type']>(
 }
 
 /**
- * The callback form of `write`: the waiter receives what `next` returns for the result. Throws if `requestBytes` exceeds the limit for log
- * entries (etcd: MaxRequestBytes), which is lower than the transport's limit.
+ * The callback form of `write`: the waiter receives what `toResponse` returns for the result. Throws if `requestBytes` exceeds the limit
+ * for log entries (etcd: MaxRequestBytes), which is lower than the transport's limit.
  */
 export function writeFor<Type extends Result['type'], Response>(
   waiter: Waiter<Response>,
@@ -131,7 +136,7 @@ export function writeFor<Type extends Result['type'], Response>(
   type: Type,
   ctx: CallContext,
   requestBytes: number,
-  next: (written: WriteResult<Type>, ctx: CallContext) => MaybePromise<Response>,
+  toResponse: (written: WriteResult<Type>, ctx: CallContext) => MaybePromise<Response>,
 ): void {
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
   const onApplied = (outcome: Outcome): MaybePromise<Response> => {
@@ -141,7 +146,8 @@ export function writeFor<Type extends Result['type'], Response>(
     const written = { result, revision } as WriteResult<Type>;
     // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. A large
     // response only waits for `ReadScheduler`, which limits the bytes encoded per event loop iteration.
-    return mayBeLarge(result) ? readScheduler.submit(ctx.peer, () => next(written, ctx)) : next(written, ctx);
+    if (mayBeLarge(result)) return readScheduler.submit(ctx.peer, () => toResponse(written, ctx));
+    return toResponse(written, ctx);
   };
   // Continues in `LocalMember.proposeFor` (server/local-member.ts).
   member.proposeFor(new ChainedWaiter(waiter, onApplied), command, ctx);
@@ -150,7 +156,7 @@ export function writeFor<Type extends Result['type'], Response>(
 /** Whether the response may contain stored keys and values, or many nested responses. */
 function mayBeLarge(result: Result): boolean {
   if (result.type === 'grant' || isPlainPut(result)) return false;
-  let left = inspectedResponsesMax;
+  let inspected = 0;
   const visit = (each: Result): boolean => {
     switch (each.type) {
       case 'put':
@@ -160,7 +166,7 @@ function mayBeLarge(result: Result): boolean {
       case 'range':
         return each.count > 0;
       case 'txn':
-        return each.responses.some((inner) => --left < 0 || visit(inner));
+        return each.responses.some((inner) => ++inspected > inspectedResponsesMax || visit(inner));
       case 'grant':
       case 'done':
         return false;

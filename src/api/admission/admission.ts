@@ -1,6 +1,6 @@
 /**
  * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (docs/decisions/0050).
- * Every `sampleIntervalMs` a sample reports the heaviest clients to the metrics and resets all activity counters.
+ * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, resets all activity counters and forgets idle clients.
  */
 import { lockWaitersMax, pendingRequestBytesMax, watchersMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
@@ -16,17 +16,15 @@ import { heaviestClients } from './heaviest-clients.ts';
 const sampleIntervalMs = 5_000;
 /** A queue's window limits its work in flight, in estimated microseconds of CPU time. */
 const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
-/**
- * Renewals have a known cost, and must keep their throughput while other work makes the member slow. Their window therefore has a
- * high minimum.
- */
+/** The minimum is high, because renewals have a known cost and must keep their throughput while other work slows the member down. */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
 /**
- * Large reads are interleaved with other work, so their window only bounds memory. It holds 16 reads, in addition to those of
- * connections with little in flight, which bypass the window (see `FairQueue`).
+ * Large reads are interleaved with other work, so their window only bounds memory. Each is charged the same nominal cost, and the window
+ * holds 16 of them. The reads of a connection with little in flight bypass the window (see `FairQueue`).
  */
-const largeReadUs = 100;
-const largeReadWindow = { minUs: 16 * largeReadUs, initialUs: 16 * largeReadUs, maxUs: 16 * largeReadUs };
+const largeReadNominalUs = 100;
+const largeReadWindowUs = 16 * largeReadNominalUs;
+const largeReadWindow = { minUs: largeReadWindowUs, initialUs: largeReadWindowUs, maxUs: largeReadWindowUs };
 
 /** Overrides the capacities of the shared limits, for tests. */
 export type Capacities = Partial<Record<Resource, number>>;
@@ -45,15 +43,15 @@ export class Admission {
   constructor(member: Member, metrics: ClientMetrics, capacities: Capacities = {}) {
     this.#member = member;
     this.#metrics = metrics;
-    const queue = {
+    const options = {
       clock: member.clock,
       // etcd's request timeout.
       stallTimeoutMs: 5_000 + 2 * member.options.electionTimeoutMs,
       isApplying: () => !member.state.isBetweenEntries,
     };
-    this.writes = new FairQueue({ ...queue, window: writeWindow });
-    this.renewals = new FairQueue({ ...queue, window: renewalWindow });
-    this.#largeReads = new FairQueue({ ...queue, window: largeReadWindow, stallTimeoutMs: Number.POSITIVE_INFINITY });
+    this.writes = new FairQueue({ ...options, window: writeWindow });
+    this.renewals = new FairQueue({ ...options, window: renewalWindow });
+    this.#largeReads = new FairQueue({ ...options, window: largeReadWindow, stallTimeoutMs: Number.POSITIVE_INFINITY });
     const limit = (resource: Resource, capacity: number): SharedLimit =>
       new SharedLimit(capacities[resource] ?? capacity, (client) => metrics.rejected(resource, client));
     this.#limits = {
@@ -64,7 +62,7 @@ export class Admission {
     metrics.queued = () => this.writes.waitingCount + this.renewals.waitingCount + this.#largeReads.waitingCount;
   }
 
-  /** Returns the client that made the RPC. Call it after authentication. An idle client is forgotten at the next sample. */
+  /** Returns the client that made the RPC, and registers it if it is new. Call it after authentication. */
   getClient(ctx: CallContext): Client {
     const user = ctx.caller?.user ?? '';
     // Connections on a Unix socket have the same address, so the `liveness` object, which is unique to a connection, identifies it.
@@ -72,25 +70,25 @@ export class Admission {
     return this.#clients.get(user)?.get(connection) ?? this.#add(user, connection, ctx.peer);
   }
 
-  /** Admits many TTL queries of one request. They share the path to the leader with renewals, and so their queue. */
+  /** Admits the TTL queries of one request. They wait in the queue of renewals, because both take the same path to the leader. */
   admitLeaseQueries<T>(ctx: CallContext, count: number, query: () => Promise<T>): Promise<T> {
     return this.renewals.run(this.getClient(ctx).renewals, Math.max(1, count) * renewalCostUs, query);
   }
 
   /**
-   * Admits a read until its RPC ends, since its result stays in memory while it is sent. Returns undefined if it need not wait. The promise
-   * rejects if the RPC has ended or the member has stopped serving its state (`Member.suspendReason`).
+   * Admits a read, which keeps its ticket until the RPC ends because the result stays in memory while it is sent. Returns undefined if the
+   * read need not wait. The promise rejects if the RPC has ended or the member has stopped serving its state (`Member.suspendReason`).
    */
   admitLargeRead(ctx: CallContext): Promise<void> | undefined {
     if (hasCallEnded(ctx)) return Promise.reject(rpcError('canceled'));
     let wake = (): void => undefined;
     const start = (ticket: Ticket): void => {
-      if (hasCallEnded(ctx)) ticket.release(false);
-      else onCallEnd(ctx, () => ticket.release(true));
+      if (hasCallEnded(ctx)) ticket.release('unused');
+      else onCallEnd(ctx, () => ticket.release('succeeded'));
       ctx.ticket = ticket;
       wake();
     };
-    if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadUs, { start })) return undefined;
+    if (this.#largeReads.submit(this.getClient(ctx).largeReads, largeReadNominalUs, { start })) return undefined;
     return new Promise<void>((resolve) => (wake = resolve)).then(() => {
       const error = hasCallEnded(ctx) ? 'canceled' : this.#member.suspendReason;
       if (error !== undefined) throw rpcError(error);
@@ -113,9 +111,11 @@ export class Admission {
   }
 
   #sample(intervalMs: number): void {
-    const groups = [...this.#clients].flatMap(([user, userClients]) =>
-      user === '' ? Array.from(userClients.values(), (client) => [client]) : [[...userClients.values()]],
-    );
+    // The connections of one user are ranked together. Without a user, each connection is ranked alone.
+    const groups: Client[][] = [];
+    for (const [user, userClients] of this.#clients)
+      if (user !== '') groups.push([...userClients.values()]);
+      else for (const client of userClients.values()) groups.push([client]);
     this.#metrics.recordSample(heaviestClients(groups, intervalMs));
     for (const [user, userClients] of this.#clients) {
       for (const [connection, client] of userClients)

@@ -61,8 +61,8 @@ export class Client {
     return Object.values(this.accounts).every(({ used }) => used === 0);
   }
 
-  /** Returns false if the amount exceeds the limit. */
-  acquire(resource: Resource, amount: number): boolean {
+  /** Takes `amount` from a shared limit until `release`. Returns false if that would exceed the limit. */
+  tryReserve(resource: Resource, amount: number): boolean {
     const isAdmitted = this.accounts[resource].acquire(amount);
     if (!isAdmitted) this.activity.refused++;
     return isAdmitted;
@@ -72,8 +72,12 @@ export class Client {
     this.accounts[resource].release(amount);
   }
 
-  record(requests: number, bytes: number, costUs: number): void {
-    this.activity.requests += requests;
+  recordRequest(bytes: number, costUs: number): void {
+    this.activity.requests++;
+    this.recordWork(bytes, costUs);
+  }
+
+  recordWork(bytes: number, costUs: number): void {
     this.activity.bytes += bytes;
     this.activity.costUs += costUs;
   }

@@ -6,6 +6,7 @@
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
 import type { HostClock, HostTimer } from '../host-clock.ts';
 import { UnavailableError } from '../wire/errors.ts';
+import type { TaskOutcome } from '../wire/transport.ts';
 import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
 /** The credit that each `Flow.owner` gets in each pass of the round robin. */
@@ -43,10 +44,7 @@ export class Flow implements Linked<Flow> {
   waitingCount = 0;
   inFlightUs = 0;
   creditUs = 0;
-  /**
-   * The longest time that a task was queued, for the client metrics. `Admission` (api/admission/admission.ts) reads and resets it every few
-   * seconds.
-   */
+  /** The longest time that a task was queued, for the client metrics. `Client.resetActivity` resets it every few seconds. */
   longestWaitMs = 0;
 
   constructor(owner: object = {}) {
@@ -68,9 +66,9 @@ export class Ticket implements Linked<Ticket> {
   queuedAtMs = 0;
   /** Identifies the task in the `AdaptiveWindow`; undefined if the task bypassed the window. */
   sequence: number | undefined;
-  #onRelease: ((ticket: Ticket, succeeded: boolean) => void) | undefined;
+  #onRelease: ((ticket: Ticket, outcome: TaskOutcome) => void) | undefined;
 
-  constructor(flow: Flow, costUs: number, task: Task, onRelease: (ticket: Ticket, succeeded: boolean) => void) {
+  constructor(flow: Flow, costUs: number, task: Task, onRelease: (ticket: Ticket, outcome: TaskOutcome) => void) {
     this.flow = flow;
     this.costUs = costUs;
     this.task = task;
@@ -78,8 +76,8 @@ export class Ticket implements Linked<Ticket> {
   }
 
   /** Only the first call counts. Starts no task synchronously, so it is safe to call from the Raft loop. */
-  release(succeeded: boolean): void {
-    this.#onRelease?.(this, succeeded);
+  release(outcome: TaskOutcome): void {
+    this.#onRelease?.(this, outcome);
     this.#onRelease = undefined;
   }
 }
@@ -129,10 +127,10 @@ export class FairQueue {
     });
     try {
       const result = await work();
-      ticket.release(true);
+      ticket.release('succeeded');
       return result;
     } catch (error) {
-      ticket.release(false);
+      ticket.release('failed');
       throw error;
     }
   }
@@ -159,10 +157,10 @@ export class FairQueue {
     ticket.task.start(ticket, waitedMs);
   }
 
-  readonly #release = ({ flow, costUs, sequence }: Ticket, succeeded: boolean): void => {
+  readonly #release = ({ flow, costUs, sequence }: Ticket, outcome: TaskOutcome): void => {
     flow.inFlightUs -= costUs;
     if (flow.inFlightUs === 0) this.#activeFlows--;
-    if (succeeded) this.#stalledMs = 0;
+    if (outcome === 'succeeded') this.#stalledMs = 0;
     if (flow.inFlightUs === 0 && flow.waitingCount > 0) this.#drained.push(flow);
     if (sequence !== undefined) this.#window.remove(costUs, sequence);
     if (!this.#backlogged.isEmpty) this.#schedule();
@@ -174,7 +172,9 @@ export class FairQueue {
     ticket.queuedAtMs = clock.nowMs();
     flow.waiting.add(ticket);
     this.#waitingCount++;
-    if (flow.waitingCount++ > 0) return;
+    flow.waitingCount++;
+    if (flow.waitingCount > 1) return;
+    // A flow that becomes backlogged loses any saved credit but keeps its debt. Without debt, it may start one task at its first turn.
     flow.creditUs = Math.min(flow.creditUs, 0) + 1;
     this.#backlogged.add(flow);
     this.#backloggedByOwner.set(flow.owner, this.#countOwnerFlows(flow) + 1);

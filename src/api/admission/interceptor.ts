@@ -11,6 +11,7 @@ import {
   type Method,
   onCallEnd,
   type Reply,
+  type TaskOutcome,
   type Unary,
   type UnaryResponse,
 } from '../wire/transport.ts';
@@ -49,8 +50,7 @@ export function admitMethod(method: Method, name: string, admission: Admission):
       return {
         kind: 'serverStream',
         call: (request, outgoing, ctx) => {
-          if (!hasCallEnded(ctx))
-            holdRequest(countStream(admission, ctx), ctx, request.length, watchMethods.includes(name));
+          if (!hasCallEnded(ctx)) holdRequest(countStream(admission, ctx), ctx, request.length, name);
           method.call(request, outgoing, ctx);
         },
       };
@@ -70,8 +70,8 @@ export function admitUnary(call: Unary, admission: Admission, writeCost?: Cost):
   return (request, ctx, reply) => {
     const client = admission.getClient(ctx);
     const costUs = (writeCost ?? requestCostUs)(request.length);
-    client.record(1, request.length, costUs);
-    if (!client.acquire('request_bytes', requestWeight(request.length))) throw rpcError('tooManyRequests');
+    client.recordRequest(request.length, costUs);
+    if (!client.tryReserve('request_bytes', requestWeight(request.length))) throw rpcError('tooManyRequests');
     const pending = new PendingCall(call, request, ctx, reply, client);
     if (writeCost === undefined) pending.run();
     else pending.submit(admission.writes, costUs);
@@ -80,17 +80,18 @@ export function admitUnary(call: Unary, admission: Admission, writeCost?: Cost):
 
 function countStream(admission: Admission, ctx: CallContext): Client {
   const client = admission.getClient(ctx);
-  client.record(1, 0, requestCostUs(0));
+  client.recordRequest(0, requestCostUs(0));
   client.streams++;
   onCallEnd(ctx, () => client.streams--);
   return client;
 }
 
 /** Counts the request of a server stream until the stream ends. Throws if it exceeds the limit. */
-function holdRequest(client: Client, ctx: CallContext, bytes: number, isWatch: boolean): void {
+function holdRequest(client: Client, ctx: CallContext, bytes: number, methodName: string): void {
+  const isWatch = watchMethods.includes(methodName);
   const resource = isWatch ? 'watchers' : 'request_bytes';
   const weight = isWatch ? watcherWeight(bytes) : requestWeight(bytes);
-  if (!client.acquire(resource, weight))
+  if (!client.tryReserve(resource, weight))
     throw isWatch ? unknownError(rpcError('tooManyWatchers')) : rpcError('tooManyRequests');
   onCallEnd(ctx, () => client.release(resource, weight));
 }
@@ -149,18 +150,18 @@ class PendingCall implements Task, Reply {
   }
 
   done(response: UnaryResponse): void {
-    this.#client.record(0, response.length, transferCostUs(response.length));
-    this.#release(true);
+    this.#client.recordWork(response.length, transferCostUs(response.length));
+    this.#release('succeeded');
     this.#reply.done(response);
   }
 
   failed(error: unknown): void {
-    this.#release(false);
+    this.#release('failed');
     this.#reply.failed(error);
   }
 
-  #release(succeeded: boolean): void {
-    this.#ticket?.release(succeeded);
+  #release(outcome: TaskOutcome): void {
+    this.#ticket?.release(outcome);
     this.#client.release('request_bytes', requestWeight(this.#request.length));
   }
 }

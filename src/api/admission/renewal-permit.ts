@@ -2,6 +2,7 @@
  * Admission control for keep-alives. Taking a ticket (a place in the `FairQueue`) costs about as much as a renewal, so a busy stream takes
  * one ticket for many renewals.
  */
+import type { TaskOutcome } from '../wire/transport.ts';
 import { renewalCostUs } from './costs.ts';
 import type { Ticket } from './fair-queue.ts';
 
@@ -35,12 +36,12 @@ export class RenewalPermit {
   }
 
   /** Call once for each `use`. */
-  finish(succeeded: boolean): void {
-    if (++this.#finished === this.#used) this.#ticket.release(succeeded);
+  finish(outcome: TaskOutcome): void {
+    if (++this.#finished === this.#used) this.#ticket.release(outcome);
   }
 
-  /** Call after reading the request that obtained this permit. It starts no renewal if it is empty or invalid. */
+  /** Call after reading the request that obtained this permit. An empty or invalid request starts no renewal. */
   releaseIfUnused(): void {
-    if (this.#used === 0) this.#ticket.release(false);
+    if (this.#used === 0) this.#ticket.release('unused');
   }
 }

@@ -61,7 +61,7 @@ export class Logins {
 
   /**
    * Returns the address of a call without credentials, for the metric of clients that authentication would lock out. Undefined if a login
-   * was attempted from it: while authentication is disabled logins fail, and clients with a password call without a token.
+   * was attempted from that address: while authentication is disabled, logins fail, so even clients with a password send no token.
    */
   anonymousAddress(ctx: CallContext): string | undefined {
     if (ctx.certificateName !== undefined || extractToken(ctx) !== undefined) return undefined;

@@ -42,8 +42,8 @@ export class PasswordQueue {
   /** Addresses whose latest password was wrong. Together they run one check at a time. */
   readonly #failing = new Set<string>();
   #isCheckingFailingAddress = false;
-  #running = 0;
-  #waiting = 0;
+  #runningCount = 0;
+  #waitingCount = 0;
 
   constructor(runningMax: number) {
     this.#runningMax = runningMax;
@@ -52,7 +52,7 @@ export class PasswordQueue {
   /** Runs `work` when its address is next; a result of false means a wrong password. Rejects with `too many requests` at a limit. */
   run<Result>({ address, user }: PasswordSource, work: () => Promise<Result>): Promise<Result> {
     const queue = this.#queues.get(address) ?? { address, waiting: [], failedUsers: new Set(), running: new Set() };
-    if (this.#waiting >= waitingMax || isFull(queue, user)) return Promise.reject(rpcError('tooManyRequests'));
+    if (this.#waitingCount >= waitingMax || isFull(queue, user)) return Promise.reject(rpcError('tooManyRequests'));
     return new Promise((resolve, reject) => {
       const run = async (): Promise<boolean> => {
         const result = await work();
@@ -60,7 +60,7 @@ export class PasswordQueue {
         return result !== false;
       };
       queue.waiting.push({ user, run, reject });
-      this.#waiting++;
+      this.#waitingCount++;
       this.#queues.set(address, queue);
       this.#dispatch();
     });
@@ -69,7 +69,7 @@ export class PasswordQueue {
   #dispatch(): void {
     // A queue that is moved to the end is visited again by this loop.
     for (const [address, queue] of this.#queues) {
-      if (this.#running >= this.#runningMax) return;
+      if (this.#runningCount >= this.#runningMax) return;
       if (queue.waiting.length === 0 || (this.#isCheckingFailingAddress && this.#failing.has(address))) continue;
       this.#queues.delete(address);
       this.#queues.set(address, queue);
@@ -81,14 +81,14 @@ export class PasswordQueue {
     const job = queue.waiting.shift() as Job;
     const isFailing = this.#failing.has(queue.address);
     if (isFailing) this.#isCheckingFailingAddress = true;
-    this.#waiting--;
-    this.#running++;
+    this.#waitingCount--;
+    this.#runningCount++;
     queue.running.add(job);
     await job
       .run()
       .then((correct) => (correct ? this.#recordSuccess(queue) : this.#recordFailure(queue, job.user)), job.reject);
     if (isFailing) this.#isCheckingFailingAddress = false;
-    this.#running--;
+    this.#runningCount--;
     queue.running.delete(job);
     if (queue.running.size === 0 && queue.waiting.length === 0) this.#queues.delete(queue.address);
     this.#dispatch();
@@ -104,7 +104,7 @@ export class PasswordQueue {
     this.#failing.add(queue.address);
     if (queue.failedUsers.size < failedUsersMax) queue.failedUsers.add(user);
     for (const job of queue.waiting.splice(getCapacity(queue))) {
-      this.#waiting--;
+      this.#waitingCount--;
       job.reject(rpcError('tooManyRequests'));
     }
   }

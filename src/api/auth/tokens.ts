@@ -15,6 +15,8 @@ const idOffset = 12;
 const headerBytes = idOffset + tokenIdBytes;
 const nameOffset = headerBytes + 32;
 const verifiedMax = 10_000;
+/** A token is moved to the end of the cache at most this often. */
+const reorderIntervalMs = 1_000;
 
 interface VerifiedToken {
   readonly id: string;
@@ -78,7 +80,7 @@ export class Tokens {
     const nowMs = this.#nowMs();
     if (nowMs - verified.usedMs > this.#ttlMs && !this.activity.isActive(verified.id)) return undefined;
     verified.usedMs = nowMs;
-    if (nowMs - verified.cachedMs >= 1_000) this.#cache(token, verified);
+    if (nowMs - verified.cachedMs >= reorderIntervalMs) this.#cache(token, verified);
     return verified;
   }
 

@@ -141,7 +141,7 @@ function debugVarsPage(member: Member): Page {
 type Encoding = 'gzip' | 'identity';
 const metricsOfThisTick = new Map<Metrics, Partial<Record<Encoding, Promise<Page>>>>();
 
-/** Rendering takes milliseconds and one socket read may hold hundreds of requests, so those share the result. */
+/** Rendering takes milliseconds and one socket read may hold hundreds of requests, so the requests of one tick share the page. */
 function metricsPage(metrics: Metrics, encoding: Encoding): Promise<Page> {
   const pages = metricsOfThisTick.get(metrics) ?? {};
   metricsOfThisTick.set(metrics, pages);
@@ -160,7 +160,7 @@ async function renderMetrics(metrics: Metrics, encoding: Encoding): Promise<Page
 async function statePage({ headers }: HttpRequest, member: Member, logins: Logins): Promise<Page> {
   const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) };
   const ctx = { peer: '', metadata, signal: neverAborted, timeoutMs: undefined };
-  const authError = authenticate(member, logins, ctx, true);
+  const authError = authenticate(member, logins, ctx, 'root');
   if (authError !== undefined) return errorPage(rpcError(authError));
   await member.whenFullyApplied();
   return jsonPage(member.digest());

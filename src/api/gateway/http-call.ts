@@ -41,7 +41,7 @@ export class HttpCall implements CallContext, Outgoing {
   #pendingBytes = 0;
   #drainThreshold = 0;
   readonly #waiters: (() => void)[] = [];
-  #finished = false;
+  #hasEnded = false;
   /** A message is only partly written. */
   #isMidMessage = false;
 
@@ -61,7 +61,7 @@ export class HttpCall implements CallContext, Outgoing {
     connections.onConnectionClose(request, () => this.#finish());
     // A broken connection also closes. Without a listener its error would end the process.
     response.on('error', () => this.#finish());
-    this.timeoutMs = this.#readTimeout();
+    this.timeoutMs = this.#startTimeout();
   }
 
   get peer(): string {
@@ -79,7 +79,7 @@ export class HttpCall implements CallContext, Outgoing {
 
   /** The call has completed, failed or lost its client. Later output is ignored. */
   get hasEnded(): boolean {
-    return this.#finished;
+    return this.#hasEnded;
   }
 
   /** Ends the call at once, and closes the connection after any earlier pipelined responses. */
@@ -90,7 +90,7 @@ export class HttpCall implements CallContext, Outgoing {
 
   /** Sends the response of a unary call. */
   respond(message: Uint8Array): void {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     const json = this.#toJson(message);
     if (json instanceof RpcError) {
       this.reject(json);
@@ -102,20 +102,20 @@ export class HttpCall implements CallContext, Outgoing {
 
   /** Sends a large response incrementally. It is aborted if the client reads nothing for the request timeout. */
   async respondLarge(message: LargeResponse): Promise<void> {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     this.connections.beginLargeResponse(this.request);
     this.#writeHeaders(200, successHeaders);
     await this.#writeParts(message);
-    if (!this.#finished) this.#endResponse();
+    if (!this.#hasEnded) this.#endResponse();
   }
 
   /** Writes one long message of a stream, as one line. */
   async writeLarge(message: LargeResponse): Promise<void> {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     if (!this.#response.headersSent) this.#writeHeaders(200, successHeaders);
     this.#push('{"result":');
     await this.#writeParts(message);
-    if (!this.#finished) this.#push('}\n');
+    if (!this.#hasEnded) this.#push('}\n');
   }
 
   async #writeParts(message: LargeResponse): Promise<void> {
@@ -127,14 +127,14 @@ export class HttpCall implements CallContext, Outgoing {
       const withinBudget = this.connections.tryReserve(this.request, part.length);
       if (!this.#push(part) || !withinBudget) await this.whenWritable(withinBudget ? undefined : 0);
       await readScheduler.acquireLowPriority(this.peer);
-      if (this.#finished) return;
+      if (this.#hasEnded) return;
     }
     this.#isMidMessage = false;
   }
 
   /** Fails a unary call, or a stream that has not begun. `fail` uses the error format of streams instead. */
   reject(error: RpcError): void {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     const json = errorJson(error);
     this.#writeHeaders(httpStatus(error), { 'Content-Length': Buffer.byteLength(json) });
     this.#finish(error);
@@ -143,7 +143,7 @@ export class HttpCall implements CallContext, Outgoing {
 
   /** Writes one message of a stream, as one line and one chunk. */
   write(message: Uint8Array): boolean {
-    if (this.#finished) return true;
+    if (this.#hasEnded) return true;
     const json = this.#toJson(message);
     if (json instanceof RpcError) {
       this.fail(json);
@@ -178,12 +178,12 @@ export class HttpCall implements CallContext, Outgoing {
 
   whenWritable(pendingBytesMax = this.#bufferBytesMax / 2): Promise<void> {
     this.#drainThreshold = pendingBytesMax;
-    if (this.#finished || this.#pendingBytes <= pendingBytesMax) return Promise.resolve();
+    if (this.#hasEnded || this.#pendingBytes <= pendingBytesMax) return Promise.resolve();
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
   end(): void {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     if (!this.#response.headersSent) this.#writeHeaders(200, {});
     // A stream without messages is chunked too.
     this.#response.flushHeaders();
@@ -191,7 +191,7 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   fail(error: RpcError): void {
-    if (this.#finished) return;
+    if (this.#hasEnded) return;
     if (this.#isMidMessage) {
       // An error cannot follow a partial message.
       this.abort();
@@ -203,7 +203,7 @@ export class HttpCall implements CallContext, Outgoing {
     this.#endResponse();
   }
 
-  /** Returns the JSON, or the error to send instead. */
+  /** Converts a message and charges it to the send budget. Returns the JSON, or the error to send instead. */
   #toJson(message: Uint8Array): string | RpcError {
     try {
       const json = protobufToJson(this.route.response, message);
@@ -224,8 +224,8 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   #finish(reason?: RpcError): void {
-    if (this.#finished) return;
-    this.#finished = true;
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
     clearTimeout(this.#timer);
     this.#abort.abort(reason ?? callEnded);
     this.#wakeWaiters();
@@ -242,8 +242,8 @@ export class HttpCall implements CallContext, Outgoing {
     return Array.isArray(value) ? value[0] : value;
   }
 
-  /** Starts the timer for a Grpc-Timeout header. An invalid or expired timeout fails the call at once. */
-  #readTimeout(): number | undefined {
+  /** Starts the timer for a Grpc-Timeout header, and returns the timeout. An invalid or expired timeout fails the call at once. */
+  #startTimeout(): number | undefined {
     const header = this.request.headers['grpc-timeout'];
     if (header === undefined || header === '') return undefined;
     const text = String(header);

@@ -52,7 +52,7 @@ class Http2Exchange extends EventEmitter implements HttpResponse, HttpConnection
     this.#stream.respond(status, [...fields, ['date', new Date().toUTCString()]]);
   }
 
-  /** `writeHead` has already queued them. */
+  /** `writeHead` has already queued the headers. */
   flushHeaders(): void {}
 
   write(chunk: string | Uint8Array, written?: () => void): void {

@@ -71,9 +71,7 @@ export class Http2Request extends EventEmitter implements HttpRequest {
   }
 }
 
-/**
- * Requests with identical header blocks share one `RequestHeaders`. They share this copy too, so that it does not multiply their memory.
- */
+/** Requests with identical header blocks share one `RequestHeaders`. They share its conversion too, to save memory. */
 const headersCache = new WeakMap<RequestHeaders, IncomingHttpHeaders>();
 
 /** The first value of a repeated field applies, as for gRPC metadata. `:authority` overrides `host` (RFC 9113 §8.3.1). */

@@ -4,7 +4,7 @@
  * only when they recognize that form. Invariants (docs/internals/invariants.md): A1 (roles limit access).
  */
 import { assert } from '../../base/assert.ts';
-import { accessLevels } from '../access-levels.ts';
+import { type AccessLevel, accessLevels } from '../access-levels.ts';
 import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
 import type { Member } from '../member.ts';
@@ -29,7 +29,7 @@ type AuthFailure = AuthError | 'noLeader' | 'catchingUp';
 
 interface MethodGuard extends Api {
   readonly name: string;
-  readonly rootOnly: boolean;
+  readonly level: AccessLevel;
   readonly logins: Logins;
 }
 
@@ -39,13 +39,13 @@ const metricReasons = { userEmpty: 'no_user', badAuthToken: 'bad_token', permiss
 export function guardAuth(api: Api, logins: Logins): Interceptor {
   return (method, name) => {
     const level = accessLevels.get(name);
-    assert(level !== undefined, 'A1: every method has an access level');
+    assert(level !== undefined, 'A1: every method must have an access level');
     if (level === 'none') return method;
-    const guard = { name, rootOnly: level === 'root', logins, ...api };
+    const guard = { name, level, logins, ...api };
     if (method.kind === 'unary') return { kind: 'unary', call: guardUnary(method.call, guard) };
     if (method.kind === 'bidi') return { kind: 'bidi', call: guardBidi(method.call, guard) };
     const check = (ctx: CallContext): RpcError | undefined => {
-      const error = checkCall(guard, ctx);
+      const error = authenticateCall(guard, ctx);
       return error && rpcError(error);
     };
     return withGuard(method, { check });
@@ -56,7 +56,7 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
   const { name, member, logins } = guard;
   const usesCodeUnknown = /^\/v3(lock|election)pb\./.test(name);
   const checked: Unary = (request, ctx, reply) => {
-    const error = checkCall(guard, ctx);
+    const error = authenticateCall(guard, ctx);
     if (error === undefined) call(request, ctx, reply);
     else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
@@ -75,7 +75,7 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
 function guardBidi(call: BidiStream, guard: MethodGuard): BidiStream {
   const { name, logins, metrics } = guard;
   return (incoming, outgoing, ctx) => {
-    const error = checkCall(guard, ctx);
+    const error = authenticateCall(guard, ctx);
     if (error === undefined) {
       const refresh = logins.tokenRefresher(ctx);
       call(refresh === undefined ? incoming : beforeEachRequest(incoming, refresh), outgoing, ctx);
@@ -119,16 +119,14 @@ function beforeEachRequest(incoming: Incoming, action: () => void): Incoming {
   };
 }
 
-function checkCall(
-  { name, rootOnly, member, logins, metrics }: MethodGuard,
-  ctx: CallContext,
-): AuthFailure | undefined {
+function authenticateCall(guard: MethodGuard, ctx: CallContext): AuthFailure | undefined {
+  const { name, level, member, logins, metrics } = guard;
   // A member that still waits for a snapshot cannot know whether authentication is enabled. Status is still served: it reports that
   // condition, and reveals no more than the metrics.
   if (member.suspendReason === 'noLeader' && name !== '/etcdserverpb.Maintenance/Status') return 'noLeader';
   const address = logins.anonymousAddress(ctx);
   if (address !== undefined) metrics.access.countAnonymous(address);
-  return authenticate(member, logins, ctx, rootOnly);
+  return authenticate(member, logins, ctx, level);
 }
 
 /** Sets `ctx.caller`. Returns the name of an error if the caller is rejected. */
@@ -136,7 +134,7 @@ export function authenticate(
   member: Member,
   logins: Logins,
   ctx: CallContext,
-  rootOnly: boolean,
+  level: AccessLevel,
 ): AuthFailure | undefined {
   const { authorizer } = member.state;
   if (!authorizer.enabled) return undefined;
@@ -144,7 +142,7 @@ export function authenticate(
   const caller = logins.identifyCaller(ctx);
   if (typeof caller === 'string') return caller;
   ctx.caller = caller;
-  const denial = rootOnly ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
+  const denial = level === 'root' ? authorizer.checkRoot(caller) : authorizer.checkCaller(caller);
   return denial === undefined ? undefined : toAuthError(denial);
 }
 

@@ -98,8 +98,8 @@ const olderClient = /^3\.[345](\.|$)/;
 const ascii = /^[ -~]*$/;
 
 /**
- * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. Clients retry the latter on another member
- * only if they recognize the status code, which etcd changed in 3.6.
+ * Rejects RPCs whose client API version is not UTF-8, and those that a learner does not serve. A client that a learner rejects
+ * tries another member only if it recognizes the status code, which etcd changed in 3.6.
  */
 export function guardClients(member: Member): Interceptor {
   const check = (name: string, ctx: CallContext, request?: Uint8Array): RpcError | undefined => {
@@ -154,12 +154,12 @@ export function guardLeader(member: Member): Interceptor {
     ...guard,
     check: (ctx) => (isLeaderless() && lostLeaderRecently(member) ? undefined : guard.check(ctx)),
   };
-  const redirecting: Guard = {
+  const redirectsIfCutOff: Guard = {
     ...guard,
     check: (ctx) => (member.isCutOff ? redirect(lenient.check(ctx) ?? cutOffError(ctx)) : lenient.check(ctx)),
   };
   return (method, name) => {
-    if (name === keepAliveMethod) return withGuard(method, redirecting);
+    if (name === keepAliveMethod) return withGuard(method, redirectsIfCutOff);
     const isEtcdStream = method.kind !== 'unary' && !name.startsWith('/leasehold.');
     return withGuard(method, isEtcdStream ? lenient : guard);
   };
@@ -182,9 +182,7 @@ function redirect({ code, message }: RpcError): RpcError {
   return new TryAnotherMember(code, message);
 }
 
-/**
- * The error of a keep-alive stream on a member that is cut off. "No leader" would end the keep-alives of Go clients that set `hasleader`.
- */
+/** The error of a keep-alive stream on a cut-off member. "No leader" would end the keep-alives of Go clients that set `hasleader`. */
 export function cutOffError(ctx: CallContext): RpcError {
   return rpcError(requiresLeader(ctx) ? 'timedOut' : 'noLeader');
 }

@@ -52,9 +52,7 @@ export function instrument(table: ServiceTable, api: Api): ServiceTable {
   return counted;
 }
 
-/**
- * Creates the metric series ahead of time, yielding after each method. Otherwise the first call of `instrument` creates them all at once.
- */
+/** Creates the metric series ahead of time, yielding after each method. Otherwise `instrument` creates them all at once. */
 export function* registerRpcSeries(metrics: Metrics): Generator<undefined, void> {
   for (const [name, type] of declaredMethods()) {
     metrics.rpc(...splitMethodName(name), type);
@@ -189,9 +187,9 @@ class CountedOutgoing implements Outgoing {
     return sendFramed(this.#outgoing, pieces, count);
   }
 
-  trySend(framed: DataView, bytes: number): boolean {
-    if (this.#outgoing.trySend?.(framed, bytes) !== true) return false;
-    this.#meter.sent(bytes - grpcPrefixBytes);
+  trySend(framed: DataView, byteCount: number): boolean {
+    if (this.#outgoing.trySend?.(framed, byteCount) !== true) return false;
+    this.#meter.sent(byteCount - grpcPrefixBytes);
     return true;
   }
 

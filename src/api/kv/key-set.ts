@@ -17,13 +17,13 @@ export class KeySet {
    */
   #runs: (readonly KeyRange[])[] = [];
 
-  /** The whole set as ascending, non-empty ranges that neither overlap nor touch. */
-  get ranges(): readonly KeyRange[] {
+  /** Merges all runs, and returns the whole set as ascending, non-empty ranges that neither overlap nor touch. */
+  mergeAll(): readonly KeyRange[] {
     if (this.#runs.length > 1) this.#runs = [mergeRanges(this.#runs.flat())];
     return this.#runs[0] ?? [];
   }
 
-  get size(): number {
+  get rangeCount(): number {
     return this.#runs.reduce((sum, run) => sum + run.length, 0);
   }
 

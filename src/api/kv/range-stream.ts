@@ -37,15 +37,15 @@ export async function streamRange(
     throw rpcError('filteredStream');
   await waitUntilReadable(member, ctx, message.serializable);
   const { result, revision } = await readRange(api, ctx, range);
-  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and they would
-  // deadlock if they were queued behind it.
-  ctx.ticket?.release(true);
+  // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and those would
+  // deadlock if they were queued behind the stream.
+  ctx.ticket?.release('succeeded');
   const header = headers.field(revision).bytes;
   const versions = getVersions(result);
   const targetBytes = member.options.maxRequestBytes;
   let from = 0;
-  for (let keys = initialKeyCount; ; ) {
-    const to = Math.min(from + keys, versions.length);
+  for (let keyCount = initialKeyCount; ; ) {
+    const to = Math.min(from + keyCount, versions.length);
     const found = {
       versions: Array.from({ length: to - from }, (_, at) => versions.at(from + at) as KeyVersion),
       withValues: !range.keysOnly,
@@ -57,8 +57,8 @@ export async function streamRange(
     if (!outgoing.write(bytes) && !(await resolvesWithin(member.clock, outgoing.whenWritable(), responseStallMsMax)))
       throw rpcError('responseStalled');
     if (isLast || ctx.signal.aborted) return;
-    if (bytes.length < targetBytes / 2) keys *= 2;
-    else if (bytes.length > targetBytes * 2) keys = Math.max(1, keys >> 1);
+    if (bytes.length < targetBytes / 2) keyCount *= 2;
+    else if (bytes.length > targetBytes * 2) keyCount = Math.max(1, keyCount >> 1);
     from = to;
     await readScheduler.acquireLowPriority(ctx.peer);
   }

@@ -95,7 +95,7 @@ export function kvService(api: Api): ServiceMethods {
     const { txn, readOnly, serializable } = await parsed;
     if (readOnly) {
       // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write queue.
-      ctx.ticket?.release(false);
+      ctx.ticket?.release('unused');
       await waitUntilReadable(member, ctx, serializable);
       const read = await readInSteps<TxnResult>(api, ctx, (state) => {
         throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
@@ -145,7 +145,7 @@ export function kvService(api: Api): ServiceMethods {
       // For Lease/Explain, record the client of each lease that exists after the txn, as LeaseGrant does.
       for (const { id } of newLeases)
         if (shortcut && member.state.lessor.slotOf(id) >= 0)
-          member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, true), member.clock.nowMs());
+          member.leaseCallers.recordGrant(id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
       return response;
     }),
     // With `physical`, the response waits until the compacted versions are gone from this member's memory and backend. Only defragmentation
@@ -168,10 +168,7 @@ function isEquivalentToGrant({ state, options }: Member, leases: readonly NewLea
   return isUpgraded && leases.every(({ ttlMs }) => ttlMs >= options.minTtlSeconds * 1_000);
 }
 
-/**
- * Runs the first step of a resumable computation (base/steps.ts) at once, and further ones interleaved with other callers until the call
- * ends.
- */
+/** Runs the first step (base/steps.ts) at once, and the others interleaved with other requests. Rejects if the RPC ends meanwhile. */
 function runRequestSteps<T>(steps: Steps<T>, ctx: CallContext): MaybePromise<T> {
   const step = steps.next();
   if (step.done === true) return step.value;

@@ -59,21 +59,21 @@ export function checkSimpleTxn(message: TxnRequest, opsMax: number): void {
 
 /** Checks the compares and the lengths of `compare`, `success` and `failure`. Returns the greatest length. */
 function checkLists(message: TxnRequest, opsMax: number, depth: number): number {
-  const ops = Math.max(message.compare.length, message.success.length, message.failure.length);
-  if (ops > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
+  const lengthMax = Math.max(message.compare.length, message.success.length, message.failure.length);
+  if (lengthMax > opsMax || depth > txnDepthMax) throw rpcError('tooManyOps');
   for (const compare of message.compare) {
     if (compare.key.length === 0) throw rpcError('emptyKey');
     if (compareResults[compare.result] === undefined || compareTargets[compare.target] === undefined)
       throw rpcError('invalidCompare');
   }
-  return ops;
+  return lengthMax;
 }
 
 function* checkOps(message: TxnRequest, opsMax: number, depth: number, pauses: PauseCounter): Steps<void> {
-  const ops = checkLists(message, opsMax, depth);
+  const nestedOpsMax = opsMax - checkLists(message, opsMax, depth);
   for (const branch of [message.success, message.failure]) {
     for (const op of branch) {
-      if (op.request === 'requestTxn' && op.requestTxn) yield* checkOps(op.requestTxn, opsMax - ops, depth + 1, pauses);
+      if (op.request === 'requestTxn' && op.requestTxn) yield* checkOps(op.requestTxn, nestedOpsMax, depth + 1, pauses);
       else checkLeaf(op);
       if (pauses.due()) yield;
     }
@@ -134,7 +134,7 @@ function* checkDisjoint(
     if (larger.has(key)) throw rpcError('duplicateKey');
     if (pauses.due(keyLookupCost)) yield;
   }
-  if (deletes.size === 0) return;
+  if (deletes.rangeCount === 0) return;
   for (const key of keys) {
     if (deletes.has(key)) throw rpcError('duplicateKey');
     if (pauses.due(keyLookupCost)) yield;
@@ -152,8 +152,8 @@ function* mergePuts(a: Set<ByteString>, b: Set<ByteString>, pauses: PauseCounter
 }
 
 function mergeDeletes(a: KeySet, b: KeySet): KeySet {
-  const [smaller, larger] = a.size < b.size ? [a, b] : [b, a];
-  larger.add(smaller.ranges);
+  const [smaller, larger] = a.rangeCount < b.rangeCount ? [a, b] : [b, a];
+  larger.add(smaller.mergeAll());
   return larger;
 }
 

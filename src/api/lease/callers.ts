@@ -1,6 +1,6 @@
 /**
  * Records which clients renewed or revoked leases through this member, for Lease/Explain. The records are bounded and not replicated. Each
- * member keeps those of its own clients, so a leader failure loses only the leader's.
+ * member records only its own clients, so a leader failure loses only the records of the leader's clients.
  */
 import { RecentIds } from '../../base/collections/recent-ids.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
@@ -27,8 +27,9 @@ export interface LastRenewal {
   readonly caller: LeaseCaller;
 }
 
-export function toLeaseCaller({ peer, caller, connection }: CallContext, isGrant = false): LeaseCaller {
-  return { address: peer, user: caller?.user ?? '', liveness: connection?.liveness, isGrant };
+export function toLeaseCaller(ctx: CallContext, request: 'grant' | 'renewal' | 'revoke'): LeaseCaller {
+  const isGrant = request === 'grant';
+  return { address: ctx.peer, user: ctx.caller?.user ?? '', liveness: ctx.connection?.liveness, isGrant };
 }
 
 export class LeaseCallers {
@@ -39,7 +40,7 @@ export class LeaseCallers {
   readonly #revoked = new RecentIds(revokersMax);
   readonly #revokers: LeaseCaller[] = [];
 
-  /** Records a renewal request. The lease id is given as int32 halves. */
+  /** Records a renewal request. `hi` and `lo` are the high and low 32 bits of the lease id. */
   recordRenewal(hi: number, lo: number, caller: LeaseCaller, atMs: number): void {
     if (this.#callers.length === 0) this.#allocate();
     const slot = hashSlot(hi, lo);

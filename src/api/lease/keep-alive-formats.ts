@@ -23,7 +23,7 @@ import type { KeepAliveFormat, Renewal } from './keep-alive-stream.ts';
 export const etcdKeepAliveFormat: KeepAliveFormat = {
   countLeases: () => 1,
   read: readKeepAlive,
-  convertTtl: wholeSeconds,
+  toWireTtl: wholeSeconds,
   send: (renewals, outgoing) =>
     (renewals.length === 1 && trySendKeepAlive(renewals[0] as Renewal, outgoing)) ||
     encodeKeepAliveResponses(renewals).send(outgoing),
@@ -46,7 +46,7 @@ export const batchKeepAliveFormat: KeepAliveFormat = {
       sink.onLeaseId(hi, lo);
     }
   },
-  convertTtl: (ttlMs) => ttlMs,
+  toWireTtl: (ttlMs) => ttlMs,
   send: (renewals, outgoing) => {
     let isWritable = true;
     for (let from = 0; from < renewals.length; from += leasesPerKeepAliveMax) {

@@ -1,8 +1,8 @@
 /**
  * Serves a keep-alive stream in either `KeepAliveFormat`. `RenewalBatcher` passes the renewals of all streams to the node in batches. A
  * renewal may have to wait: for the leader, for a log entry that clears the lease's checkpointed remaining TTL, or for a proposed expiry.
- * It does not delay those of other leases. Responses for one lease keep their order, and those of one turn (an iteration of the Raft
- * loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
+ * Such a wait does not delay other leases. Responses for one lease keep their order, and the responses of one turn (an iteration of the
+ * Raft loop) are sent together. An unknown or expired lease gets TTL 0, and the stream stays open.
  * Invariants (docs/internals/invariants.md): L2 (ended leases stay ended), L3 (only confirmed leaders expire leases).
  */
 import { int64From } from '../../base/binary/int64.ts';
@@ -34,15 +34,15 @@ import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.
 
 /** A request to renew one lease, and its result. */
 export class Renewal extends ClientLeaseQuery {
-  /** The id as int32 halves. */
+  /** The high and low 32 bits of the id. */
   readonly hi: number;
   readonly lo: number;
   /** The response header, captured before the renewal, so that a successful response never has a revision after the lease's revocation. */
   readonly header: HeaderField;
   readonly permit: RenewalPermit;
   isComplete = false;
-  /** The TTL in the unit of the response; 0 if the lease does not exist. */
-  ttl = 0;
+  /** The TTL as it is sent (see `KeepAliveFormat.toWireTtl`); 0 if the lease does not exist. */
+  wireTtl = 0;
   grantedMs = 0;
   receivedMs = 0;
 
@@ -61,8 +61,8 @@ export interface KeepAliveFormat {
   countLeases(bytes: Uint8Array, from: number, to: number): number;
   /** Passes each lease id of the request in `bytes[from, to)` to `sink`. Throws `RpcError`, which ends the stream. */
   read(bytes: Uint8Array, from: number, to: number, sink: LeaseIdSink): void;
-  /** Converts a TTL into the unit of the response. */
-  convertTtl(ttlMs: number): number;
+  /** Converts a TTL into the unit of the response: whole seconds for etcd, milliseconds for leasehold's batches. */
+  toWireTtl(ttlMs: number): number;
   /** Sends responses for at least one renewal, in the same order. Returns false if the send buffer is now full. */
   send(renewals: readonly Renewal[], outgoing: Outgoing): boolean;
 }
@@ -99,9 +99,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   readonly #liveness: LeaseCaller['liveness'];
   readonly #client: Client;
   #permit: RenewalPermit | undefined;
-  /**
-   * Requests that wait for admission (a `RenewalPermit` each), oldest first. Reading pauses meanwhile, so there is rarely more than one.
-   */
+  /** Requests that each wait for a `RenewalPermit`, oldest first. Reading pauses meanwhile, so there is rarely more than one. */
   #queued: Uint8Array[] | undefined;
   /** Renewals whose response has not been sent, oldest first. */
   #pending = noRenewals;
@@ -120,7 +118,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
 
   constructor(shared: SharedState, incoming: Incoming, outgoing: Outgoing, ctx: CallContext) {
     this.#shared = shared;
-    this.#caller = toLeaseCaller(ctx);
+    this.#caller = toLeaseCaller(ctx, 'renewal');
     this.#client = shared.admission.getClient(ctx);
     this.#liveness = this.#caller.liveness;
     this.#incoming = incoming;
@@ -137,7 +135,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   messageIn(bytes: Uint8Array, from: number, to: number): void {
     if (this.#closed) return;
     const count = this.#shared.format.countLeases(bytes, from, to);
-    this.#client.record(1, to - from, count * renewalCostUs);
+    this.#client.recordRequest(to - from, count * renewalCostUs);
     if (this.#queued === undefined && this.#permit?.covers(count) === true) this.#read(bytes, from, to);
     else {
       this.#queued = [...(this.#queued ?? []), bytes.subarray(from, to)];
@@ -212,7 +210,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   #authorize(renewal: Renewal): void {
     const check = this.#shared.member.state.authorizer.checkLease(this.#ctx.caller, renewal.id, 'write');
     const onChecked = (denial: Denial | undefined): void => {
-      if (this.#closed || denial !== undefined) renewal.permit.finish(false);
+      if (this.#closed || denial !== undefined) renewal.permit.finish('failed');
       if (this.#closed) return;
       if (denial === undefined) this.#submit(renewal);
       else this.#outgoing.fail(rpcError(toAuthError(denial)));
@@ -225,14 +223,14 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
   /** Receives a result during a turn of the node. The responses are sent together after the turn. */
   onResponse(renewal: ClientLeaseQuery, reply: ClientLeaseResponse): void {
     if (!(renewal instanceof Renewal)) return;
-    renewal.permit.finish(reply.type !== 'unavailable');
+    renewal.permit.finish(reply.type === 'unavailable' ? 'failed' : 'succeeded');
     if (this.#closed) return;
     if (reply.type === 'unavailable') this.#unavailableReason ??= reply.reason;
     else {
       renewal.isComplete = true;
       if (reply.type === 'alive') {
         renewal.grantedMs = reply.grantedMs;
-        renewal.ttl = this.#shared.format.convertTtl(reply.grantedMs);
+        renewal.wireTtl = this.#shared.format.toWireTtl(reply.grantedMs);
         this.#previous = renewal;
       }
       this.#completedCount++;
@@ -249,7 +247,7 @@ class KeepAliveStream implements QuerySource, Sink, LeaseIdSink, Flushable, Task
     let isWritable = true;
     if (renewals.length > 0) {
       let renewedCount = 0;
-      for (const { ttl } of renewals) if (ttl > 0) renewedCount++;
+      for (const { wireTtl } of renewals) if (wireTtl > 0) renewedCount++;
       this.#shared.metrics.leaseRenewed(renewedCount);
       isWritable = this.#shared.format.send(renewals, this.#outgoing);
     }

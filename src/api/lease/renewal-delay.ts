@@ -20,8 +20,8 @@ export interface PreviousRenewal {
 
 /**
  * Whether a renewal comes from a client's timer and is not urgent. That is assumed if between 10 % and 45 % of the TTL have passed since
- * the previous one. It then still reaches the leader before half the TTL, when the leader would write the remaining TTL to the log as a
- * checkpoint.
+ * the previous one. The delayed renewal then still reaches the leader before half the TTL, when the leader would write the remaining TTL
+ * to the log as a checkpoint.
  */
 export function isPeriodic(previous: PreviousRenewal | undefined, id: LeaseId, nowMs: number): boolean {
   if (previous?.id !== id || previous.grantedMs < ttlMsMin) return false;

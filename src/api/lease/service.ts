@@ -42,7 +42,7 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
     const ttlSeconds = wholeSeconds(result.ttlMs);
     metrics.leaseGranted(ttlSeconds);
     // Only for diagnostics: Lease/Explain reports which client uses a lease.
-    member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
+    member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
     return encodeGrantResponse(headers.field(revision).bytes, result.id, ttlSeconds);
   };
   return {
@@ -55,7 +55,7 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
     '/etcdserverpb.Lease/LeaseRevoke': callbackUnary(wire.LeaseRevokeRequest, (message, ctx, reply, bytes) => {
       const id = toBigInt(message.ID);
       writeFor(reply, member, { type: 'revoke', id }, 'done', ctx, bytes, ({ revision }) => {
-        member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx));
+        member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx, 'revoke'));
         metrics.leaseRevoked();
         return headers.field(revision).bytes;
       });
@@ -78,7 +78,7 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       const id = toBigInt(message.id) || options.newLeaseId();
       const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
       metrics.leaseGranted(result.ttlMs / 1_000);
-      member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, true), member.clock.nowMs());
+      member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
       return { header: headers.at(revision), id: toInt64(result.id), ttlMs: result.ttlMs };
     }),
     '/leasehold.v1.Lease/KeepAlive': keepAliveMethod(api, batchKeepAliveFormat, keepAlivesPerStream),

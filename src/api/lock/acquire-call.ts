@@ -158,8 +158,8 @@ export class AcquireCall {
   };
 
   /**
-   * Goes through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means that a barrier was passed since the
-   * key was found to be first.
+   * Checks the position through the scheduler, because one log entry may wake thousands of waiters. `confirmed` means that a barrier was
+   * passed since the key was found to be first.
    */
   #scheduleCheck(confirmed = false): void {
     readScheduler

@@ -54,8 +54,8 @@ export class LockQueues {
     const client = this.#api.admission.getClient(ctx);
     const weight = lockWaiterWeight(request.requestBytes);
     const costUs = lockCostUs(request.requestBytes);
-    client.record(1, request.requestBytes, costUs);
-    if (!client.acquire('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
+    client.recordRequest(request.requestBytes, costUs);
+    if (!client.tryReserve('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
     const hasLease = request.lease !== NO_LEASE;
     const orderId = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('new lease');
     const rpc: AdmittedRpc = { request, ctx, client, costUs, orderId };

@@ -102,7 +102,9 @@ export class WatchTaskQueue {
   }
 
   #charge(): void {
-    if (this.#budget-- !== watchTasksPerIterationMax) return;
+    const isFirstInIteration = this.#budget === watchTasksPerIterationMax;
+    this.#budget--;
+    if (!isFirstInIteration) return;
     setImmediate(() => {
       this.#budget = watchTasksPerIterationMax;
       this.#run();

@@ -18,7 +18,7 @@ export function watchService(
 ): ServiceMethods {
   const { member, onBug } = api;
   const shared = { events, scheduler: new WatchScheduler(), tasks: new WatchTaskQueue(), ...api };
-  const method = (withCauses: boolean): Method => ({
+  const method = ({ withCauses }: { readonly withCauses: boolean }): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {
       // Keeps the streams from sending their progress notifications at the same time.
@@ -29,5 +29,8 @@ export function watchService(
       new WatchStream(shared, requests, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
     },
   });
-  return { '/etcdserverpb.Watch/Watch': method(false), '/leasehold.v1.Watch/Watch': method(true) };
+  return {
+    '/etcdserverpb.Watch/Watch': method({ withCauses: false }),
+    '/leasehold.v1.Watch/Watch': method({ withCauses: true }),
+  };
 }

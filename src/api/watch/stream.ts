@@ -50,7 +50,7 @@ interface StreamWatcher extends Linked<StreamWatcher> {
 /** The watchers of one stream, by id. */
 class StreamWatchers {
   readonly live = new Map<bigint, StreamWatcher>();
-  /** Ids of watchers ended by compaction. They stay taken until the caller cancels them too, as in etcd. */
+  /** Ids of watchers ended by compaction. They stay taken until the client cancels them too, as in etcd. */
   readonly compacted = new Set<bigint>();
   #nextId = 0n;
 
@@ -83,11 +83,10 @@ const noWatchId = -1;
 /** Responses are flushed at this size, to detect backpressure before more is pulled. */
 const flushBytesMin = 16 * 1024;
 
-/**
- * Scheduling costs: encoding `eventsPerPull` events counts as one extra pull, and a pull counts as `longPullCost` if it scans history
- * without finding an event or catching up, or returns a revision too large to encode at once.
- */
-const [eventsPerPull, longPullCost] = [16, 32];
+/** For scheduling, encoding this many events counts as one extra pull. */
+const eventsPerPull = 16;
+/** The cost of a pull that scans history without finding an event or catching up, or returns a revision too large to encode at once. */
+const longPullCost = 32;
 
 function specWeight({ key, rangeEnd }: WatchSpec): number {
   return watcherWeight(key.length + rangeEnd.length);
@@ -143,7 +142,7 @@ export class WatchStream implements Sender {
 
   #receive(bytes: Uint8Array): void {
     if (this.#closed || this.#endIfCredentialsAreStale()) return;
-    this.#client.record(1, bytes.length, requestCostUs(bytes.length));
+    this.#client.recordRequest(bytes.length, requestCostUs(bytes.length));
     const message = wire.WatchRequest.decode(bytes);
     if (message.requestUnion === 'createRequest' && message.createRequest !== null) this.#create(message.createRequest);
     else if (message.requestUnion === 'cancelRequest' && message.cancelRequest !== null) {
@@ -198,7 +197,7 @@ export class WatchStream implements Sender {
 
   /** Returns the new watcher, the compacted revision if it would start before that, or a cancel reason. */
   #watch(spec: WatchSpec, wake: () => void): Watcher | { readonly compacted: number } | string {
-    if (!this.#client.acquire('watchers', specWeight(spec))) return cancelReasons.tooMany;
+    if (!this.#client.tryReserve('watchers', specWeight(spec))) return cancelReasons.tooMany;
     const result = this.#member.hub.watch(spec, wake);
     if (!('type' in result)) return result;
     this.#client.release('watchers', specWeight(spec));
@@ -248,7 +247,7 @@ export class WatchStream implements Sender {
   /** Cancels a watcher whose next revision was compacted, and notifies the client (W9). */
   #cancelCompacted(id: bigint, compactRevision: number): void {
     this.#watchers.compacted.add(id);
-    this.#send({ watchId: toInt64(id), canceled: true, compactRevision }, 0);
+    this.#send({ watchId: toInt64(id), canceled: true, compactRevision }, /* headerRevision */ 0);
   }
 
   /** Called while the node applies entries, so it only queues the watcher for sending. */
@@ -258,7 +257,7 @@ export class WatchStream implements Sender {
     this.#lagging.add(entry);
   }
 
-  /** Pulls and sends for each watcher in turn, until none lags, the caller is slow, or `pullsMax` is reached. */
+  /** Pulls and sends for each watcher in turn, until none lags, the client is slow, or `pullsMax` is reached. */
   send(pullsMax: number): number {
     if (this.#endIfCredentialsAreStale()) return 0;
     let pulls = 0;
@@ -300,11 +299,11 @@ export class WatchStream implements Sender {
     }
     entry.quiet = false;
     const { events } = this.#shared;
-    const before = events.encoded;
-    const run = events.encode(pulled.events);
-    if (bytesMax === undefined) this.#responses.add(frame, run);
-    else this.#responses.addFragmented(frame, run, bytesMax);
-    return 1 + Math.floor((events.encoded - before) / eventsPerPull);
+    const before = events.encodedCount;
+    const encoded = events.encode(pulled.events);
+    if (bytesMax === undefined) this.#responses.add(frame, encoded);
+    else this.#responses.addFragmented(frame, encoded, bytesMax);
+    return 1 + Math.floor((events.encodedCount - before) / eventsPerPull);
   }
 
   /** Sends a large revision in steps, interleaved with other requests. This stream is blocked meanwhile. */
@@ -339,7 +338,7 @@ export class WatchStream implements Sender {
 
   #applyBackpressure(isWritable: boolean): void {
     if (isWritable || this.#blocked) return;
-    // The caller is slow. Until it has caught up, no events are pulled and no requests are read.
+    // The client is slow. Until it has caught up, no events are pulled and no requests are read.
     this.#blocked = true;
     this.#incoming.pause();
     this.#outgoing.whenWritable().then(() => {

@@ -17,9 +17,9 @@ export class FramedMessages {
   /** Start of the next piece in the buffer. */
   #pieceStart = 0;
 
-  /** `bytes` must cover all messages and their prefixes, excluding shared suffixes. */
-  constructor(bytes: number) {
-    this.bytes = Buffer.allocUnsafe(bytes);
+  /** `size` must cover all messages and their prefixes, excluding shared suffixes. */
+  constructor(size: number) {
+    this.bytes = Buffer.allocUnsafe(size);
   }
 
   /** Completes the message from `offset` to `end`. */
@@ -86,7 +86,7 @@ export function deliver(sink: Sink, bytes: Uint8Array, from: number, to: number)
 }
 
 export function totalLength(pieces: readonly Uint8Array[]): number {
-  let bytes = 0;
-  for (const { length } of pieces) bytes += length;
-  return bytes;
+  let total = 0;
+  for (const { length } of pieces) total += length;
+  return total;
 }

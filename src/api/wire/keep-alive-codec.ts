@@ -23,17 +23,18 @@ import { FramedMessages } from './framed-messages.ts';
 import { wire } from './messages.ts';
 import { grpcPrefixBytes, type Outgoing } from './transport.ts';
 
-/** Receives lease ids as int32 halves. */
+/** Receives each lease id as its high and low 32 bits, both int32. */
 export interface LeaseIdSink {
   onLeaseId(hi: number, lo: number): void;
 }
 
-/** The result for one lease: its id as int32 halves, the encoded header, and the TTL. */
+/** The result for one lease: the high and low 32 bits of its id, the encoded header, and the TTL. */
 export interface RenewalResult {
   readonly hi: number;
   readonly lo: number;
   readonly header: { readonly bytes: Uint8Array };
-  ttl: number;
+  /** In the unit of the response: seconds in etcd's LeaseKeepAliveResponse, milliseconds in leasehold's KeepAliveResponse. */
+  readonly wireTtl: number;
 }
 
 const idTag = (1 << 3) | varintType;
@@ -101,12 +102,12 @@ function readVarints(bytes: Uint8Array, start: number, end: number, count: numbe
   return true;
 }
 
-/** Encodes one LeaseKeepAliveResponse per result. `ttl` is in whole seconds. */
+/** Encodes one LeaseKeepAliveResponse per result. */
 export function encodeKeepAliveResponses(results: readonly RenewalResult[]): FramedMessages {
-  let bytes = 0;
-  for (const { hi, lo, header, ttl } of results)
-    bytes += grpcPrefixBytes + header.bytes.length + int64FieldSize(hi, lo) + numberFieldSize(ttl);
-  const messages = new FramedMessages(bytes);
+  let size = 0;
+  for (const { hi, lo, header, wireTtl } of results)
+    size += grpcPrefixBytes + header.bytes.length + int64FieldSize(hi, lo) + numberFieldSize(wireTtl);
+  const messages = new FramedMessages(size);
   for (const result of results) {
     const offset = putCopy(messages.bytes, messages.offset, result.header.bytes);
     messages.endMessage(putLease(messages.bytes, offset, result));
@@ -114,12 +115,14 @@ export function encodeKeepAliveResponses(results: readonly RenewalResult[]): Fra
   return messages;
 }
 
-function putLease(bytes: Uint8Array, offset: number, { hi, lo, ttl }: RenewalResult): number {
-  return putNumberField(bytes, putInt64Field(bytes, offset, 2, hi, lo), 3, ttl);
+function putLease(bytes: Uint8Array, offset: number, { hi, lo, wireTtl }: RenewalResult): number {
+  return putNumberField(bytes, putInt64Field(bytes, offset, 2, hi, lo), 3, wireTtl);
 }
 
-/** A reusable buffer for one response of at most six integers, and the header that it currently contains. */
-const scratch = new BufferView(Buffer.alloc(grpcPrefixBytes + 2 + 6 * (1 + varintSizeMax)));
+/** A LeaseKeepAliveResponse has the tag and length of its header, the header's four integer fields, and the fields `ID` and `TTL`. */
+const responseBytesMax = 2 + (4 + 2) * (1 + varintSizeMax);
+/** A reusable buffer for one response, and the header that it currently contains. */
+const scratch = new BufferView(Buffer.alloc(grpcPrefixBytes + responseBytesMax));
 let scratchHeader: Uint8Array | undefined;
 
 /** Tries to send one LeaseKeepAliveResponse through `Outgoing.trySend`, without allocating. Returns whether it was sent. */
@@ -132,13 +135,13 @@ export function trySendKeepAlive(result: RenewalResult, outgoing: Outgoing): boo
   return outgoing.trySend?.(scratch.view, end) === true;
 }
 
-/** Encodes one leasehold.v1.KeepAliveResponse for all results. `ttl` is in milliseconds. */
+/** Encodes one leasehold.v1.KeepAliveResponse for all results. */
 export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: Uint8Array): FramedMessages {
   let idBytes = 0;
   let ttlBytes = 0;
-  for (const { hi, lo, ttl } of results) {
+  for (const { hi, lo, wireTtl } of results) {
     idBytes += int64Size(hi, lo);
-    ttlBytes += varintSize(ttl);
+    ttlBytes += varintSize(wireTtl);
   }
   const messages = new FramedMessages(
     grpcPrefixBytes + header.length + lengthFieldSize(idBytes) + lengthFieldSize(ttlBytes),
@@ -147,7 +150,7 @@ export function encodeKeepAliveBatch(results: readonly RenewalResult[], header: 
   let offset = putLength(bytes, putCopy(bytes, messages.offset, header), 2, idBytes);
   for (const { hi, lo } of results) offset = putInt64(bytes, offset, hi, lo);
   offset = putLength(bytes, offset, 3, ttlBytes);
-  for (const { ttl } of results) offset = putVarint(bytes, offset, ttl);
+  for (const { wireTtl } of results) offset = putVarint(bytes, offset, wireTtl);
   messages.endMessage(offset);
   return messages;
 }

@@ -8,22 +8,17 @@ import { type Steps, stepsMsMax } from '../../base/steps.ts';
 import { RequestPriority } from './request-priority.ts';
 import type { MaybePromise } from './waiter.ts';
 
-/**
- * The budget charged for one step of a long operation (base/steps.ts). A step takes about a millisecond, as does encoding this many bytes.
- */
+/** The charge for one step of a long operation (base/steps.ts). A step takes about 1 ms, as does encoding this many bytes. */
 const stepBytes = responseBytesPerIterationMax / 4;
 
-/**
- * A client's reads are released in consecutive runs, so that their responses share a socket write. Runs are short enough to serve this many
- * clients per iteration.
- */
-const callersPerIterationMin = 8;
+/** A client's reads are released in groups, whose responses share a socket write. An iteration has room for this many groups. */
+const groupsPerIterationMin = 8;
 
 const resolved = Promise.resolve();
 
 export class ReadScheduler {
   readonly priority = new RequestPriority();
-  /** Waiting reads by caller; the first caller is next. */
+  /** Waiting reads by client; the first client is next. */
   readonly #waiting = new Map<string, (() => void)[]>();
   readonly #bytesMax: number;
   #spentBytes = 0;
@@ -38,41 +33,41 @@ export class ReadScheduler {
     this.#bytesMax = bytesMax;
   }
 
-  /** Resolves when the caller may run a read. `caller` is any string that identifies the client. */
-  acquire(caller: string): Promise<void> {
+  /** Resolves when the client may run a read. `client` is any string that identifies it, usually its address. */
+  acquire(client: string): Promise<void> {
     if (this.#tryAcquire()) return resolved;
     return new Promise<void>((resolve) => {
-      const queue = this.#waiting.get(caller);
-      if (queue === undefined) this.#waiting.set(caller, [resolve]);
+      const queue = this.#waiting.get(client);
+      if (queue === undefined) this.#waiting.set(client, [resolve]);
       else queue.push(resolve);
       this.#schedule();
     });
   }
 
-  /** Runs `read` synchronously if the budget allows, and otherwise when the caller is scheduled. */
-  submit<T>(caller: string, read: () => MaybePromise<T>): MaybePromise<T> {
-    return this.#tryAcquire() ? read() : this.acquire(caller).then(read);
+  /** Runs `read` synchronously if the budget allows, and otherwise when the client is scheduled. */
+  submit<T>(client: string, read: () => MaybePromise<T>): MaybePromise<T> {
+    return this.#tryAcquire() ? read() : this.acquire(client).then(read);
   }
 
   /** Charges one step of a long operation, and resolves when the next may run. */
-  async step(caller: string): Promise<void> {
+  async step(client: string): Promise<void> {
     this.charge(stepBytes);
-    await this.acquireLowPriority(caller);
+    await this.acquireLowPriority(client);
     // Keep the size estimate at one step or more. Final steps are never charged, so it would otherwise decay and release too many at once.
     this.#largestBytes = Math.max(this.#largestBytes, stepBytes);
   }
 
-  /** Resolves when the caller may continue a large response, after giving priority to small requests. */
-  acquireLowPriority(caller: string): Promise<void> {
-    return this.priority.pause()?.then(() => this.acquire(caller)) ?? this.acquire(caller);
+  /** Resolves when the client may continue a large response, after giving priority to small requests. */
+  acquireLowPriority(client: string): Promise<void> {
+    return this.priority.pause()?.then(() => this.acquire(client)) ?? this.acquire(client);
   }
 
-  /** Runs `steps` to completion, interleaved with other callers. */
-  async runSteps<T>(steps: Steps<T>, caller: string): Promise<T> {
+  /** Runs `steps` to completion, interleaved with other clients. */
+  async runSteps<T>(steps: Steps<T>, client: string): Promise<T> {
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;
-      await this.step(caller);
+      await this.step(client);
     }
   }
 
@@ -100,29 +95,27 @@ export class ReadScheduler {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    setImmediate(() => this.#run());
+    setImmediate(() => this.#startIteration());
   }
 
-  /**
-   * Releases as many reads as fit the budget, assuming that each is as large as the largest recent response. They run after this returns.
-   */
-  #run(): void {
+  /** Releases as many reads as fit the budget if each is as large as the largest recent response. They run after this returns. */
+  #startIteration(): void {
     this.#isScheduled = false;
     this.#spentBytes = 0;
     this.#admitted = 0;
     this.#startedMs = performance.now();
     const fit = Math.floor(this.#bytesMax / Math.max(1, this.#largestBytes));
     let left = Math.min(readsPerIterationMax, Math.max(1, fit));
-    const runMax = Math.ceil(left / callersPerIterationMin);
+    const groupSizeMax = Math.ceil(left / groupsPerIterationMin);
     this.#largestBytes = Math.floor(this.#largestBytes / 2);
-    // A caller with more reads goes behind all others.
-    for (const [caller, waiters] of this.#waiting) {
-      this.#waiting.delete(caller);
-      const run = waiters.splice(0, Math.min(left, runMax));
-      if (waiters.length > 0) this.#waiting.set(caller, waiters);
-      for (const next of run) next();
-      this.#admitted += run.length;
-      left -= run.length;
+    // A client with more reads goes behind all others.
+    for (const [client, waiters] of this.#waiting) {
+      this.#waiting.delete(client);
+      const group = waiters.splice(0, Math.min(left, groupSizeMax));
+      if (waiters.length > 0) this.#waiting.set(client, waiters);
+      for (const next of group) next();
+      this.#admitted += group.length;
+      left -= group.length;
       if (left === 0) break;
     }
     if (this.#waiting.size > 0) this.#schedule();

@@ -28,6 +28,9 @@ interface CallConnection {
   addBacklog?(bytes: number): void;
 }
 
+/** How admitted work ended. Only 'succeeded' shows a `FairQueue` that the member is making progress. */
+export type TaskOutcome = 'succeeded' | 'failed' | 'unused';
+
 export interface CallContext {
   /** The client's address, `host:port`. */
   readonly peer: string;
@@ -45,11 +48,8 @@ export interface CallContext {
   onEnd?(listener: (reason: unknown) => void): void;
   /** The client's timeout, less any time spent in the admission queue for writes; undefined without a deadline. */
   timeoutMs: number | undefined;
-  /**
-   * The place of a write or large read in admission control (`FairQueue` in api/admission/fair-queue.ts), which the method may release
-   * early.
-   */
-  ticket?: { release(succeeded: boolean): void };
+  /** The place of a write or large read in its `FairQueue` (api/admission/fair-queue.ts). The method may release it early. */
+  ticket?: { release(outcome: TaskOutcome): void };
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;
   /** The authenticated user, set by `guardAuth` (api/interceptors/auth.ts) when authentication is enabled. */
@@ -73,8 +73,8 @@ export interface Outgoing {
   write(message: Uint8Array): boolean;
   /** Like `write`, for `count` messages that already have their gRPC prefixes. The pieces may be split anywhere. */
   writeFramed?(pieces: readonly Uint8Array[], count: number): boolean;
-  /** Sends a copy of one short prefixed message if that is possible without waiting. Returns whether it was sent. */
-  trySend?(framed: DataView, bytes: number): boolean;
+  /** Sends a copy of one short prefixed message, the first `byteCount` bytes of `framed`, if that needs no wait. Returns whether it did. */
+  trySend?(framed: DataView, byteCount: number): boolean;
   /** Sends a large message in chunks as the client reads them, and resolves when all are encoded. Nothing else may be sent meanwhile. */
   writeLarge?(message: LargeResponse): Promise<void>;
   /** Resolves when the buffer has drained or the stream has ended. */

@@ -40,7 +40,7 @@ class Server {
       const batch = this.inFlight.splice(0);
       this.busyMs += batch.length * taskMs;
       this.nowMs += batch.length * taskMs + diskMs;
-      for (const { ticket } of batch) ticket.release(true);
+      for (const { ticket } of batch) ticket.release('succeeded');
       batches.push(batch);
     }
     return batches;

@@ -120,10 +120,10 @@ test('an event for a thousand watchers is encoded once, and once more with prev_
   server.put('k', 'old');
   await iterations(30);
   // The key has no previous value, so both encodings are the same.
-  expect(server.events.encoded).toBe(1);
+  expect(server.events.encodedCount).toBe(1);
   server.put('k', 'new');
   await iterations(30);
-  expect(server.events.encoded).toBe(3);
+  expect(server.events.encodedCount).toBe(3);
   for (const [stream, client] of clients.entries()) {
     const responses = client.takeResponses();
     expect(responses).toHaveLength(200);
@@ -172,7 +172,7 @@ test('W12: for a client that does not read, 100,000 events are neither buffered 
   expect(client.paused).toBe(true);
   expect(client.written).toHaveLength(3);
   expect(Buffer.concat(client.written).length).toBeLessThan(watchPullBytesMax);
-  expect(server.events.encoded).toBeLessThan(10);
+  expect(server.events.encodedCount).toBeLessThan(10);
   expect(server.member.hub.revision).toBe(count + 1);
 
   client.resumeReading();

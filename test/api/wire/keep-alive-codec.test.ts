@@ -113,7 +113,7 @@ function captureTrySend(response: RenewalResult): Buffer {
 test('the largest response fits the scratch buffer, and a transport may decline it', () => {
   const max = Number.MAX_SAFE_INTEGER;
   const bytes = encodeHeaderField(splitInt64(-1n), splitInt64(-1n), max, max);
-  const response = { ...splitInt64(-1n), ttl: max, header: { bytes } };
+  const response = { ...splitInt64(-1n), wireTtl: max, header: { bytes } };
   expect([captureTrySend(response)]).toEqual(sentMessages(encodeKeepAliveResponses([response])));
   expect(trySendKeepAlive(response, { trySend: () => false } as unknown as Outgoing)).toBe(false);
   expect(trySendKeepAlive(response, {} as Outgoing)).toBe(false);
@@ -145,7 +145,7 @@ test('responses are encoded exactly as by protobufjs', () => {
     fc.property(responses, (inputs) => {
       const results: RenewalResult[] = inputs.map(([id, ttl, revision]) => ({
         ...splitInt64(id),
-        ttl,
+        wireTtl: ttl,
         header: headers.field(revision),
       }));
       const theirs = inputs.map(([id, TTL, revision]) =>

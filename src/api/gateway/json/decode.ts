@@ -63,19 +63,19 @@ function readValue(field: JsonField, text: JsonText, offset: number, depth: numb
       return readBytes(field, text, offset);
     case 'enum':
       if (kind === 'string') return field.enumNumbers.get(text.string(offset));
-      return Number(readInteger(field, text, offset, 32, true));
+      return Number(readInteger(field, text, offset, 'int32'));
     case 'int32':
     case 'uint32':
-      return Number(readInteger(field, text, offset, 32, field.kind === 'int32'));
+      return Number(readInteger(field, text, offset, field.kind));
     case 'int64':
     case 'uint64':
-      return toInt64(readInteger(field, text, offset, 64, field.kind === 'int64'));
+      return toInt64(readInteger(field, text, offset, field.kind));
   }
 }
 
 function readBytes(field: JsonField, text: JsonText, offset: number): Uint8Array {
   if (text.kind(offset) === 'array') {
-    return Uint8Array.from(text.items(offset), (item) => Number(readInteger(field, text, item, 8, false)));
+    return Uint8Array.from(text.items(offset), (item) => Number(readInteger(field, text, item, 'uint8')));
   }
   const bytes = text.kind(offset) === 'string' ? decodeBase64(text.string(offset)) : undefined;
   if (bytes === undefined) throw invalidValueError(field, text, offset);
@@ -92,12 +92,14 @@ export function decodeBase64(text: string): Buffer | undefined {
   return hasValidLength && base64Pattern.test(plain) ? Buffer.from(plain, 'base64') : undefined;
 }
 
+const integerBits = { uint8: 8, int32: 32, uint32: 32, int64: 64, uint64: 64 } as const;
+
 /** Reads a number, with or without quotes. */
-function readInteger(field: JsonField, text: JsonText, offset: number, bits: number, signed: boolean): bigint {
+function readInteger(field: JsonField, text: JsonText, offset: number, type: keyof typeof integerBits): bigint {
   const kind = text.kind(offset);
   const value = kind === 'number' || kind === 'string' ? parseInteger(text.raw(offset).trim()) : undefined;
-  const fits = value === (signed ? BigInt.asIntN(bits, value ?? 0n) : BigInt.asUintN(bits, value ?? 0n));
-  if (value === undefined || !fits) throw invalidValueError(field, text, offset);
+  const truncate = type.startsWith('u') ? BigInt.asUintN : BigInt.asIntN;
+  if (value === undefined || truncate(integerBits[type], value) !== value) throw invalidValueError(field, text, offset);
   return value;
 }
 

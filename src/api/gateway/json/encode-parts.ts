@@ -126,15 +126,15 @@ function* encodeKeyValues(versions: Iterable<KeyVersion>, withValues: boolean): 
     addNumber('mod_revision', modRevision);
     addNumber('version', version);
     yield separator + members.join(',');
-    if (withValues && kv.valueLength > 0) {
+    const hasValue = withValues && kv.valueLength > 0;
+    if (hasValue) {
       const value = kv.valueBytes;
       yield `${members.length > 0 ? ',' : ''}"value":"`;
       for (let offset = 0; offset < value.length; offset += base64ChunkBytes)
         yield value.toString('base64', offset, offset + base64ChunkBytes);
       yield '"';
-      members.push('');
     }
-    if (lease !== 0n) yield `${members.length > 0 ? ',' : ''}"lease":"${lease}"`;
+    if (lease !== 0n) yield `${members.length > 0 || hasValue ? ',' : ''}"lease":"${lease}"`;
     separator = '},{';
   }
   yield '}';

@@ -20,10 +20,8 @@ function formatMessage(message: JsonMessage, decoded: object): string {
     // Received fields are own properties; all others are defaults of the prototype.
     if (!Object.hasOwn(decoded, field.property)) continue;
     const value: unknown = Reflect.get(decoded, field.property);
-    const json = field.repeated
-      ? formatList(field, value as readonly unknown[])
-      : formatValue(field, value, field.oneof !== undefined);
-    if (json !== undefined) members += checkLength(`${members === '' ? '' : ','}"${field.name}":${json}`, members);
+    const json = field.repeated ? formatList(field, value as readonly unknown[]) : formatValue(field, value);
+    if (json !== undefined) members = appendItem(members, `"${field.name}":${json}`);
   }
   return `{${members}}`;
 }
@@ -31,19 +29,20 @@ function formatMessage(message: JsonMessage, decoded: object): string {
 function formatList(field: JsonField, values: readonly unknown[]): string | undefined {
   if (values.length === 0) return undefined;
   let items = '';
-  for (const value of values)
-    items += checkLength(`${items === '' ? '' : ','}${formatValue(field, value, true)}`, items);
+  for (const value of values) items = appendItem(items, `${formatValue(field, value)}`);
   return `[${items}]`;
 }
 
-/** Returns `more`, or throws if appending it to `text` would exceed the size limit. */
-function checkLength(more: string, text: string): string {
-  if (text.length + more.length > jsonResponseCharsMax) throw rpcError('responseTooLarge');
-  return more;
+/** Appends to a comma-separated list. Throws if that would exceed the size limit. */
+function appendItem(list: string, item: string): string {
+  const suffix = list === '' ? item : `,${item}`;
+  if (list.length + suffix.length > jsonResponseCharsMax) throw rpcError('responseTooLarge');
+  return list + suffix;
 }
 
-/** Undefined for a zero that is omitted. */
-function formatValue(field: JsonField, value: unknown, emitDefault: boolean): string | undefined {
+/** Returns undefined for a zero value, except in a list or a oneof. */
+function formatValue(field: JsonField, value: unknown): string | undefined {
+  const emitDefault = field.repeated || field.oneof !== undefined;
   switch (field.kind) {
     case 'message':
       return value === null ? undefined : formatMessage(field.message(), value as object);

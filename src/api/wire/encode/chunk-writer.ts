@@ -36,11 +36,11 @@ export class ChunkWriter {
   view: DataView;
   offset = 0;
   /** The number of pieces (groups of protobuf fields) in the current chunk. The caller counts them. */
-  pieces = 0;
+  pieceCount = 0;
 
-  /** Pass `bytes` to write a response of that size into a single buffer. */
-  constructor(bytes?: number) {
-    this.buffer = bytes === undefined ? acquireBuffer() : Buffer.allocUnsafeSlow(bytes);
+  /** Pass `size` to write a response of that size into a single buffer. */
+  constructor(size?: number) {
+    this.buffer = size === undefined ? acquireBuffer() : Buffer.allocUnsafeSlow(size);
     this.view = new DataView(this.buffer.buffer);
   }
 
@@ -49,15 +49,15 @@ export class ChunkWriter {
   }
 
   /** Whether a message is small and fits into the current chunk, so that it can be written without yielding. */
-  fitsInline(bytes: number): boolean {
-    return bytes <= Math.min(this.freeBytes, smallMessageBytesMax) && this.pieces < piecesPerChunkMax;
+  fitsInline(size: number): boolean {
+    return size <= Math.min(this.freeBytes, smallMessageBytesMax) && this.pieceCount < piecesPerChunkMax;
   }
 
   /** Returns the current chunk and starts the next. */
   take(): Uint8Array {
     const bytes = this.buffer.subarray(0, this.offset);
     this.offset = 0;
-    this.pieces = 0;
+    this.pieceCount = 0;
     // A short chunk is copied, so that it does not retain the whole buffer.
     if (bytes.length < responsePartBytes / 2) return Buffer.from(bytes);
     buffers.set(bytes, this.buffer);
@@ -72,7 +72,7 @@ export class ChunkWriter {
   }
 
   /** Writes a version if it fits. Returns whether it did. */
-  version(field: number, version: KeyVersion, withValue: boolean): boolean {
+  tryWriteVersion(field: number, version: KeyVersion, withValue: boolean): boolean {
     const end =
       putVersionFast(this, field, version.block, version.at, withValue) ||
       putVersion(this.buffer, this.view, this.offset, field, version, withValue);

@@ -39,9 +39,11 @@ export function encodeRangeStreamResponse(
  * step.
  */
 function isLarge(result: TxnOpResult): boolean {
-  let left = responsesPerStep;
-  const visit = (each: TxnOpResult): boolean =>
-    --left < 0 || (each.type === 'txn' ? each.responses.some(visit) : each.found !== undefined);
+  let visited = 0;
+  const visit = (each: TxnOpResult): boolean => {
+    if (++visited > responsesPerStep) return true;
+    return each.type === 'txn' ? each.responses.some(visit) : each.found !== undefined;
+  };
   return visit(result);
 }
 

@@ -41,6 +41,8 @@ interface LazyMessages {
 const versionsPerStep = 256;
 const piecesPerStep = 256;
 
+const sizeInvariant = 'the encoded size of a response must equal its measured size';
+
 export class LargeResponse {
   #pieces: readonly Piece[] = [];
   readonly #builder: Steps<readonly Piece[]> | undefined;
@@ -79,7 +81,7 @@ export class LargeResponse {
   toBytes(): Uint8Array {
     const writer = new ChunkWriter(this.#length);
     this.#put(this.pieces, writer);
-    assert(writer.freeBytes === 0, 'the encoded size of a response equals its measured size');
+    assert(writer.freeBytes === 0, sizeInvariant);
     return writer.buffer;
   }
 
@@ -109,7 +111,7 @@ export class LargeResponse {
 
   /** Writes pieces that are known to fit into the current chunk. */
   #put(pieces: readonly Piece[], writer: ChunkWriter): void {
-    writer.pieces += pieces.length;
+    writer.pieceCount += pieces.length;
     for (const piece of pieces) {
       if (piece instanceof Uint8Array) writer.offset = putCopy(writer.buffer, writer.offset, piece);
       else if ('pieces' in piece) {
@@ -118,14 +120,14 @@ export class LargeResponse {
       } else if ('build' in piece) for (let i = 0; i < piece.count; i++) this.#put([buildMessage(piece, i)], writer);
       else {
         const written = putVersions(writer, piece, 0);
-        assert(written === piece.found.versions.length, 'the encoded size of a response equals its measured size');
+        assert(written === piece.found.versions.length, sizeInvariant);
       }
     }
   }
 
   *#write(pieces: readonly Piece[], writer: ChunkWriter): Generator<Uint8Array> {
     for (const piece of pieces) {
-      if (++writer.pieces > piecesPerChunkMax) yield writer.take();
+      if (++writer.pieceCount > piecesPerChunkMax) yield writer.take();
       if (piece instanceof Uint8Array) yield* writer.writeFields(piece);
       else if ('pieces' in piece) {
         if (writer.freeBytes < versionOverheadBytesMax) yield writer.take();
@@ -159,7 +161,7 @@ function putVersions(
   from: number,
 ): number {
   let i = from;
-  while (i < versions.length && writer.version(field, versions.at(i) as KeyVersion, withValues)) i++;
+  while (i < versions.length && writer.tryWriteVersion(field, versions.at(i) as KeyVersion, withValues)) i++;
   return i;
 }
 
@@ -169,7 +171,7 @@ function versionsSize({ versions, withValues }: VersionRefs, from: number, to: n
   return size;
 }
 
-/** Computes the size of a few pieces without yielding. */
+/** Computes the size of a few pieces without yielding. Like `measure`, it also sets the `size` of nested messages. */
 export function piecesSize(pieces: readonly Piece[]): number {
   let size = 0;
   for (const piece of pieces) {
@@ -191,7 +193,7 @@ function buildMessage({ field, build }: LazyMessages, index: number): NestedMess
 }
 
 /** Computes the length of a response. Returns it encoded if it fits into one chunk. */
-export async function measureResponse(response: LargeResponse, caller: string): Promise<Uint8Array | LargeResponse> {
-  await readScheduler.runSteps(response.measure(), caller);
+export async function measureResponse(response: LargeResponse, client: string): Promise<Uint8Array | LargeResponse> {
+  await readScheduler.runSteps(response.measure(), client);
   return response.length <= responsePartBytes ? response.toBytes() : response;
 }

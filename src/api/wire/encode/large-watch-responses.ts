@@ -55,12 +55,12 @@ export function* buildLargeWatchResponses(
 export async function sendLargeResponses(
   build: Steps<readonly LargeResponse[]>,
   outgoing: Outgoing,
-  caller: string,
+  client: string,
   isClosed: () => boolean,
 ): Promise<number> {
-  const responses = await readScheduler.runSteps(runUntil(isClosed, build), caller);
+  const responses = await readScheduler.runSteps(runUntil(isClosed, build), client);
   for (const each of responses ?? []) {
-    await readScheduler.runSteps(runUntil(isClosed, each.measure()), caller);
+    await readScheduler.runSteps(runUntil(isClosed, each.measure()), client);
     if (isClosed()) break;
     await sendLarge(outgoing, each);
   }

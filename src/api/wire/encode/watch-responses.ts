@@ -14,26 +14,26 @@ import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';
 
 /**
- * A run: the events that one `WatchHub.pull` (state/watch/hub.ts) returned for a watcher, each encoded as an `events` field of
+ * A batch: the events that one `WatchHub.pull` (state/watch/hub.ts) returned for a watcher, each encoded as an `events` field of
  * WatchResponse with its tag and length.
  */
 export class EncodedEvents {
   readonly events: readonly EventView[];
   /** One for each event. */
   readonly pieces: readonly Uint8Array[];
-  readonly bytes: number;
+  readonly size: number;
   /** All events in one piece, once a second watcher gets them. */
   joined: Uint8Array | undefined;
 
   constructor(pieces: readonly Uint8Array[], events: readonly EventView[]) {
     this.pieces = pieces;
     this.events = events;
-    this.bytes = totalLength(pieces);
+    this.size = totalLength(pieces);
   }
 
   /** Joins the events into one piece when a second watcher gets them, as one piece is copied faster. */
   join(): void {
-    this.joined ??= this.pieces.length === 1 ? this.pieces[0] : Buffer.concat(this.pieces, this.bytes);
+    this.joined ??= this.pieces.length === 1 ? this.pieces[0] : Buffer.concat(this.pieces, this.size);
   }
 
   /** Writes the events from index `from` up to, not including, `to`; returns where they end. */
@@ -54,43 +54,43 @@ export class EventCache {
   readonly #cachedBytesMax: number;
   #cache = new WeakMap<EventView, Uint8Array>();
   #cachedBytes = 0;
-  #encoded = 0;
+  #encodedCount = 0;
   #lastEvents: readonly EventView[] | undefined;
-  #lastRun = noEvents;
+  #lastBatch = noEvents;
 
   constructor(cachedBytesMax = watchEventCacheBytesMax) {
     this.#cachedBytesMax = cachedBytesMax;
   }
 
   /** Number of events encoded so far. */
-  get encoded(): number {
-    return this.#encoded;
+  get encodedCount(): number {
+    return this.#encodedCount;
   }
 
   get cachedBytes(): number {
     return this.#cachedBytes;
   }
 
-  /** Encodes events as a run. Watchers that got the same list from the hub share the result. */
+  /** Encodes events as a batch. Watchers that got the same list from the hub share the result. */
   encode(events: readonly EventView[]): EncodedEvents {
     if (events === this.#lastEvents) {
-      this.#lastRun.join();
-      return this.#lastRun;
+      this.#lastBatch.join();
+      return this.#lastBatch;
     }
     const pieces = events.map((event) => this.#encodeEvent(event));
-    const run = new EncodedEvents(pieces, events);
-    const isCacheable = run.bytes <= watchCachedBatchBytesMax;
+    const batch = new EncodedEvents(pieces, events);
+    const isCacheable = batch.size <= watchCachedBatchBytesMax;
     this.#lastEvents = isCacheable ? events : undefined;
-    this.#lastRun = isCacheable ? run : noEvents;
-    return run;
+    this.#lastBatch = isCacheable ? batch : noEvents;
+    return batch;
   }
 
   #encodeEvent(event: EventView): Uint8Array {
     const cached = this.#cache.get(event);
     if (cached !== undefined) return cached;
     const bytes = encodeEventField(eventsFieldNumber, event);
-    this.#encoded++;
-    if (this.#cachedBytes + bytes.length > this.#cachedBytesMax || this.#encoded % cachedEventsMax === 0) {
+    this.#encodedCount++;
+    if (this.#cachedBytes + bytes.length > this.#cachedBytesMax || this.#encodedCount % cachedEventsMax === 0) {
       // Clearing the whole cache is cheap: old events are not needed again, and recent ones are quickly re-encoded.
       this.#cache = new WeakMap();
       this.#cachedBytes = 0;
@@ -122,10 +122,10 @@ export interface ResponseFrame {
   readonly withCauses?: boolean;
 }
 
-/** A response that is not yet written, with the events `[from, to)` of a run. */
+/** A response that is not yet written, with the events `[from, to)` of a batch. */
 interface PendingResponse {
   readonly frame: ResponseFrame;
-  readonly run: EncodedEvents;
+  readonly batch: EncodedEvents;
   readonly from: number;
   readonly to: number;
   readonly causes: FieldBytes;
@@ -146,20 +146,20 @@ export class WatchResponses {
     return this.#bytes;
   }
 
-  /** Adds one response with all events of the run. */
-  add(frame: ResponseFrame, run: EncodedEvents): void {
-    this.#add(frame, run, 0, run.pieces.length, run.bytes);
+  /** Adds one response with all events of the batch. */
+  add(frame: ResponseFrame, batch: EncodedEvents): void {
+    this.#add(frame, batch, 0, batch.pieces.length, batch.size);
   }
 
   /**
    * Adds a response, fragmented as in etcd (v3rpc/watch.go). It stays whole if it is smaller than `bytesMax` or has one event. Otherwise
    * each fragment takes as many events as keep it below that size, but at least one. All but the last have `fragment` set.
    */
-  addFragmented(frame: ResponseFrame, run: EncodedEvents, bytesMax: number): void {
-    const { pieces } = run;
+  addFragmented(frame: ResponseFrame, batch: EncodedEvents, bytesMax: number): void {
+    const { pieces } = batch;
     const causeBytes = frame.withCauses === true ? causeBytesMax : 0;
-    if (frameSize(frame) + run.bytes + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
-      this.add(frame, run);
+    if (frameSize(frame) + batch.size + causeBytes * pieces.length < bytesMax || pieces.length < 2) {
+      this.add(frame, batch);
       return;
     }
     const frameBytes = frameSize(frame) + fragmentField.length;
@@ -167,13 +167,13 @@ export class WatchResponses {
     let fragmentBytes = 0;
     for (const [index, { length }] of pieces.entries()) {
       if (index > from && frameBytes + fragmentBytes + length + causeBytes * (index + 1 - from) >= bytesMax) {
-        this.#add(frame, run, from, index, fragmentBytes);
+        this.#add(frame, batch, from, index, fragmentBytes);
         from = index;
         fragmentBytes = 0;
       }
       fragmentBytes += length;
     }
-    this.#add(frame, run, from, pieces.length, fragmentBytes);
+    this.#add(frame, batch, from, pieces.length, fragmentBytes);
   }
 
   /** Encodes and removes the pending responses. Returns undefined if there are none. */
@@ -188,12 +188,12 @@ export class WatchResponses {
     return messages;
   }
 
-  #add(frame: ResponseFrame, run: EncodedEvents, from: number, to: number, eventBytes: number): void {
-    const getDeleteInfo = (index: number): DeleteInfo | undefined => run.events[from + index]?.deleteInfo;
+  #add(frame: ResponseFrame, batch: EncodedEvents, from: number, to: number, eventBytes: number): void {
+    const getDeleteInfo = (index: number): DeleteInfo | undefined => batch.events[from + index]?.deleteInfo;
     const causes = frame.withCauses === true ? runToCompletion(encodeCauses(to - from, getDeleteInfo)) : noCauses;
-    this.#pending.push({ frame, run, from, to, causes });
+    this.#pending.push({ frame, batch, from, to, causes });
     this.#bytes += grpcPrefixBytes + frameSize(frame) + causes.length + eventBytes;
-    if (to < run.pieces.length) this.#bytes += fragmentField.length;
+    if (to < batch.pieces.length) this.#bytes += fragmentField.length;
   }
 }
 
@@ -202,18 +202,18 @@ export function frameSize({ header, watchId }: ResponseFrame): number {
 }
 
 /** Returns the events of a response as one shared buffer, if sending that is cheaper than copying it. */
-function sharedEvents({ run, from, to }: PendingResponse): Uint8Array | undefined {
-  return run.bytes >= sharedBytesMin && to - from === run.pieces.length ? run.joined : undefined;
+function sharedEvents({ batch, from, to }: PendingResponse): Uint8Array | undefined {
+  return batch.size >= sharedBytesMin && to - from === batch.pieces.length ? batch.joined : undefined;
 }
 
 function putResponse(messages: FramedMessages, response: PendingResponse): void {
-  const { frame, run, from, to, causes } = response;
+  const { frame, batch, from, to, causes } = response;
   const { bytes } = messages;
   let offset = putCopy(bytes, messages.offset, frame.header);
   offset = putCopy(bytes, offset, frame.watchId);
-  if (to < run.pieces.length) offset = putCopy(bytes, offset, fragmentField);
+  if (to < batch.pieces.length) offset = putCopy(bytes, offset, fragmentField);
   offset = putCopy(bytes, offset, causes);
   const shared = sharedEvents(response);
   if (shared !== undefined) messages.endMessageWith(offset, shared);
-  else messages.endMessage(run.put(bytes, offset, from, to));
+  else messages.endMessage(batch.put(bytes, offset, from, to));
 }

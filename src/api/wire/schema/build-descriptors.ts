@@ -54,7 +54,7 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
       else if (item instanceof protobuf.Enum) getBuilder(item).enumType.push(enumeration(item));
       else if (item instanceof protobuf.Service) getBuilder(item).service.push(service(item));
       else if (item instanceof protobuf.Namespace) visit(item);
-      else assert(false, `proto/ declares ${item.fullName} in a way that cannot be described`);
+      else assert(false, `${item.fullName} must be a message, enum, service or package`);
     }
   }
 
@@ -89,7 +89,7 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
   }
 
   function field(declared: protobuf.Field, parent: protobuf.Type): DescriptorObject {
-    assert(!declared.map, `${declared.fullName} is a map`);
+    assert(!declared.map, `${declared.fullName} must not be a map`);
     const name = declared.protoName ?? declared.name;
     symbols.set(`${parent.fullName.slice(1)}.${name}`, filePath(parent));
     const { resolvedType, partOf } = declared;
@@ -121,7 +121,7 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
     declare(declared);
     const method = declared.methodsArray.map((each) => {
       const { resolvedRequestType, resolvedResponseType } = each;
-      assert(resolvedRequestType !== null && resolvedResponseType !== null, `${each.fullName} has no types`);
+      assert(resolvedRequestType !== null && resolvedResponseType !== null, `${each.fullName} must have types`);
       symbols.set(each.fullName.slice(1), filePath(declared));
       return {
         name: each.name,

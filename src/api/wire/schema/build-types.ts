@@ -7,28 +7,32 @@ import { PauseCounter, type Steps } from '../../../base/steps.ts';
 
 const typesPerStep = 16;
 
+type Declaration = protobuf.ReflectionObject | null;
+
 /** Equivalent to `Root.fromJSON`. */
 export function* buildTypes(json: protobuf.INamespace): Steps<protobuf.Root> {
   const root = new protobuf.Root();
   const pauses = new PauseCounter(typesPerStep);
-  const added: unknown[] = [];
-  for (const each of addTypes(root, json)) {
-    added.push(each);
+  const declarations: Declaration[] = [];
+  for (const declaration of addDeclarations(root, json)) {
+    declarations.push(declaration);
     if (pauses.due()) yield;
   }
-  for (const each of added) {
-    if (each instanceof protobuf.Namespace) each.resolveAll();
+  // References can be resolved only once all types exist. Messages and services, which are namespaces to protobufjs, are most of the work.
+  for (const declaration of declarations) {
+    if (declaration instanceof protobuf.Namespace) declaration.resolveAll();
     if (pauses.due()) yield;
   }
+  // This skips what is already resolved, which leaves the packages and their enums.
   root.resolveAll();
   return root;
 }
 
-/** Yields each message, enum and service of a package, and of the packages in it. */
-function* addTypes(namespace: protobuf.Namespace, json: protobuf.INamespace): Generator<unknown> {
+/** Adds each message, enum and service of a package and its subpackages to `namespace`, and yields it. */
+function* addDeclarations(namespace: protobuf.Namespace, json: protobuf.INamespace): Generator<Declaration> {
   if (json.options !== undefined) namespace.setOptions(json.options);
   for (const [name, inner] of Object.entries(json.nested ?? {})) {
-    if (isPackage(inner)) yield* addTypes(namespace.define(name), inner);
+    if (isPackage(inner)) yield* addDeclarations(namespace.define(name), inner);
     else yield namespace.addJSON({ [name]: inner }).get(name);
   }
 }

@@ -197,7 +197,7 @@ test('W12: an event is encoded once while it is cached, and the cache is bounded
   const first = view(0, 100);
   const original = encode(first);
   expect(encode(first)).toBe(original);
-  expect(events.encoded).toBe(1);
+  expect(events.encodedCount).toBe(1);
   for (let at = 1; at < 1_000; at++) {
     encode(view(at, 100));
     expect(events.cachedBytes).toBeLessThanOrEqual(10_000);
@@ -207,7 +207,7 @@ test('W12: an event is encoded once while it is cached, and the cache is bounded
   expect(reencoded).not.toBe(original);
   expect(reencoded).toEqual(original);
   expect(encode(first)).toBe(reencoded);
-  expect(events.encoded).toBe(1_001);
+  expect(events.encodedCount).toBe(1_001);
   // An event larger than the cache is encoded but not cached.
   const huge = view(1, 20_000);
   expect(encode(huge).length).toBeGreaterThan(20_000);
