@@ -9,9 +9,7 @@ export interface ProcessInfo {
   readonly group: number;
   /** The Unix session ID. `ps` on macOS does not report it, so the process group is used instead. */
   readonly session: number;
-  /**
-   * When it started: clock ticks since boot from `/proc`, or Unix milliseconds from `ps`. It distinguishes processes that had the same PID.
-   */
+  /** The start time, which distinguishes processes with the same PID: clock ticks since boot (`/proc`), or Unix milliseconds (`ps`). */
   readonly started: number;
   /** Text that contains the initial environment, if this user may read it. */
   environment(): string;

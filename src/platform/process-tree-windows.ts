@@ -18,7 +18,7 @@ export class WindowsProcessTree implements ProcessTree {
   readonly #readTable: () => readonly Row[];
   /** The start time of each known member (process of the tree), by PID. */
   #members = new Map<number, number>();
-  /** The command's PID, until it exits. Its start time is only a lower bound. */
+  /** The command's PID, until the command exits. Its start time in `#members` is only a lower bound. */
   #root: number | undefined;
 
   constructor({ root, startedMs = 0 }: TreeId, readTable: () => readonly Row[] = readWindowsTable) {
@@ -28,8 +28,8 @@ export class WindowsProcessTree implements ProcessTree {
   }
 
   scan(): readonly TreeMember[] {
-    const isRunning = this.#root !== undefined && signalPid(this.#root, 0);
-    if (!isRunning && this.#members.size > 0) this.#update();
+    const isRootRunning = this.#root !== undefined && signalPid(this.#root, 0);
+    if (!isRootRunning && this.#members.size > 0) this.#update();
     return [...this.#members.keys()].map((pid) => ({ pid, isDaemon: false }));
   }
 
@@ -41,7 +41,7 @@ export class WindowsProcessTree implements ProcessTree {
 
   /** Windows reuses PIDs quickly, so a child counts only if it started after a member of the tree, and before that PID was reused. */
   #update(): void {
-    // Check which members still run before reading the table, so that it contains all children of those that have exited.
+    // Check which members still run before reading the table, so that the table has all children of those that have exited.
     const inUse = new Set([...this.#members.keys()].filter((pid) => pid !== this.#root && signalPid(pid, 0)));
     const table = this.#readTable();
     const starts = new Map<number, number>(table.map(({ pid, started }) => [pid, started]));

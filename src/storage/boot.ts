@@ -52,7 +52,7 @@ export interface BootOptions {
   readonly checkMemory?: MemoryCheck | undefined;
   /** Chooses the number of worker threads that load the backend. The default is none. */
   readonly workerCount?: WorkerCountPolicy | undefined;
-  /** Logs messages about damage and its repair. `urgent` means that the host needs an operator's attention. */
+  /** Logs messages about damage and its repair. `urgent` means that the machine needs an operator's attention. */
   readonly notice?: (message: string, urgent?: boolean) => void;
   /** Receives the named steps of a snapshot install, so that tests can stop there. */
   readonly hook?: StepHook;
@@ -154,8 +154,8 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
   const knownBoots = await KnownBoots.open(files.peers);
   const secrets = await PeerSecretsFile.open(files.secrets, previous.memberId);
   for (const guarded of [knownBoots, secrets, quarantine]) guarded.guard = guard;
-  // If the member last ran on another host, the lock does not prove that its process has exited. Fence it off by replacing the segment
-  // files that it has open. IDENTITY is written first, because that is how it learns to stop acknowledging its writes.
+  // If the member last ran on another host, the lock does not prove that its process has exited. Fence that process off by replacing
+  // the segment files that it has open. IDENTITY was written first, so that the process stops acknowledging its writes.
   if (previous.boot > 0 && !(await lastRanHere(paths))) {
     await log.wal.close();
     await guard();
@@ -163,7 +163,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     if (log.loaded.base.index !== base.index) throw concurrentWriteError(paths);
   }
   await recordKernelBoot(paths);
-  await secrets.save();
+  await secrets.saveIfNew();
   const warning = await refreshMembers(files.members, membership, guard);
   if (warning !== undefined) notice(warning);
   await guard();

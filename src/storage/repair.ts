@@ -28,7 +28,7 @@ const pollMs = 5;
 /** How long a repair waits for the backend to catch up with the state. It normally does so every second. */
 const catchUpMsMax = 10_000;
 
-/** The running member. */
+/** Callbacks to the running member. */
 export interface RepairHost {
   /** The applied state; undefined while the member has no valid one. */
   state(): StateMachine | undefined;
@@ -58,7 +58,7 @@ export class DiskRepair {
     return this.#storage.current.damage ?? this.#storage.smallFileDamage;
   }
 
-  /** Verifies all files, and reports damage to the host. Rejects if an error other than damage prevents the verification. */
+  /** Verifies all files, and reports damage to `host.onDamage`. Rejects if an error other than damage prevents the verification. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // During a repair of these files, a finding could be outdated by the time it is reported.
     const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
@@ -92,7 +92,7 @@ export class DiskRepair {
     await this.#requireSpace(machine.sizeBytes + 2 * walSegmentBytes);
     const release = await this.#storage.stage.reserve();
     if (release === undefined) throw new Error('a snapshot is arriving, which will replace the damaged files');
-    await this.#rewrite(machine).finally(release);
+    await this.#replaceGeneration(machine).finally(release);
   }
 
   /** Opens a snapshot for a peer, from disk or, if the disk is damaged, from memory. */
@@ -129,11 +129,12 @@ export class DiskRepair {
   /** Requires `bytes` in addition to the disk reserve, because using the reserve would raise a NOSPACE alarm. */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
-    const missing = Math.ceil((bytes + reserveBytes - freeBytes) / 2 ** 20);
-    if (missing > 0) throw new Error(`not enough disk space; free another ${missing} MiB for ${this.#paths.root}`);
+    const missingMiB = Math.ceil((bytes + reserveBytes - freeBytes) / 2 ** 20);
+    if (missingMiB > 0)
+      throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
   }
 
-  async #rewrite(machine: StateMachine): Promise<void> {
+  async #replaceGeneration(machine: StateMachine): Promise<void> {
     const storage = this.#storage;
     const stage = storage.newStage();
     try {
@@ -221,6 +222,7 @@ async function* readStateChunks(snapshot: StateSnapshot): AsyncGenerator<RecordO
   const slice = new TimeSlice();
   for (const chunk of snapshot.chunks()) {
     if (chunk.length > 0) yield chunk;
+    // Check the clock after every chunk.
     if (slice.isOver(Number.POSITIVE_INFINITY)) await slice.next();
   }
 }

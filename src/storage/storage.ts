@@ -183,7 +183,7 @@ export class MemberStorage {
       if (error === undefined) current.suffix.append(group);
       this.#logWrites.finish();
       if (error === undefined) done();
-      else if (this.#canSurvive(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
+      else if (this.#tolerateAsDamage(error)) current.retryLogWrite = () => this.writeLog(group, done, dataFormat);
       else done(this.#ownership.rootCause(error));
     };
     // If this process was suspended during the write, another one may have taken over and replaced the segment file (see `Ownership`). The
@@ -202,8 +202,8 @@ export class MemberStorage {
   dropLogUpTo(index: Index): void {
     this.#assertNotInstalling();
     const { wal, damage, isBackendAbandoned } = this.#current;
-    const keepsLog = damage !== undefined && this.#hasSpareSpace && wal.sizeBytes < logWaitingBytesMax;
-    if (!keepsLog && isBackendAbandoned !== true) wal.dropUpTo(index);
+    const shouldKeepLog = damage !== undefined && this.#hasSpareSpace && wal.sizeBytes < logWaitingBytesMax;
+    if (!shouldKeepLog && isBackendAbandoned !== true) wal.dropUpTo(index);
   }
 
   /**
@@ -217,7 +217,7 @@ export class MemberStorage {
       if (error === undefined) {
         this.#current.backendFormat = BACKEND_FORMAT;
         this.#quarantine?.onBackendWritten(batch.appliedIndex);
-      } else if (this.#canSurvive(error)) {
+      } else if (this.#tolerateAsDamage(error)) {
         this.#current.isBackendAbandoned = true;
         this.#current.backend.rejectWrites(error);
       } else return done(this.#ownership.rootCause(error));
@@ -235,9 +235,9 @@ export class MemberStorage {
     });
   }
 
-  /** Whether the process continues after a failed write. */
-  #canSurvive(error: Error): boolean {
-    if (this.#ownership.isLost()) return false;
+  /** Reports a failed write as damage if damage may have caused it. Returns whether the process can continue, pending a repair. */
+  #tolerateAsDamage(error: Error): boolean {
+    if (this.#ownership.detectTakeover()) return false;
     if (isCausedByDamage(error) || this.smallFileDamage !== undefined)
       this.#reportDamage(this.#current, classifyBackendError(error).text);
     return this.#current.damage !== undefined;
@@ -316,7 +316,7 @@ export class MemberStorage {
     const staged = this.stage.takeStaged(header);
     await this.#identityWrites.catch(() => undefined);
     // 1. Make the new generation durable, including its directory entries.
-    const identity = this.#identityWith(staged, log.entries);
+    const identity = this.#nextIdentityFor(staged, log.entries);
     const base = { index: header.meta.index, term: header.meta.term };
     const wal = await this.#createNextWal(base, log);
     await this.#syncNextGeneration();
@@ -353,7 +353,7 @@ export class MemberStorage {
       await copyLog(suffix, wal);
       check();
       const { backend, format } = stage.staged;
-      const identity = this.#identityWith(stage.staged, []);
+      const identity = this.#nextIdentityFor(stage.staged, []);
       await this.#commitRepair(identity, () => stage.takeStaged(header));
       const removeOld = this.#switchTo(identity, { wal, suffix, backend, backendFormat: format });
       this.#removals = Promise.allSettled([this.#removals, this.#waitForReaders(old.backend).then(removeOld)]);
@@ -369,21 +369,21 @@ export class MemberStorage {
 
   /**
    * Once the rename has been attempted, a restart might find either generation, so neither may be written or removed. At that point
-   * `keepNew` is called, and the commit is retried until it succeeds or the process exits.
+   * `keepNewGeneration` is called, and the commit is retried until it succeeds or the process exits.
    */
-  async #commitRepair(identity: Identity, keepNew: () => void): Promise<void> {
+  async #commitRepair(identity: Identity, keepNewGeneration: () => void): Promise<void> {
     let isInDoubt = false;
     const hook: StepHook = (step) => {
       this.#options.hook(step);
       if (step !== 'rename' || isInDoubt) return;
       isInDoubt = true;
-      keepNew();
+      keepNewGeneration();
     };
     for (;;) {
       try {
         return await this.#writeIdentity(identity, hook);
       } catch (error) {
-        if (!isInDoubt || this.#ownership.isLost()) throw error;
+        if (!isInDoubt || this.#ownership.detectTakeover()) throw error;
         this.#options.notice(`cannot commit the repair (${String(error)}); writes wait while it is retried`, true);
         await sleep(commitRetryMs);
       }
@@ -396,7 +396,7 @@ export class MemberStorage {
   }
 
   /** The identity of the next generation, with the data format that its contents need. */
-  #identityWith(staged: StagedBackend, entries: readonly Entry[]): Identity {
+  #nextIdentityFor(staged: StagedBackend, entries: readonly Entry[]): Identity {
     const dataFormat = Math.max(
       this.#identity.dataFormat,
       staged.dataFormat,
@@ -464,7 +464,8 @@ export class MemberStorage {
       onDamage: (description) => this.#reportDamage(generation, description),
       // A repair closes `#logWrites` and waits for the write in flight. Retrying would block the repair, so the write fails instead, and is
       // repeated in the new WAL.
-      shouldRetry: (error) => generation === this.#current && !this.#logWrites.isClosed && this.#canSurvive(error),
+      shouldRetry: (error) =>
+        generation === this.#current && !this.#logWrites.isClosed && this.#tolerateAsDamage(error),
     });
     backend.owner = {
       guard,

@@ -19,8 +19,8 @@ export const jobs: { readonly [K in keyof Jobs]: (input: Jobs[K]['input']) => Pr
   read: async (source) => {
     const loader = new VersionPartLoader();
     const add = (item: RecordOrPack): boolean => loader.add(item);
-    const isValid = await ('tables' in source ? mergeTables(source, add) : visitVersions(source, add, true));
-    if (!isValid) return undefined;
+    const scan = 'tables' in source ? mergeTables(source, add) : visitVersions(source, add, { verifiesDigest: true });
+    if (!(await scan)) return undefined;
     // Yield regularly, so that the main thread can give the workers their next jobs.
     return runInSlices(loader.finishInSteps());
   },

@@ -11,8 +11,7 @@ export type WorkerCountPolicy = (backendBytes: number) => number;
 
 /**
  * From this backend size, the main thread leaves all jobs to the workers, if there are several. Such a backend is rarely all in the page
- * cache, and a read blocks its thread while it waits for the disk, which on the main thread would keep the workers waiting for their next
- * jobs.
+ * cache. If the main thread blocked on a disk read, it could not give the workers their next jobs.
  */
 export const workersOnlyBytesMin = 2 * 1024 ** 3;
 

@@ -34,9 +34,9 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
   const names = entries.filter((name) => /\.(ldb|sst)$/.test(name)).sort();
   const versionFiles = entries.filter((name) => parseFileNumber(name) !== undefined);
   const tableBytes = await totalFileBytes(directory, names);
-  const bytes = tableBytes + (await totalFileBytes(directory, versionFiles));
-  threads.start(bytes);
-  if (tableBytes < parallelCheckRatioMin * bytes) return findTableDamage({ directory, names });
+  const totalBytes = tableBytes + (await totalFileBytes(directory, versionFiles));
+  threads.start(totalBytes);
+  if (tableBytes < parallelCheckRatioMin * totalBytes) return findTableDamage({ directory, names });
   const parts = partition(names, threads).map((part) => ({ directory, names: part }));
   const results = await threads.runAll('check', parts, (damage) => damage === undefined);
   return results.find((damage) => damage !== undefined);
@@ -49,17 +49,12 @@ export async function checkTables(directory: string, threads: LoadThreads): Prom
 export async function visitRecords(
   fullRange: TableRange,
   visit: (item: RecordOrPack) => boolean,
-  verifiesDigest = false,
+  options?: { readonly verifiesDigest: boolean },
 ): Promise<boolean> {
-  return (
-    (await mergeTables({ ...fullRange, to: catalogRange.from }, visit)) &&
-    (await visitVersions(
-      { directory: fullRange.directory, files: await readCatalog(fullRange) },
-      visit,
-      verifiesDigest,
-    )) &&
-    mergeTables({ ...fullRange, from: catalogRange.to }, visit)
-  );
+  if (!(await mergeTables({ ...fullRange, to: catalogRange.from }, visit))) return false;
+  const versionFiles = { directory: fullRange.directory, files: await readCatalog(fullRange) };
+  if (!(await visitVersions(versionFiles, visit, options))) return false;
+  return mergeTables({ ...fullRange, from: catalogRange.to }, visit);
 }
 
 export interface LoadedState {
@@ -72,7 +67,7 @@ export interface LoadedState {
 export async function loadFiles(fullRange: TableRange, threads: LoadThreads): Promise<LoadedState | undefined> {
   const loader = new StateLoader(randomInt(2 ** 32));
   const isValid = await (threads.count === 1
-    ? visitRecords(fullRange, (record) => loader.add(record) === undefined, true)
+    ? visitRecords(fullRange, (record) => loader.add(record) === undefined, { verifiesDigest: true })
     : readInParts(fullRange, loader, threads));
   // The workers exit while this thread builds the key index.
   const closed = threads.close();

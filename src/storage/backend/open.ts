@@ -27,7 +27,7 @@ export interface IntactBackend extends LoadedState {
 export interface LostBackend {
   readonly type: 'lost';
   readonly reason: string;
-  /** The disk failed to read it; the bytes may be intact. */
+  /** The disk failed to read the backend; the bytes may be intact. */
   readonly isDiskFailure: boolean;
 }
 
@@ -65,7 +65,7 @@ export async function readBackend(
     const reason = (await findOwnerMismatch(directory, identity)) ?? (await checkTables(directory, threads));
     return reason === undefined ? await openBackend(directory, checkMemory, threads) : lost(reason);
   } catch (error) {
-    if (hasErrorCode(error, 'EIO')) return lost(error.message, true);
+    if (hasErrorCode(error, 'EIO')) return lost(error.message, { isDiskFailure: true });
     throw error;
   } finally {
     await threads.close();
@@ -95,7 +95,7 @@ async function openBackend(
     if (error instanceof DataDirError) throw error;
     const { kind, text } = classifyBackendError(error);
     if (kind === 'other') throw error;
-    if (/\bEIO\b|input\/output error/i.test(text)) return lost(text, true);
+    if (/\bEIO\b|input\/output error/i.test(text)) return lost(text, { isDiskFailure: true });
     if (kind === 'damaged') return lost(text);
     if (kind === 'locked') throw new DataDirError(kind, directory, 'in use by another process; stop it', error);
     throw new DataDirError(kind, directory, `cannot be read (${text}); check its owner and permissions`, error);
@@ -118,6 +118,6 @@ async function loadThroughLevel(backend: DiskBackend): Promise<LoadedState | Bac
   return machine instanceof BackendCorruption ? machine : { machine, format: loader.backendFormat };
 }
 
-function lost(reason: string, isDiskFailure = false): LostBackend {
+function lost(reason: string, { isDiskFailure = false } = {}): LostBackend {
   return { type: 'lost', reason, isDiskFailure };
 }

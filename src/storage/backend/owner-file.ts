@@ -14,7 +14,7 @@ import { replaceFile } from '../fs/replace-file.ts';
 
 const OWNER_FORMAT = 1;
 
-/** Writes the file; resolves when it would survive power loss. */
+/** Resolves when the file would survive power loss. */
 export async function writeOwner(directory: string, identity: WalIdentity): Promise<void> {
   await replaceFile(ownerPath(directory), formatOwner(identity));
 }

@@ -61,7 +61,7 @@ export class BackendQuarantine {
     this.#directories = this.#directories.filter((other) => other !== directory);
   }
 
-  /** Reports that the backend is durable up to `index`. Removes the quarantined backends if that covers them. */
+  /** Reports that the backend is durable up to `index`. Removes the quarantined backends if none of them can be more recent. */
   onBackendWritten(index: Index): void {
     if (index < this.#indexMax) return;
     const obsolete = this.#directories;

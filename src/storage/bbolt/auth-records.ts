@@ -26,8 +26,8 @@ export function authItems(records: readonly AuthRecord[]): AuthItems {
 /** Reads the auth records of a file. Returns undefined if any is malformed. */
 export function readAuth(file: Pick<EtcdFile, 'items'>): readonly AuthRecord[] | undefined {
   const settingsByName = new Map([...file.items('auth')].map(({ key, value }) => [key.toString('latin1'), value]));
-  const revisionBytes = settingsByName.get('authRevision');
-  const revision = revisionBytes?.length === 8 ? Number(revisionBytes.readBigUInt64BE(0)) : 1;
+  const encodedRevision = settingsByName.get('authRevision');
+  const revision = encodedRevision?.length === 8 ? Number(encodedRevision.readBigUInt64BE(0)) : 1;
   const enabled = settingsByName.get('authEnabled')?.[0] === 1;
   const roles = [...file.items('authRoles')].map(({ key, value }) => readRole(key.toString('utf8'), value));
   const users = [...file.items('authUsers')].map(({ key, value }) => readUser(key.toString('utf8'), value, revision));

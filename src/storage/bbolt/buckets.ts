@@ -15,7 +15,7 @@ import {
   type LeasePage,
 } from '../../state/schema/records.ts';
 import type { VersionRecord } from '../../state/schema/version-record.ts';
-import { encodeKeyValue, encodeLease, encodeRevisionKey, messageLength } from './records.ts';
+import { encodeKeyValue, encodeLease, encodeRevisionKey, messageLength, revisionKeyBytes } from './records.ts';
 import type { TreeSize } from './writer.ts';
 
 export type BucketItem = readonly [key: Buffer, value: Buffer];
@@ -23,11 +23,12 @@ export type BucketItem = readonly [key: Buffer, value: Buffer];
 /** Empty buckets that etcd's tools require. */
 export const emptyBuckets: readonly string[] = ['alarm', 'cluster', 'members', 'members_removed'];
 
-/** Adds the size of a key version to the size of the `key` bucket. A revision key takes 17 bytes, or 18 for a tombstone. */
+/** Adds the size of a key version to the size of the `key` bucket. The key of a tombstone has one more byte. */
 export function countVersion(size: TreeSize, record: VersionRecord): void {
   const { keyLength, valueLength, createRevision, modRevision, version, lease } = record;
-  if (version > 0) size.add(17, messageLength([keyLength, valueLength], [createRevision, modRevision, version, lease]));
-  else size.add(18, messageLength([keyLength], []));
+  if (version > 0)
+    size.add(revisionKeyBytes, messageLength([keyLength, valueLength], [createRevision, modRevision, version, lease]));
+  else size.add(revisionKeyBytes + 1, messageLength([keyLength], []));
 }
 
 /** Encodes a key version as an item of the `key` bucket. The result is a copy. */
@@ -55,7 +56,7 @@ export function metaItems(meta: BackendMeta): readonly BucketItem[] {
   return items.map(([name, value]) => [Buffer.from(name), value]);
 }
 
-/** Returns the first ID in a lease page, a backend record that holds many leases. It is unsigned, as etcd orders IDs. */
+/** Returns the first ID in a lease page, a backend record that holds many leases. The ID is unsigned, as in etcd's order. */
 export function firstLeaseId(page: LeasePage): bigint {
   return page.bytes.readBigUInt64BE(LEASE_PAGE_HEADER_BYTES);
 }

@@ -16,7 +16,7 @@ export class EtcdFileError extends Error {
   override readonly name = 'EtcdFileError';
 }
 
-/** One key of a bucket. Keeps a copy of its whole page alive. */
+/** One key of a bucket. `key` and `value` are views that keep a copy of the whole page in memory. */
 export interface Item {
   readonly key: Buffer;
   readonly value: Buffer;
@@ -26,6 +26,7 @@ export interface Item {
 
 /** A deeper tree must be corrupt: even with two keys per page, it would not fit in a file. */
 const depthMax = 64;
+const metaPageUsedBytes = 80;
 /** Page sizes at which the second meta page is looked for, if the first one is damaged. */
 const pageSizes = Array.from({ length: 15 }, (_, i) => 1024 * 2 ** i);
 
@@ -99,7 +100,7 @@ export class EtcdFile {
 /** Returns the newest valid meta page. */
 function findMeta(file: FileBytes): Meta | undefined {
   const readAt = (offset: number): Meta | undefined =>
-    offset + 80 > file.length ? undefined : readMeta(file.read(offset, 80));
+    offset + metaPageUsedBytes > file.length ? undefined : readMeta(file.read(offset, metaPageUsedBytes));
   const first = readAt(0);
   const others = first === undefined ? pageSizes.map(readAt) : [readAt(first.pageBytes)];
   return [first, ...others].reduce((best, meta) =>

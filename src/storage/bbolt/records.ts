@@ -25,20 +25,21 @@ export interface StoredLease {
 
 const separator = 0x5f;
 const tombstoneMarker = 0x74;
-const revisionBytes = 17;
+/** The length of a revision key, without the marker of a deletion. */
+export const revisionKeyBytes = 17;
 
 export function encodeRevisionKey({ revision, sub, isDeletion }: RevisionKey): Buffer {
-  const key = Buffer.allocUnsafe(isDeletion ? revisionBytes + 1 : revisionBytes);
+  const key = Buffer.allocUnsafe(isDeletion ? revisionKeyBytes + 1 : revisionKeyBytes);
   writeUint64(key, revision, 0);
   key[8] = separator;
   writeUint64(key, sub, 9);
-  if (isDeletion) key[revisionBytes] = tombstoneMarker;
+  if (isDeletion) key[revisionKeyBytes] = tombstoneMarker;
   return key;
 }
 
 export function readRevisionKey(key: Buffer): RevisionKey | undefined {
-  const isDeletion = key.length === revisionBytes + 1 && key[revisionBytes] === tombstoneMarker;
-  if ((key.length !== revisionBytes && !isDeletion) || key[8] !== separator) return undefined;
+  const isDeletion = key.length === revisionKeyBytes + 1 && key[revisionKeyBytes] === tombstoneMarker;
+  if ((key.length !== revisionKeyBytes && !isDeletion) || key[8] !== separator) return undefined;
   const [revision, sub] = [key.readBigUInt64BE(0), key.readBigUInt64BE(9)].map(Number) as [number, number];
   return Number.isSafeInteger(revision) && sub < 2 ** 32 ? { revision, sub, isDeletion } : undefined;
 }
@@ -52,7 +53,7 @@ export function encodeKeyValue(kv: KeyValue): Buffer {
 /** Returns the encoded length of a message, from the lengths of its byte fields and the values of its integer fields. */
 export function messageLength(byteLengths: readonly number[], integers: readonly (number | bigint)[]): number {
   let length = 0;
-  for (const bytes of byteLengths) if (bytes > 0) length += 1 + varintBytes(bytes) + bytes;
+  for (const size of byteLengths) if (size > 0) length += 1 + varintBytes(size) + size;
   for (const number of integers) if (Number(number) !== 0) length += 1 + varintBytes(number);
   return length;
 }
@@ -96,6 +97,8 @@ type Field = bigint | number | Uint8Array;
 
 const varintType = 0;
 const bytesType = 2;
+/** The sizes of the other wire types, which have a fixed width. */
+const fixedBytesByType: Partial<Record<number, number>> = { 1: 8, 5: 4 };
 
 /** Numbers the fields from 1, and omits those that are zero or empty. */
 export function encodeMessage(fields: readonly Field[]): Buffer {
@@ -163,14 +166,15 @@ function decodeFields(bytes: Buffer, count: number): (Field | undefined)[] | und
       all |= BigInt(byte & 127) << BigInt(7 * i);
       if (byte < 128) return BigInt.asIntN(64, all);
     }
+    // The varint is too long. An offset beyond the end marks the message as malformed.
     offset = bytes.length + 1;
     return 0;
   };
   while (offset < bytes.length) {
     const tag = Number(varint());
     const type = tag & 7;
-    const size = type === varintType ? 0 : type === bytesType ? Number(varint()) : type === 1 ? 8 : type === 5 ? 4 : -1;
-    if (size < 0) return undefined;
+    const size = type === varintType ? 0 : type === bytesType ? Number(varint()) : fixedBytesByType[type];
+    if (size === undefined || size < 0) return undefined;
     const field = type === varintType ? varint() : bytes.subarray(offset, offset + size);
     offset += size;
     const number = Math.floor(tag / 8);

@@ -24,7 +24,7 @@ interface PageItem {
   readonly child?: number;
 }
 
-/** Ends a page before the item that would overfill it. All but the last have at least two items, using overflow pages if needed. */
+/** Ends a page before the item that would overfill it. All pages but the last have at least two items, using overflow pages if needed. */
 class PageSplitter {
   #items = 0;
   #bytes = pageHeaderBytes;
@@ -49,8 +49,7 @@ class PageSplitter {
 
 interface LevelSize {
   readonly splitter: PageSplitter;
-  /** The key length of the first item. */
-  readonly keyBytes: number;
+  readonly firstKeyBytes: number;
   /** The pages used by completed nodes, and the number of those nodes. */
   pages: number;
   fullNodes: number;
@@ -76,13 +75,13 @@ export class TreeSize {
   }
 
   #add(height: number, keyBytes: number, valueBytes: number): void {
-    this.#levels[height] ??= { splitter: new PageSplitter(), keyBytes, pages: 0, fullNodes: 0 };
+    this.#levels[height] ??= { splitter: new PageSplitter(), firstKeyBytes: keyBytes, pages: 0, fullNodes: 0 };
     const level = this.#levels[height];
     const { pages } = level.splitter;
     if (!level.splitter.add(keyBytes + valueBytes)) return;
     level.pages += pages;
     level.fullNodes += 1;
-    if (level.fullNodes === 1) this.#add(height + 1, level.keyBytes, 0);
+    if (level.fullNodes === 1) this.#add(height + 1, level.firstKeyBytes, 0);
     this.#add(height + 1, keyBytes, 0);
   }
 }
@@ -202,7 +201,7 @@ export class FileLayout {
   }
 
   /** Encodes the pages before and after the trees, and returns them with the file's size. */
-  frame(): { readonly header: Buffer; readonly trailer: Buffer; readonly bytes: number } {
+  frame(): { readonly header: Buffer; readonly trailer: Buffer; readonly totalBytes: number } {
     const buckets = [...this.#roots].sort(([a], [b]) => (a < b ? -1 : 1));
     const items = buckets.map(([name, root]) => ({
       key: Buffer.from(name, 'latin1'),
@@ -213,7 +212,7 @@ export class FileLayout {
     const end = this.#nextPage + 1;
     const metas = [0, 1].map((id) => encodeMetaPage(id, { root: this.#nextPage, end }));
     const header = Buffer.concat([...metas, emptyPage(freelistPage, pageFlags.freelist)]);
-    return { header, trailer, bytes: end * pageBytes };
+    return { header, trailer, totalBytes: end * pageBytes };
   }
 }
 

@@ -11,8 +11,8 @@ import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
- * The DISOWNED file keeps a directory from ever starting again. This is its second line if the member was removed from its cluster. Without
- * that line, the file means that peers found the directory to be a stale copy.
+ * The DISOWNED file keeps a directory from ever starting again. Its second line is this marker if the member was removed from its cluster.
+ * Otherwise the file means that peers found the directory to be a stale copy.
  */
 export const removedMarker = 'removed';
 const removedRemedy =
@@ -48,11 +48,11 @@ async function inspectMember(directory: string): Promise<ExistingMember> {
 
 /** The identity in a member's directory. Throws if it is unreadable, or if the directory is etcd's. */
 export async function readMemberIdentity(directory: string): Promise<Identity> {
-  const { identity } = memberPaths(directory);
-  if (!(await pathExists(identity)) && (await pathExists(join(directory, 'snap', 'db')))) {
+  const path = memberPaths(directory).identity;
+  if (!(await pathExists(path)) && (await pathExists(join(directory, 'snap', 'db')))) {
     const text =
       'this is a data directory of etcd; use another --data-dir, which `leasehold restore` can fill from this one';
     throw new DataDirError('foreign', directory, text);
   }
-  return await readIdentity(identity);
+  return await readIdentity(path);
 }

@@ -85,16 +85,16 @@ export class KnownBoots {
     return this.#writes.run(async () => (this.#written < upTo ? this.#write() : undefined));
   }
 
-  /** Replaces a damaged file. A failure leaves it no worse, and so does not end the process. */
+  /** Replaces a damaged file. A failure does not end the process, because the file was already unusable. */
   rewrite(): Promise<void> {
     return this.#writes.run(() => replaceFile(this.#path, formatKnownBoots(this.#boots), { guard: this.guard }));
   }
 
   async #write(): Promise<void> {
     const recorded = this.#recorded;
-    let renamed = false;
+    let isRenamed = false;
     const hook: StepHook = (step) => {
-      renamed = step === 'sync directory of renamed file';
+      isRenamed = step === 'sync directory of renamed file';
       this.#hook?.(step);
     };
     try {
@@ -102,7 +102,7 @@ export class KnownBoots {
       this.#written = recorded;
     } catch (cause) {
       const error = fileSystemError(this.#path, 'record peer boots', cause);
-      if (renamed) this.onFatalError(error);
+      if (isRenamed) this.onFatalError(error);
       throw error;
     }
   }

@@ -43,7 +43,7 @@ export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
   if (heldLocks.has(path)) throw inUseError(paths, holderText());
   heldLocks.add(path);
   try {
-    const store = await takeLock(paths, true);
+    const store = await takeLock(paths);
     await writeFile(holderPath(paths), `${holderText()}\n`, { mode: 0o600 });
     return {
       async release(): Promise<void> {
@@ -57,7 +57,7 @@ export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
   }
 }
 
-async function takeLock(paths: DataPaths, mayReset: boolean): Promise<Level> {
+async function takeLock(paths: DataPaths, { mayReset = true } = {}): Promise<Level> {
   const store = new Level(paths.lock, { createIfMissing: true });
   try {
     await store.open();
@@ -68,7 +68,7 @@ async function takeLock(paths: DataPaths, mayReset: boolean): Promise<Level> {
     if (kind === 'fileSystem' || !mayReset)
       throw fileSystemError(paths.lock, `lock the data directory: ${text}`, error);
     await resetLockStore(paths.lock);
-    return takeLock(paths, false);
+    return takeLock(paths, { mayReset: false });
   }
 }
 

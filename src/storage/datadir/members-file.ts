@@ -67,7 +67,7 @@ export async function writeMembers(path: string, membership: Membership, guard?:
   await replaceFile(path, formatMembers(membership), { guard });
 }
 
-/** Writes the file if it differs from `membership` and has no newer list. Returns a warning if that fails. */
+/** Writes the file, unless it already holds `membership` or a newer list. Returns a warning if that fails. */
 export async function refreshMembers(path: string, membership: Membership, guard?: Guard): Promise<string | undefined> {
   try {
     const found = await readIfExists(path).catch(() => undefined);

@@ -64,11 +64,11 @@ export class Ownership {
 
   /** Returns the root cause of a failed write. A missing file may be due to a takeover, because the new owner removes temporary files. */
   rootCause(error: Error): Error {
-    return isNotFoundError(error) && this.isLost() ? this.#takeoverError() : error;
+    return isNotFoundError(error) && this.detectTakeover() ? this.#takeoverError() : error;
   }
 
-  /** Whether another process has taken over the directory. If so, all later writes fail. Reads synchronously. */
-  isLost(): boolean {
+  /** Reads IDENTITY synchronously, and returns whether another process has taken over the directory. If so, all later writes fail. */
+  detectTakeover(): boolean {
     this.#isLost ||= this.#isTakenOver(() => readFileSync(this.#path));
     return this.#isLost;
   }

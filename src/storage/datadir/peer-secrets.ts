@@ -25,32 +25,32 @@ export class PeerSecretsFile {
   readonly #isNew: boolean;
   readonly #writes = new SerialQueue();
 
-  private constructor(path: string, known: SecretsByMember, isNew: boolean) {
+  private constructor(path: string, known: SecretsByMember, { isNew = false } = {}) {
     this.#path = path;
     this.#known = known;
     this.#isNew = isNew;
   }
 
   /**
-   * Reads the file, or generates a secret for `member` if it is missing, which `save` then writes. Throws a `DataDirError` if the file is
+   * Reads the file. If it is missing, generates a secret for `member`, which `saveIfNew` writes. Throws a `DataDirError` if the file is
    * damaged.
    */
   static async open(path: string, member: MemberId): Promise<PeerSecretsFile> {
     const bytes = await readIfExists(path);
     if (bytes === undefined)
-      return new PeerSecretsFile(path, new Map([[member, randomBytes(16).toString('hex')]]), true);
+      return new PeerSecretsFile(path, new Map([[member, randomBytes(16).toString('hex')]]), { isNew: true });
     const known = parseSecrets(bytes);
     if (typeof known === 'string') throw corruptFileError(path, 'peer secrets', known);
     if (known.keys().next().value !== member)
       throw corruptFileError(path, 'peer secrets', 'it belongs to another member');
-    return new PeerSecretsFile(path, known, false);
+    return new PeerSecretsFile(path, known);
   }
 
   get known(): SecretsByMember {
     return this.#known;
   }
 
-  async save(): Promise<void> {
+  async saveIfNew(): Promise<void> {
     if (this.#isNew) await this.#write(this.#known);
   }
 

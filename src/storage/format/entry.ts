@@ -30,7 +30,7 @@ export interface HardState {
   readonly commit: Index;
 }
 
-/** Start of a log: a backend holds everything up to `index`. The empty log's base has index 0 and term 0. */
+/** The last compacted entry, which directly precedes the log's first entry. Index and term are 0 if nothing was compacted. */
 export interface LogBase {
   readonly index: Index;
   readonly term: Term;

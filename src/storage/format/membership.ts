@@ -89,7 +89,7 @@ export function decodeMembership(payload: Uint8Array): Membership | undefined {
     peerUrls: reader.list(1, () => reader.text()),
   }));
   const change = format === initialFormat ? undefined : readChange(reader);
-  if (!reader.done) return undefined;
+  if (!reader.isComplete) return undefined;
   const configuration = { voters, learners };
   if (!isValidConfiguration(configuration) || !isAscending(members.map(({ id }) => id))) return undefined;
   const describedIds = new Set(members.map(({ id }) => id));
@@ -160,7 +160,7 @@ export function encodeMemberText(value: string): Buffer {
   return Buffer.concat([uint(bytes.length, 2), bytes]);
 }
 
-/** Reads little-endian fields. After the first missing one, all fields read as empty and `done` is false. */
+/** Reads little-endian fields. After the first missing one, all fields read as empty and `isComplete` is false. */
 class Reader {
   readonly #bytes: Buffer;
   #offset = 0;
@@ -170,7 +170,7 @@ class Reader {
     this.#bytes = asBuffer(bytes);
   }
 
-  get done(): boolean {
+  get isComplete(): boolean {
     return !this.#failed && this.#offset === this.#bytes.length;
   }
 
@@ -188,7 +188,7 @@ class Reader {
     if (!this.#take(size)) return '';
     const bytes = this.#bytes.subarray(this.#offset - size, this.#offset);
     const value = bytes.toString('utf8');
-    // Invalid UTF-8 would come back different; our encoder never writes it.
+    // Invalid UTF-8 changes when it is encoded again. `encodeMemberText` never writes it.
     if (Buffer.compare(Buffer.from(value, 'utf8'), bytes) !== 0) this.#failed = true;
     return value;
   }

@@ -96,9 +96,7 @@ export class MemoryWal implements Wal {
     return this.#tail.sizeBytes + (this.#spare === undefined ? 0 : this.#tail.spare.sizeBytes);
   }
 
-  /**
-   * `completeSync` or `failSync` ends the write; after a crash it never ends. A log that failed once reports it at the next `completeSync`.
-   */
+  /** `completeSync` or `failSync` ends the write, unless a crash comes first. Once one write has failed, all later ones fail too. */
   write(group: WriteGroup, done: WriteCallback): void {
     assert(!this.#isClosed, 'the log must be reopened after a crash');
     assert(this.#pending === undefined, 'WAL writes must not overlap');

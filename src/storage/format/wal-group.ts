@@ -80,9 +80,9 @@ export interface VoteCopy {
 
 /** Bytes that a group of these entries takes in a segment. */
 export function groupSizeBytes(entries: readonly Entry[], voteCopy: boolean): number {
-  let bytes = GROUP_HEADER_BYTES;
-  for (const entry of entries) bytes += RECORD_HEADER_BYTES + entry.payload.length;
-  return roundUpToSector(bytes) + (voteCopy ? SECTOR_BYTES : 0);
+  let size = GROUP_HEADER_BYTES;
+  for (const entry of entries) size += RECORD_HEADER_BYTES + entry.payload.length;
+  return roundUpToSector(size) + (voteCopy ? SECTOR_BYTES : 0);
 }
 
 /** Bytes of one write, and the values that the next group continues from. */

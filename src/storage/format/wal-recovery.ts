@@ -198,8 +198,8 @@ export class WalRecovery {
     for (let position = SECTOR_BYTES; ; ) {
       yield;
       const header = decodeGroupHeader(file, position, this.#key);
-      if (header === undefined) return this.#finishAt(name, file, position, undefined);
-      if (this.#base === undefined) this.#begin(header, info);
+      if (header === undefined) return this.#endLogAt(name, file, position, undefined);
+      if (this.#base === undefined) this.#setLogStart(header, info);
       if (
         header.segment !== info.number ||
         header.offset !== position ||
@@ -211,7 +211,7 @@ export class WalRecovery {
         return damageAt(name, position, `group ${header.number} does not follow group ${this.#nextGroup - 1}`);
       }
       const entries = decodeEntries(file, position, header);
-      if (entries === undefined) return this.#finishAt(name, file, position, header);
+      if (entries === undefined) return this.#endLogAt(name, file, position, header);
       const problem = this.#accept(header, entries, info);
       if (problem !== undefined) return damageAt(name, position, problem);
       position += header.sizeBytes;
@@ -228,7 +228,7 @@ export class WalRecovery {
   }
 
   /** Takes the start of the log from the oldest segment's first group. */
-  #begin(header: GroupHeader, info: SegmentInfo): void {
+  #setLogStart(header: GroupHeader, info: SegmentInfo): void {
     this.#base = header.base;
     this.#last = header.base;
     this.#nextGroup = header.number;
@@ -245,6 +245,7 @@ export class WalRecovery {
       }
       // Entries below the base are valid only in a segment that an interrupted trim left behind. `finish` checks that.
       if (first.index <= this.#base.index) {
+        // The term is unknown, and never used: `finish` replaces this base or reports damage.
         this.#base = { index: first.index - 1, term: Number.NaN };
         this.#lastLeftoverSegment = info.number;
       }
@@ -270,7 +271,7 @@ export class WalRecovery {
    * Handles the lack of a valid group at `position`: the log ends here unless a later write follows. `badGroup` is the group's header, if
    * that is valid.
    */
-  #finishAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
+  #endLogAt(name: string, file: Buffer, position: number, badGroup: GroupHeader | undefined): WalDamage | undefined {
     if (this.#base === undefined || (badGroup !== undefined && this.#lastWrite === undefined)) {
       return damageAt(name, position, 'the first group of the log is damaged');
     }

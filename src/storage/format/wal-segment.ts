@@ -55,7 +55,7 @@ export function damageAt(file: string, offset: number, description: string): Wal
 
 /** One file operation. Steps run in order, each synced before the next begins. */
 export type WalStep = CreateStep | WriteStep;
-/** Durably creates a file of `header` followed by zeros up to `sizeBytes`. It replaces an unused, preallocated file of that name. */
+/** Durably creates a file of `header` (any initial bytes) and zeros up to `sizeBytes`. It replaces any file of that name. */
 export type CreateStep = Readonly<{ type: 'create'; segment: number; sizeBytes: number; header: Buffer }>;
 /** Overwrites bytes within an existing file. */
 export type WriteStep = Readonly<{ type: 'write'; segment: number; offset: number; bytes: Buffer }>;
@@ -80,12 +80,12 @@ export function pageStart(offset: number): number {
   return offset - (offset % PAGE_BYTES);
 }
 
-export function roundUpToPage(bytes: number): number {
-  return Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES;
+export function roundUpToPage(size: number): number {
+  return Math.ceil(size / PAGE_BYTES) * PAGE_BYTES;
 }
 
-export function roundUpToSector(bytes: number): number {
-  return Math.ceil(bytes / SECTOR_BYTES) * SECTOR_BYTES;
+export function roundUpToSector(size: number): number {
+  return Math.ceil(size / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
 /** Sector 0: magic 8, CRC 4 (of everything after it), format 4, cluster 8, member 8, generation 8, salt 8, number 8, size 8, zeros. */

@@ -33,6 +33,9 @@ import {
 /** A larger write allocates its own buffer. */
 const reusedBytesMax = 4 * 1024 * 1024;
 
+/** A seal never has a vote copy, because it does not change the hard state. */
+type GroupKind = 'plain' | 'withVoteCopy' | 'seal';
+
 export interface SegmentInfo {
   readonly number: number;
   readonly sizeBytes: number;
@@ -142,7 +145,7 @@ export class WalTail {
     const sizeBytes = groupSizeBytes(group.entries, voteCopy);
     const steps = sizeBytes > this.freeBytes ? this.#rollOver(sizeBytes) : [];
     assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: writes must not share a page');
-    steps.push(this.#append(group.entries, hardState, voteCopy, false));
+    steps.push(this.#append(group.entries, hardState, voteCopy ? 'withVoteCopy' : 'plain'));
 
     const segment = state.segments.at(-1);
     assert(segment !== undefined, 'a group must be in a segment');
@@ -160,14 +163,11 @@ export class WalTail {
   planRestOfPage(page: Buffer): WalStep[] {
     const state = this.#state;
     const current = state.segments.at(-1);
-    assert(
-      current !== undefined && page.length === state.position % PAGE_BYTES,
-      'the page must end where the log ends',
-    );
+    assert(current !== undefined && page.length === state.position % PAGE_BYTES, 'the page must end at `position`');
     const offset = pageStart(state.position);
     if (offset + PAGE_BYTES + SECTOR_BYTES > current.sizeBytes) return this.#rollOver(0);
     const bytes = Buffer.concat([page], PAGE_BYTES);
-    const fields = this.#groupFields(state.hardState, false, false);
+    const fields = this.#groupFields(state.hardState, 'plain');
     const { chainAfter, nextNumber } = encodeFillers(bytes, page.length, fields, offset);
     this.#moveTo(offset + PAGE_BYTES, nextNumber, chainAfter);
     return [{ type: 'write', segment: current.number, offset, bytes }];
@@ -224,7 +224,7 @@ export class WalTail {
     const createStep = this.#planCreate(number, Math.max(needed, state.segmentBytes));
     const steps: WalStep[] = [createStep];
     // Seal the current segment. A new log has none.
-    if (number > 1) steps.push(this.#append([], state.hardState, false, true));
+    if (number > 1) steps.push(this.#append([], state.hardState, 'seal'));
     const { sizeBytes, header } = createStep;
     state.segments.push({ number, sizeBytes, base: state.last, lowestIndex: Number.POSITIVE_INFINITY });
     state.key = segmentKey(header);
@@ -232,18 +232,18 @@ export class WalTail {
     return steps;
   }
 
-  /** Bytes after a seal are ignored, so a seal needs no padding. */
-  #append(entries: readonly Entry[], hardState: HardState, voteCopy: boolean, seal: boolean): WalStep {
+  #append(entries: readonly Entry[], hardState: HardState, kind: GroupKind): WalStep {
     const offset = this.#state.position;
-    const fields = this.#groupFields(hardState, voteCopy, seal);
+    const fields = this.#groupFields(hardState, kind);
     // A seal is planned together with the next group, so it cannot use the shared buffer.
-    const { bytes, nextNumber, chainAfter } = encodeGroup(fields, entries, seal ? undefined : this.#buffer);
+    const { bytes, nextNumber, chainAfter } = encodeGroup(fields, entries, fields.seal ? undefined : this.#buffer);
     this.#moveTo(offset + bytes.length, nextNumber, chainAfter);
     return { type: 'write', segment: this.segment, offset, bytes };
   }
 
-  #groupFields(hardState: HardState, voteCopy: boolean, seal: boolean): GroupFields {
+  #groupFields(hardState: HardState, kind: GroupKind): GroupFields {
     const state = this.#state;
+    const seal = kind === 'seal';
     return {
       key: state.key,
       segment: this.segment,
@@ -254,7 +254,8 @@ export class WalTail {
       base: state.last,
       hardState,
       seal,
-      voteCopy,
+      voteCopy: kind === 'withVoteCopy',
+      // Bytes after a seal are ignored, so a seal needs no padding.
       filled: !seal,
     };
   }

@@ -15,7 +15,7 @@ export interface ExpectedFiles {
   readonly lastWritten: Uint8Array | undefined;
 }
 
-/** Describes the first damage. No batch may be written meanwhile. A background compaction can cause a false result, so confirm it. */
+/** Describes the first damage. No batch may be written meanwhile. Confirm any damage, because a background compaction can look like it. */
 export async function findMetadataDamage(expected: ExpectedFiles): Promise<string | undefined> {
   const { directory, tables, lastWritten } = expected;
   const reader = new ScrubReader();

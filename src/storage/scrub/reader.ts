@@ -7,13 +7,13 @@ import { hasErrorCode } from '../fs/errors.ts';
 const chunkBytes = 256 * 1024;
 
 export class ScrubReader {
-  /** Waits as long as the rate limit requires for this many bytes. Rejects to cancel the verification. */
-  readonly throttle: (bytes: number) => Promise<void>;
+  /** Waits as long as the rate limit requires for `byteCount` bytes. Rejects to cancel the verification. */
+  readonly throttle: (byteCount: number) => Promise<void>;
   /** Direct reads need an aligned buffer, and V8 aligns a resizable `ArrayBuffer` to a page. */
   readonly #aligned = Buffer.from(new ArrayBuffer(chunkBytes, { maxByteLength: chunkBytes }), 0, chunkBytes);
   #flag = directReadFlag;
 
-  constructor(throttle: (bytes: number) => Promise<void> = () => Promise.resolve()) {
+  constructor(throttle: (byteCount: number) => Promise<void> = () => Promise.resolve()) {
     this.throttle = throttle;
   }
 

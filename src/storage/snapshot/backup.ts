@@ -82,9 +82,9 @@ export async function openSnapshotFile(backend: BackendSource, perRange = leases
       }),
     ];
     for (const name of emptyBuckets) layout.allocate(name, new TreeSize());
-    const { header, trailer, bytes } = layout.frame();
+    const { header, trailer, totalBytes } = layout.frame();
     const chunks = () => splitIntoChunks([[header], ...buckets, [trailer]]);
-    return { totalBytes: bytes, chunks, close: () => snapshot.close() };
+    return { totalBytes, chunks, close: () => snapshot.close() };
   } catch (error) {
     await snapshot.close();
     throw reportIfDamage(backend, error);
@@ -97,7 +97,7 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
   const samples: bigint[] = [];
   const auth: AuthRecord[] = [];
   const pauses = new PauseCounter(workPerStep);
-  let [count, pages] = [0, 0];
+  let [leaseCount, leasePages] = [0, 0];
   for await (const chunk of snapshot.chunks()) {
     for (const record of unpackRecords(chunk)) {
       if (pauses.due(recordCost(record))) await new Promise(setImmediate);
@@ -106,14 +106,14 @@ async function planFile(backend: BackendSource, snapshot: Snapshot, perRange: nu
       if (decoded.type === 'version') countVersion(keys, decoded);
       if (decoded.type === 'auth') auth.push(decoded);
       if (decoded.type !== 'lease') continue;
-      for (let i = countLeases(decoded); i > 0; i--, count++) leases.add(leaseItemBytes.key, leaseItemBytes.value);
-      if (pages++ % pagesPerSample === 0) samples.push(firstLeaseId(decoded));
+      for (let i = countLeases(decoded); i > 0; i--, leaseCount++) leases.add(leaseItemBytes.key, leaseItemBytes.value);
+      if (leasePages++ % pagesPerSample === 0) samples.push(firstLeaseId(decoded));
     }
   }
   const meta = verifier.finish();
   if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
   samples.sort((a, b) => (a < b ? -1 : 1));
-  const ranges = Math.ceil(count / perRange);
+  const ranges = Math.ceil(leaseCount / perRange);
   const leaseStarts = Array.from({ length: ranges }, (_, i) =>
     i === 0 ? 0n : (samples[Math.floor((samples.length * i) / ranges)] ?? 0n),
   );
@@ -176,9 +176,9 @@ function recordCost(record: BackendRecord): number {
 
 /** Verifies a record that was valid in the first pass. The result is valid until the next call. */
 function reverify(checker: RecordChecker, record: BackendRecord): VerifiedRecord {
-  const bytes = checker.verify(record);
-  if (bytes === undefined) throw new Error('the backend changed while it was read');
-  return bytes;
+  const verified = checker.verify(record);
+  if (verified === undefined) throw new Error('the backend changed while it was read');
+  return verified;
 }
 
 /** Regroups pages into chunks of equal size. The last may be shorter. */

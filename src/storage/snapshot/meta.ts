@@ -12,9 +12,9 @@ import { decodeMembership } from '../format/membership.ts';
 
 /** Decodes a backend's first record, which is the meta record because its key sorts first. */
 export function decodeSnapshotMeta(first: BackendRecord): SnapshotMeta | BackendCorruption {
-  const bytes = new RecordChecker().verify(first);
-  if (bytes === undefined) return new BackendCorruption('the checksum of the first record does not match');
-  const decoded = decodeRecord(bytes);
+  const verified = new RecordChecker().verify(first);
+  if (verified === undefined) return new BackendCorruption('the checksum of the first record does not match');
+  const decoded = decodeRecord(verified);
   if (typeof decoded === 'string') return new BackendCorruption(decoded);
   if (decoded.type === 'unknown') return new UnsupportedBackend(decoded.message);
   if (decoded.type !== 'meta') return new BackendCorruption('the meta record is missing');

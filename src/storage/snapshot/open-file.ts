@@ -40,8 +40,8 @@ export function hasHash({ length }: FileBytes): boolean {
   return length > snapshotHashBytes && length % snapshotBlockBytes === snapshotHashBytes;
 }
 
-/** Whether the file ends with the SHA-256 of the preceding bytes. `onProgress` receives the number of bytes hashed. */
-export function verifyHash(file: FileBytes, onProgress: (bytes: number) => void = () => undefined): boolean {
+/** Whether the file ends with the SHA-256 of the preceding bytes. `onProgress` receives the offset of each hashed chunk. */
+export function verifyHash(file: FileBytes, onProgress: (offset: number) => void = () => undefined): boolean {
   const hash = createHash('sha256');
   const end = file.length - snapshotHashBytes;
   for (let offset = 0; offset < end; offset += readAheadBytes) {

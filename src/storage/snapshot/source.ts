@@ -56,7 +56,7 @@ export async function openSnapshot(backend: BackendSource, read?: ReadFile): Pro
     await snapshot.close();
   };
   let damage: BackendUnreadableError | undefined;
-  const recordError = (error: unknown): unknown => {
+  const reportError = (error: unknown): unknown => {
     const classified = reportIfDamage(backend, error);
     if (classified instanceof BackendUnreadableError) damage = classified;
     return classified;
@@ -69,7 +69,7 @@ export async function openSnapshot(backend: BackendSource, read?: ReadFile): Pro
     if (meta instanceof BackendCorruption) throw new BackendUnreadableError(backend, meta.message);
     return {
       meta,
-      chunks: verifyChunks(backend, first, iterator, recordError),
+      chunks: verifyChunks(backend, first, iterator, reportError),
       get damage() {
         return damage;
       },
@@ -77,7 +77,7 @@ export async function openSnapshot(backend: BackendSource, read?: ReadFile): Pro
     };
   } catch (error) {
     await close();
-    throw recordError(error);
+    throw reportError(error);
   }
 }
 
@@ -96,7 +96,7 @@ async function* verifyChunks(
   backend: BackendSource,
   first: IteratorResult<RecordOrPack[]>,
   rest: AsyncIterator<RecordOrPack[]>,
-  recordError: (error: unknown) => unknown,
+  reportError: (error: unknown) => unknown,
 ): AsyncIterable<RecordOrPack[]> {
   const verifier = new BackendVerifier();
   const slice = new TimeSlice();
@@ -111,7 +111,7 @@ async function* verifyChunks(
     // A missing record shows only in the hash of the whole state, which `finish` compares with the meta record.
     throwIfDamage(backend, verifier.finish());
   } catch (error) {
-    throw recordError(error);
+    throw reportError(error);
   }
 }
 

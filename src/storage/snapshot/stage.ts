@@ -131,10 +131,10 @@ export class SnapshotStage {
         incoming.damage ??= incoming.verifier.check(item);
         incoming.recordCount += countRecords(item);
         if (incoming.damage !== undefined) return;
-        const bytes = recordsByteLength(item);
-        incoming.sizeBytes += bytes;
+        const itemBytes = recordsByteLength(item);
+        incoming.sizeBytes += itemBytes;
         incoming.buffered.push(item);
-        incoming.bufferedBytes += bytes;
+        incoming.bufferedBytes += itemBytes;
         if (incoming.bufferedBytes >= snapshotStageBytesMax) await this.#dropOnError(() => this.#flush(incoming));
       }
     });
@@ -172,12 +172,12 @@ export class SnapshotStage {
       await this.#dropIncoming();
       const staged = this.#staged;
       this.#staged = undefined;
-      if (staged !== undefined) await this.#remove(staged.directory, staged.backend);
-      this.#settle();
+      if (staged !== undefined) await this.#closeAndRemove(staged.directory, staged.backend);
+      this.#notifyIfSettled();
     });
   }
 
-  /** Rejects streams until the returned function is called, so that a repair can use the directory. Returns undefined if it is in use. */
+  /** Reserves the directory for a repair, until the returned function is called. Returns undefined if a snapshot is using it. */
   reserve(): Promise<(() => void) | undefined> {
     return this.#queue.run(async () => {
       if (this.#incoming !== undefined || this.#staged !== undefined || this.#isInstalling) return undefined;
@@ -199,10 +199,7 @@ export class SnapshotStage {
     const staged = this.#staged;
     assert(staged !== undefined, 'R11: a snapshot must be staged before it is installed');
     const { index, term } = staged.header.meta;
-    assert(
-      index === header.meta.index && term === header.meta.term,
-      'R11: the snapshot to install must be the staged one',
-    );
+    assert(index === header.meta.index && term === header.meta.term, 'R11: the header must match the staged one');
     this.#staged = undefined;
     this.#isInstalling = true;
     return staged;
@@ -212,18 +209,18 @@ export class SnapshotStage {
   finishInstall(): void {
     assert(this.#isInstalling, 'R11: an install must be in progress');
     this.#isInstalling = false;
-    this.#settle();
+    this.#notifyIfSettled();
   }
 
   /** Resolves when the staged snapshot is installed or discarded. */
   settled(): Promise<void> {
     return new Promise((resolve) => {
       this.#waiters.push(resolve);
-      this.#settle();
+      this.#notifyIfSettled();
     });
   }
 
-  #settle(): void {
+  #notifyIfSettled(): void {
     if (this.#staged !== undefined || this.#isInstalling) return;
     for (const notify of this.#waiters.splice(0)) notify();
   }
@@ -246,10 +243,10 @@ export class SnapshotStage {
   async #dropIncoming(): Promise<void> {
     const incoming = this.#incoming;
     this.#incoming = undefined;
-    if (incoming !== undefined) await this.#remove(incoming.directory, incoming.backend);
+    if (incoming !== undefined) await this.#closeAndRemove(incoming.directory, incoming.backend);
   }
 
-  async #remove(directory: string, backend: DiskBackend): Promise<void> {
+  async #closeAndRemove(directory: string, backend: DiskBackend): Promise<void> {
     await backend.close();
     await this.#guard().then(
       () => removeTree(directory),

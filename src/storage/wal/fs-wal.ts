@@ -225,11 +225,11 @@ export class FsWal implements Wal {
       else this.#runSteps(steps, index + 1, done);
     };
     if (step.type === 'create') this.#ensureSpare(step).then(() => next(), next);
-    else this.#files.writeSynced(this.#descriptorFor(step.segment), step.bytes, step.offset, next);
+    else this.#files.writeSynced(this.#switchToSegment(step.segment), step.bytes, step.offset, next);
   }
 
-  /** Returns the descriptor for a write to `segment`. The first write to the spare makes it the current segment. */
-  #descriptorFor(segment: number): number {
+  /** Returns the descriptor for a write to `segment`. If that is the spare, it becomes the current segment. */
+  #switchToSegment(segment: number): number {
     if (this.#spare?.segment === segment) {
       void this.#files.close(this.#fd);
       this.#fd = this.#spare.fd;
@@ -248,7 +248,8 @@ export class FsWal implements Wal {
       if (old !== undefined) await this.#files.close(old.fd);
       for (let attemptsLeft = DESCRIPTOR_ATTEMPTS_MAX; this.#spare === undefined; attemptsLeft--) {
         await this.#createSpare(createStep).catch((error: Error) => {
-          if (!(isOutOfDescriptors(error) && attemptsLeft > 1) && !this.#shouldRetry(error)) throw error;
+          const waitsForDescriptor = isOutOfDescriptors(error) && attemptsLeft > 1;
+          if (!waitsForDescriptor && !this.#shouldRetry(error)) throw error;
           return sleep(DESCRIPTOR_RETRY_MS);
         });
       }

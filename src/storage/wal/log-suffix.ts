@@ -55,16 +55,16 @@ export class LogSuffix {
     return this.#copied === this.#base + this.#entries.length;
   }
 
-  /** The next write of the copy. It replaces entries that the log has replaced since they were copied. */
+  /** Returns the next write of the copy, and counts it as copied. It includes entries that were overwritten after they were copied. */
   nextGroup(): WriteGroup {
     const from = this.#copied - this.#base;
     assert(from >= 0, 'S10: entries must not be dropped while the log is copied');
     const entries: Entry[] = [];
-    let bytes = 0;
+    let payloadBytes = 0;
     for (const entry of this.#entries.slice(from, from + groupEntriesMax)) {
       entries.push(entry);
-      bytes += entry.payload.length;
-      if (bytes >= groupBytes) break;
+      payloadBytes += entry.payload.length;
+      if (payloadBytes >= groupBytes) break;
     }
     this.#copied += entries.length;
     const commit = Math.max(this.#base, Math.min(this.#hardState.commit, this.#copied));

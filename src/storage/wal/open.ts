@@ -75,19 +75,19 @@ export async function recoverSegments(
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
     for (const step of pendingRepairs) await files.applyRepair(step);
   }
-  const fenced: [name: string, bytes: Buffer][] = [];
+  const toFence: [name: string, bytes: Buffer][] = [];
   const paths = names.map((name) => join(files.directory, name));
   // Use memory that V8 does not count as external. Otherwise three or four segments would trigger a long garbage collection.
   const reader = new FileReader(paths, allocStateMemory);
   for (const [i, name] of names.entries()) {
     const bytes = await reader.next();
-    if (shouldFence && i >= names.length - openSegmentsMax) fenced.push([name, bytes]);
+    if (shouldFence && i >= names.length - openSegmentsMax) toFence.push([name, bytes]);
     const damage = await runInSlices(recovery.feed(name, bytes));
     if (damage !== undefined) throw new WalDamageError(files.directory, damage);
   }
   const recovered = recovery.finish();
   if (recovered.type === 'damage') throw new WalDamageError(files.directory, recovered);
-  for (const [name, bytes] of fenced) await files.fence(name, bytes);
+  for (const [name, bytes] of toFence) await files.fence(name, bytes);
   for (const step of recovered.repairs) await files.applyRepair(step);
   return recovered;
 }

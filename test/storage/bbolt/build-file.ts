@@ -19,9 +19,9 @@ export function buildEtcdFile(buckets: Readonly<Record<string, Items>>): Buffer 
     }
     for (const page of tree.finish()) trees.push(Buffer.from(page));
   }
-  const { header, trailer, bytes } = layout.frame();
+  const { header, trailer, totalBytes } = layout.frame();
   const body = Buffer.concat([header, ...trees, trailer]);
-  if (body.length !== bytes) throw new Error(`${body.length} bytes instead of ${bytes}`);
+  if (body.length !== totalBytes) throw new Error(`${body.length} bytes instead of ${totalBytes}`);
   return Buffer.concat([body, createHash('sha256').update(body).digest()]);
 }
 

@@ -314,13 +314,13 @@ describe('MARKS', () => {
     const path = join(await scratchDirectory(), 'MARKS');
     const created = await PeerSecretsFile.open(path, 7n);
     expect(await pathExists(path)).toBe(false);
-    await created.save();
+    await created.saveIfNew();
     const [own] = created.known.values();
     expect(own).toMatch(/^[0-9a-f]{32}$/);
     await Promise.all([created.learn(new Map([[1n, other]])), created.learn(new Map([...created.known, [1n, third]]))]);
     await created.learn(new Map([[2n, third]]));
     const again = await PeerSecretsFile.open(path, 7n);
-    await again.save();
+    await again.saveIfNew();
     expect([...again.known]).toEqual([
       [7n, own],
       [1n, other],

@@ -56,18 +56,18 @@ export async function writeInParts(
   const marker = encodePartialWrite(newFrom);
   let part = store.batch().put(marker.key, marker.value);
   const rest = store.batch();
-  let [count, bytes] = [0, 0];
+  let [count, pendingBytes] = [0, 0];
   try {
     for (const { key, value } of ops) {
       if (value === undefined) rest.del(key);
       else if (key[0] !== newFrom[0] || Buffer.compare(key, newFrom) < 0) rest.put(key, value);
       else {
         part.put(key, value);
-        bytes += key.length + value.length;
-        if (bytes >= partBytes) {
+        pendingBytes += key.length + value.length;
+        if (pendingBytes >= partBytes) {
           await commit(part, directory);
           part = store.batch();
-          bytes = 0;
+          pendingBytes = 0;
         }
       }
       if (++count % backendOpsPerStepMax === 0) await new Promise(setImmediate);

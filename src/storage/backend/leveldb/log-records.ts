@@ -3,10 +3,12 @@ import { maskedCrc32c } from './crc32c.ts';
 
 const blockBytes = 32 * 1024;
 const fragmentHeaderBytes = 7;
+/** A record is one full fragment, or a first fragment, any number of middle ones, and a last one. */
+const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
 /**
- * Yields the complete records of a LevelDB log. A record is one fragment (type 1), or has first, middle and last fragments (2, 3, 4).
- * Throws if a requested check fails. Only `everything` rejects an incomplete last record, which may still be being written.
+ * Yields the complete records of a LevelDB log. Throws if a requested check fails. Only `everything` rejects an incomplete last record,
+ * which LevelDB may still be writing.
  */
 export function* readLogRecords(
   file: Buffer,
@@ -17,13 +19,13 @@ export function* readLogRecords(
   for (let offset = 0; offset + fragmentHeaderBytes <= file.length; offset = skipPadding(offset)) {
     const kind = file[offset + 6] as number;
     const end = offset + fragmentHeaderBytes + file.readUInt16LE(offset + 4);
-    if (kind < 1 || kind > 4 || end > file.length) break;
+    if (kind < kinds.full || kind > kinds.last || end > file.length) break;
     if (checks !== 'nothing' && maskedCrc32c(file, offset + 6, end) !== file.readUInt32LE(offset))
       throw new Error(`the checksum at byte ${offset} does not match`);
-    if (kind <= 2) fragments = [];
+    if (kind === kinds.full || kind === kinds.first) fragments = [];
     fragments.push(file.subarray(offset + fragmentHeaderBytes, end));
     offset = end;
-    if (kind === 2 || kind === 3) continue;
+    if (kind === kinds.first || kind === kinds.middle) continue;
     completeBytes = end;
     yield Buffer.concat(fragments);
   }

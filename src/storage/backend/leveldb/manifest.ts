@@ -34,7 +34,7 @@ export interface Manifest {
   logNumber: number;
 }
 
-/** See `tablesInUse` for `names`. */
+/** Applies the manifest's version edits, each a sequence of tagged fields. See `tablesInUse` for `names`. */
 export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet<string>): Promise<Manifest> {
   const manifest: Manifest = { tables: new Map(), logNumber: 0 };
   const pauses = new PauseCounter(editBytesPerStep);
@@ -45,25 +45,24 @@ export async function parseManifest(edits: Iterable<Buffer>, names?: ReadonlySet
   return manifest;
 }
 
-/**
- * Applies one version edit, which is a sequence of tagged fields. The tags are 1 (comparator name), 2 (log number), 5 (compaction pointer),
- * 6 (deleted table) and 7 (new table). The last three start with a level. Every other field is one number.
- */
+/** The tags of a version edit's fields. The last three fields start with a level. A field with any other tag is one number. */
+const tags = { comparator: 1, logNumber: 2, compactionPointer: 5, deletedTable: 6, newTable: 7 } as const;
+
 function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> | undefined): void {
   const { tables } = manifest;
   const reader = new VarintReader(edit);
-  while (!reader.finished) {
+  while (!reader.isAtEnd) {
     const tag = reader.varint();
     // Skip the level.
-    if (tag === 5 || tag === 6 || tag === 7) reader.varint();
-    if (tag === 1 || tag === 5) {
+    if (tag === tags.compactionPointer || tag === tags.deletedTable || tag === tags.newTable) reader.varint();
+    if (tag === tags.comparator || tag === tags.compactionPointer) {
       reader.bytes(reader.varint());
-    } else if (tag === 2) {
+    } else if (tag === tags.logNumber) {
       manifest.logNumber = reader.varint() ?? 0;
-    } else if (tag === 6) {
+    } else if (tag === tags.deletedTable) {
       const name = tableName(reader.varint());
       if (names === undefined) tables.delete(name);
-    } else if (tag === 7) {
+    } else if (tag === tags.newTable) {
       const name = tableName(reader.varint());
       const sizeBytes = reader.varint();
       const lowest = reader.bytes(reader.varint())?.subarray(0, -keyTagBytes);

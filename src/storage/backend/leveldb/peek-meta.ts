@@ -22,7 +22,7 @@ interface MetaVersion {
 /** LevelDB's code for a deletion. */
 const deletionKind = 0;
 const batchHeaderBytes = 12;
-/** This much of a table contains its first entry, unless the member list is unusually large. */
+/** A prefix of this size contains a table's first entry, unless the member list is unusually large. */
 const prefixBytes = 64 * 1024;
 const metaKey = Uint8Array.of(0);
 
@@ -41,8 +41,8 @@ export async function peekMeta(directory: string): Promise<MetaRecord | UnknownR
     for (const version of versions) if (newest === undefined || version.sequence > newest.sequence) newest = version;
   }
   if (newest?.value === undefined) return undefined;
-  const bytes = new RecordChecker().verify({ key: metaKey, value: newest.value });
-  const decoded = bytes === undefined ? undefined : decodeRecord(bytes);
+  const verified = new RecordChecker().verify({ key: metaKey, value: newest.value });
+  const decoded = verified && decodeRecord(verified);
   return typeof decoded === 'object' && (decoded.type === 'meta' || decoded.type === 'unknown') ? decoded : undefined;
 }
 
@@ -78,7 +78,7 @@ function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
     if (batch.length < batchHeaderBytes) return versions;
     let sequence = batch.readUIntLE(0, 6);
     const reader = new VarintReader(batch, batchHeaderBytes);
-    for (; !reader.finished; sequence++) {
+    for (; !reader.isAtEnd; sequence++) {
       const kind = reader.bytes(1)?.[0];
       const key = reader.bytes(reader.varint());
       const value = kind === deletionKind ? undefined : reader.bytes(reader.varint());

@@ -100,7 +100,7 @@ export class LevelStore {
     return { directory: this.directory, tables: parseTableNames(listTables(this.#store)), lastWritten };
   }
 
-  /** Makes the names of new files in its directory durable. */
+  /** Makes the names of new files in the backend's directory durable. */
   syncDirectory(): Promise<void> {
     return this.#directoryHandle.sync();
   }
@@ -121,7 +121,7 @@ export class LevelStore {
       const tables = await tablesInUse(this.directory, names).catch(() => undefined);
       if (tables === undefined) return undefined;
       const all = { directory: this.directory, tables };
-      // The first record holds a hash of all others, so comparing it proves that LevelDB sees the same data.
+      // The first record holds a hash of all others, so an equal first record proves that LevelDB sees the same data.
       const firstValue = (await iterator.next())?.[1];
       let isSame = false;
       await mergeTables(all, ({ value }) => {

@@ -14,6 +14,7 @@ import { maskedCrc32c } from './crc32c.ts';
 import { footerBytes, parseIndexBlock } from './table.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
 
+const magicBytes = 8;
 const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
 /** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
@@ -43,12 +44,11 @@ export async function findTableDamage({ directory, names }: TableFiles): Promise
  * removes it as unfinished or rejects it without crashing.
  */
 export function* checkTableInSteps(file: Buffer): Generator<undefined, string | undefined> {
-  const end = file.length - footerBytes;
   if (!hasTableMagic(file)) return undefined;
-  const footer = new VarintReader(file, end, end + 40);
+  const footer = new VarintReader(file, file.length - footerBytes, file.length - magicBytes);
   const metaIndex = footer.blockHandle();
   const index = footer.blockHandle();
-  if (metaIndex === undefined || index === undefined || !footer.onlyZerosLeft()) return 'its footer cannot be read';
+  if (metaIndex === undefined || index === undefined || !footer.isRestZero()) return 'its footer cannot be read';
   for (const indexBlock of [index, metaIndex]) {
     const damage = checkBlock(file, indexBlock);
     if (damage !== undefined) return damage;
@@ -65,7 +65,7 @@ export function* checkTableInSteps(file: Buffer): Generator<undefined, string | 
 }
 
 export function hasTableMagic(file: Buffer): boolean {
-  const offset = file.length - 8;
+  const offset = file.length - magicBytes;
   return (
     file.length >= footerBytes && file.readUInt32LE(offset) === magicLow && file.readUInt32LE(offset + 4) === magicHigh
   );

@@ -92,7 +92,7 @@ class TableMerger {
       if (end !== undefined && cursor.compare(end, end.bytes.length) >= 0) break;
       const isNewKey = this.#lastKey.advanceTo(cursor.key.view, 0, cursor.keyLength);
       const isLive = isNewKey && !cursor.isDeletion;
-      if (isLive && !this.#visit(cursor.record())) return 'stopped';
+      if (isLive && !this.#visit(cursor.buildRecord())) return 'stopped';
       this.#reposition(cursor, cursor.next());
       if (this.#slice.isOver()) return 'paused';
     }

@@ -21,7 +21,7 @@ export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): Bl
   if (restarts < offset) return undefined;
   const blocks: BlockHandle[] = [];
   const reader = new VarintReader(file, offset, restarts);
-  while (!reader.finished) {
+  while (!reader.isAtEnd) {
     const shared = reader.varint();
     const unshared = reader.varint();
     const valueLength = reader.varint();
@@ -44,9 +44,9 @@ export class TableCursor {
   readonly #fileView: BufferView;
   readonly #blocks: Iterator<BlockHandle>;
   #valueStart = 0;
-  /** End of this entry, and of the last one in its block. */
+  /** The end of the current entry. */
   #offset = 0;
-  #end = 0;
+  #blockEntriesEnd = 0;
 
   /** The cursor starts before the first entry. */
   constructor(file: Buffer) {
@@ -71,10 +71,10 @@ export class TableCursor {
   }
 
   /**
-   * Returns the current record, which is valid until the cursor moves. It copies the key in front of the value, overwriting bytes already
-   * read.
+   * Returns the current record, which is valid until the cursor moves. The key is copied in front of the value, over bytes of `file` that
+   * were already read.
    */
-  record(): ContiguousRecord {
+  buildRecord(): ContiguousRecord {
     const start = this.#valueStart - this.keyLength;
     copyWords(this.key.view, 0, this.keyLength, this.#fileView.view, start);
     return new ContiguousRecord(this.#fileView, start, this.keyLength, this.#offset);
@@ -87,12 +87,12 @@ export class TableCursor {
 
   /** Moves to the next entry; false if there is none. */
   next(): boolean {
-    while (this.#offset >= this.#end) if (!this.#nextBlock()) return false;
+    while (this.#offset >= this.#blockEntriesEnd) if (!this.#nextBlock()) return false;
     const shared = this.#varint();
     const length = shared + this.#varint();
     const valueLength = this.#varint();
     const from = this.#offset - shared;
-    const isInside = from >= 0 && from + length + valueLength <= this.#end;
+    const isInside = from >= 0 && from + length + valueLength <= this.#blockEntriesEnd;
     if (!isInside || shared > this.keyLength + keyTagBytes || length < keyTagBytes)
       throw new MalformedTableError('an entry of the wrong size');
     if (length > this.key.bytes.length) this.key = new BufferView(Buffer.concat([this.key.bytes], 2 * length));
@@ -108,13 +108,13 @@ export class TableCursor {
     if (next.done === true) return false;
     const end = next.value.offset + next.value.size - 4;
     this.#offset = next.value.offset;
-    this.#end = end - 4 * this.file.readUInt32LE(end);
+    this.#blockEntriesEnd = end - 4 * this.file.readUInt32LE(end);
     return true;
   }
 
   #varint(): number {
     let value = 0;
-    for (let shift = 0; shift < 32 && this.#offset < this.#end; shift += 7) {
+    for (let shift = 0; shift < 32 && this.#offset < this.#blockEntriesEnd; shift += 7) {
       const byte = this.file[this.#offset++] as number;
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return value >>> 0;

@@ -18,24 +18,25 @@ export class VarintReader {
     this.#end = end;
   }
 
-  get finished(): boolean {
+  get isAtEnd(): boolean {
     return this.#offset >= this.#end;
   }
 
   /** Reads a varint, which must be in its shortest form and below 2^49. That exceeds any file's size. */
   varint(): number | undefined {
     let value = 0;
-    for (let unit = 1; unit < 2 ** 49; unit *= 128) {
+    for (let multiplier = 1; multiplier < 2 ** 49; multiplier *= 128) {
       const byte = this.#offset < this.#end ? this.#file[this.#offset++] : undefined;
       if (byte === undefined) return undefined;
-      value += (byte & 0x7f) * unit;
+      value += (byte & 0x7f) * multiplier;
       // A trailing zero byte is a non-canonical encoding. LevelDB never writes one, so it indicates corruption.
-      if (byte < 128) return byte === 0 && unit > 1 ? undefined : value;
+      if (byte < 128) return byte === 0 && multiplier > 1 ? undefined : value;
     }
     return undefined;
   }
 
-  onlyZerosLeft(): boolean {
+  /** Whether all unread bytes in the range are zero. */
+  isRestZero(): boolean {
     return this.#file.subarray(this.#offset, this.#end).every((byte) => byte === 0);
   }
 

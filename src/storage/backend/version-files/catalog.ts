@@ -122,7 +122,10 @@ export class CatalogReader {
     const n = bytes.readUInt32BE(LIST_NUMBER_OFFSET);
     const body = bytes.subarray(KEY_BYTES, -CRC_BYTES);
     const swept = this.#swept;
-    if (n === swept.length && body.length % POSITION_BYTES === 0) return void swept.push(new Uint8Array(body));
+    if (n === swept.length && body.length % POSITION_BYTES === 0) {
+      swept.push(new Uint8Array(body));
+      return undefined;
+    }
     if (n !== FILE_RECORD_NUMBER || body.length !== FILE_RECORD_BYTES || body.readUInt32BE(24) !== swept.length)
       throw catalogError(record);
     this.#swept = [];

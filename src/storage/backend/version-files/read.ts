@@ -39,14 +39,14 @@ type PackVisitor = (pack: RecordPack) => boolean;
 type Positions = ReadonlySet<number | string>;
 
 /**
- * Visits the records, and returns false if `visit` stopped the scan. Reads block, so use it only at startup. Set `verifiesDigest` if the
+ * Visits the records, and returns false if `visit` stopped the scan. It blocks, so use it only at startup. Set `verifiesDigest` if the
  * caller verifies the backend's digest, a hash of all live records, before using any record; the checksums of files without swept versions
  * are then skipped.
  */
 export async function visitVersions(
   { directory, files }: VersionFileSet,
   visit: PackVisitor,
-  verifiesDigest = false,
+  { verifiesDigest = false } = {},
 ): Promise<boolean> {
   const slice = new TimeSlice();
   const window = new FileWindow();
@@ -69,7 +69,7 @@ export async function* readVersionChunks(
   const reader = new FileReader(files.map(filePath));
   for (const entry of files) {
     const versions = await openVersions(entry, read?.(filePath(entry)) ?? reader.next());
-    for (let chunk = versions.chunk(); chunk !== undefined; chunk = versions.chunk()) {
+    for (let chunk = versions.nextChunk(); chunk !== undefined; chunk = versions.nextChunk()) {
       if (chunk.length > 0) yield chunk;
       // Nothing else in this loop yields to the event loop.
       await new Promise(setImmediate);
@@ -99,7 +99,7 @@ async function openVersions({ file, swept }: CatalogEntry, contents: Promise<Buf
   const name = fileName(file.number);
   const bytes = await contents.catch((error: unknown) => Promise.reject(asDamage(name, error)));
   if (bytes.length < file.length) throw asDamage(name, new ShortFileError(bytes.length, file.length));
-  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await decodePositions(swept), true);
+  return new LiveVersions(name, wholeFile(bytes.subarray(0, file.length)), await decodePositions(swept));
 }
 
 /** Converts a read error to a `VersionFileError`, or rethrows it if it does not indicate damage. */
@@ -127,7 +127,7 @@ class LiveVersions {
   readonly #runs: RunReader;
   readonly #swept: Positions;
 
-  constructor(name: string, file: FileBytes, swept: Positions, verifiesChecksums: boolean) {
+  constructor(name: string, file: FileBytes, swept: Positions, verifiesChecksums = true) {
     this.#file = file;
     this.#runs = new RunReader(name, file, verifiesChecksums);
     this.#swept = swept;
@@ -143,14 +143,14 @@ class LiveVersions {
   }
 
   /** Returns the live versions among the next records, or undefined at the end of the file. */
-  chunk(): RecordPack[] | undefined {
+  nextChunk(): RecordPack[] | undefined {
     const chunk: RecordPack[] = [];
-    for (let count = 0, bytes = 0; count < backendScanRecordsMax && bytes < chunkBytes; ) {
+    for (let count = 0, readBytes = 0; count < backendScanRecordsMax && readBytes < chunkBytes; ) {
       const pack = this.#next();
       if (pack === undefined) return count === 0 ? undefined : chunk;
       const isSwept = typeof pack === 'number';
       count += isSwept ? 1 : pack.count;
-      bytes += isSwept ? pack : pack.end - pack.start;
+      readBytes += isSwept ? pack : pack.end - pack.start;
       if (!isSwept) chunk.push(pack);
     }
     return chunk;

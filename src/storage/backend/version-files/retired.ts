@@ -29,7 +29,7 @@ export class RetiredFiles {
     return this.#holds.size > 0;
   }
 
-  /** Until it is released, keeps files numbered up to `upTo` from being deleted if they are retired after this call. */
+  /** Returns a hold. Files numbered up to `upTo` that are retired after this call are not deleted until the hold is released. */
   hold(upTo = Number.POSITIVE_INFINITY): Hold {
     const hold = { upTo };
     this.#holds.add(hold);

@@ -77,9 +77,9 @@ export class RunReader {
   readonly #verifiesChecksums: boolean;
   /** The offset of the next record. */
   #offset = 0;
-  /** End of this run's records, and start of the next run. */
+  /** The end of the current run's records. */
   #end = 0;
-  #next = 0;
+  #nextRunStart = 0;
 
   /** Turn `verifiesChecksums` off only if the caller has a stronger check of every record. */
   constructor(name: string, file: FileBytes, verifiesChecksums = true) {
@@ -108,7 +108,7 @@ export class RunReader {
 
   #nextRun(): boolean {
     const file = this.#file;
-    const start = this.#next;
+    const start = this.#nextRunStart;
     if (start + PAGE_BYTES > file.length) return false;
     const end = start + this.#wordAt(start);
     this.#offset = start;
@@ -120,7 +120,7 @@ export class RunReader {
     }
     this.#offset += SIZE_BYTES;
     this.#end = end;
-    this.#next = roundUpToPage(end + CRC_BYTES);
+    this.#nextRunStart = roundUpToPage(end + CRC_BYTES);
     return true;
   }
 

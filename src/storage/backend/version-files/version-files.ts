@@ -102,8 +102,8 @@ export class VersionFiles {
   }
 
   /**
-   * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's changes. Its new
-   * versions must be in ascending order, and above all earlier ones.
+   * Writes a batch. Leases and other records pass through to LevelDB, where they commit atomically with the catalog's changes. The batch's
+   * new versions must be in ascending order, and above all earlier ones.
    */
   async write(ops: BackendOps): Promise<void> {
     /** The changed files, with the versions swept from each. */
@@ -114,7 +114,7 @@ export class VersionFiles {
       const isPack = op instanceof RecordPack;
       if (!isPack && op.key[0] !== VERSION_FAMILY) levelOps.push(op);
       else if (isPack || isPut(op)) {
-        if (this.#run.recordBytes === 0) markChanged(changes, this.#openFile(isPack ? firstPackKey(op) : op.key));
+        if (this.#run.recordBytes === 0) markChanged(changes, this.#ensureFile(isPack ? firstPackKey(op) : op.key));
         this.#run.add(op);
         if (this.#run.isFull) await this.#endRun();
       } else if (!this.#sweep(op, changes)) levelOps.push(op);
@@ -149,7 +149,7 @@ export class VersionFiles {
 
   /**
    * Merges one group of files, dropping swept versions and padding. Returns false if there is nothing to merge, or not enough space or
-   * descriptors.
+   * descriptors. A damaged file is reported and excluded from later merges; the result is then true, so that merging continues.
    */
   async merge(owner: BackendOwner): Promise<boolean> {
     const isEligible = (file: VersionFile): boolean => file !== this.#appender?.file && !this.#damaged.has(file);
@@ -181,7 +181,7 @@ export class VersionFiles {
     this.#appender = undefined;
   }
 
-  #openFile(key: Uint8Array): VersionFile {
+  #ensureFile(key: Uint8Array): VersionFile {
     const last = this.#files.at(-1);
     assert(last === undefined || compareBytes(last.firstKey, key) < 0, 'K2: new versions must ascend');
     if (this.#appender === undefined) {

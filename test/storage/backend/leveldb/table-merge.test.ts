@@ -134,7 +134,7 @@ test('a corrupted or truncated table is either read to its end or reported as ma
   const readOutcome = (file: Buffer): unknown => {
     try {
       const cursor = new TableCursor(file);
-      for (let left = file.length; left > 0; left--, cursor.record()) if (!cursor.next()) return 'read';
+      for (let left = file.length; left > 0; left--, cursor.buildRecord()) if (!cursor.next()) return 'read';
       return 'endless';
     } catch (error) {
       return error instanceof MalformedTableError ? 'malformed' : error;
