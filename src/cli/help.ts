@@ -20,14 +20,12 @@ const overviewExamples = [
 /** Lists all commands, with one line per family: the commands that share a first word. */
 export function overviewHelp(groups: readonly CommandGroup[], style: Style): string {
   const sections = groups.map(({ title, commands }) => {
-    const families = new Map<string, Command[]>();
-    for (const command of commands) {
-      const [word = ''] = command.name.split(' ');
-      families.set(word, [...(families.get(word) ?? []), command]);
-    }
-    const rows = [...families].map(([word, [first, ...others]]): Row => {
-      if (first?.name === word) return [word, first.summary];
-      return [word, [first, ...others].map((one) => one?.name.slice(word.length + 1)).join(', ')];
+    const firstWords = new Set(commands.map(({ name }) => name.split(' ')[0] ?? ''));
+    const rows = [...firstWords].map((word): Row => {
+      const secondWords = commands.flatMap(({ name }) =>
+        name.startsWith(`${word} `) ? name.slice(word.length + 1) : [],
+      );
+      return [word, commands.find(({ name }) => name === word)?.summary ?? secondWords.join(', ')];
     });
     return section(title, rows, style);
   });

@@ -17,7 +17,9 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
     try {
       return readFileSync(path);
     } catch (error) {
-      throw badArgs(`--${prefix}${name}: ${formatReadError(error as NodeJS.ErrnoException, path)}`);
+      // Node's message lacks the path if the file is a directory.
+      const { message, path: reportedPath } = error as NodeJS.ErrnoException;
+      throw badArgs(`--${prefix}${name}: ${message}${reportedPath === undefined ? ` '${path}'` : ''}`);
     }
   };
   const [ca, cert, key] = [readFlagFile('cacert'), readFlagFile('cert'), readFlagFile('key')];
@@ -35,11 +37,6 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
     ...(cert === undefined || key === undefined ? {} : { cert, key }),
     ...(skipVerify ? { verify: false } : {}),
   };
-}
-
-/** Node's message lacks the path if the file is a directory. */
-function formatReadError(error: NodeJS.ErrnoException, path: string): string {
-  return error.path === undefined ? `${error.message} '${path}'` : error.message;
 }
 
 const printedReasons = new WeakMap<Sink, string>();

@@ -3,7 +3,6 @@
  * the same as in etcdctl.
  */
 import { randomBytes } from 'node:crypto';
-import type { Client } from '../../client/client.ts';
 import { type Load, type LoadReport, runLoad } from '../bench/load.ts';
 import type { Command, Context } from '../context.ts';
 import { fetchPage } from '../doctor/fetch-page.ts';
@@ -135,15 +134,13 @@ async function measurePuts(
   await beforeDelete();
   const { revision } = await client.delete({ prefix }, { timeout: '30s' });
   if (signal.aborted) throw new Exit(exitCodes.interrupted, '');
-  if (values.isOn('auto-compact')) await compact(context, client, revision);
+  if (values.isOn('auto-compact')) {
+    sink.out(`Compacting with revision ${revision}\n`);
+    await client.compact(revision, { physical: true, timeout: '30s' });
+    sink.out(`Compacted with revision ${revision}\n`);
+  }
   if (values.isOn('auto-defrag')) await defragment(context);
   return report;
-}
-
-async function compact({ sink }: Context, client: Client, revision: bigint): Promise<void> {
-  sink.out(`Compacting with revision ${revision}\n`);
-  await client.compact(revision, { physical: true, timeout: '30s' });
-  sink.out(`Compacted with revision ${revision}\n`);
 }
 
 async function defragment(context: Context): Promise<void> {

@@ -37,7 +37,7 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
           ['CHECK', 'OK', 'RESULT', 'FIX'],
           findings.map(({ check, ok, says, fix }) => [check, String(ok), says, fix]),
         ),
-      json: () => findings.map((each) => ({ ...each })),
+      json: () => findings,
       fields: (lines) => {
         for (const { check, ok, says, fix } of findings)
           lines.quoted('Check', check).plain('Ok', ok).quoted('Says', says).quoted('Fix', fix).blankLine();

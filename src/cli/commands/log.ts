@@ -54,6 +54,5 @@ function describeRange({ first, last }: { readonly first: number; readonly last:
 
 /** Converts a data directory error into a one-line message. */
 function rethrowAsExit(error: unknown): never {
-  if (error instanceof Error && error.name === 'DataDirError') throw generalError(error.message);
-  throw error;
+  throw error instanceof Error && error.name === 'DataDirError' ? generalError(error.message) : error;
 }

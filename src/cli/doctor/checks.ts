@@ -24,14 +24,14 @@ export interface UnreachableMember {
   readonly error: string;
 }
 
-export interface Finding {
+export type Finding = {
   readonly check: string;
   readonly ok: boolean;
   /** What the check found. This name is also its key in JSON output. */
   readonly says: string;
   /** The remedy, or an empty string if the check passed. */
   readonly fix: string;
-}
+};
 
 /** The tolerance is coarse because HTTP dates have a resolution of one second. */
 const clockSkewMsMax = 2_000;
@@ -52,8 +52,7 @@ export function diagnose(
     checkMembers(members, unreachable),
     checkSnapshots(members),
     checkDiskDamage(members),
-    checkAlarms(members),
-    checkVersions(members),
+    ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
     checkClocks(members),
     ...metricChecks.map((check) => checkMetric(members, check)),
     checkCertificates(members, nowSeconds),
@@ -181,8 +180,7 @@ function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined 
   };
 }
 
-function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
-  if (members.length === 0) return undefined;
+function checkAlarms(members: readonly MemberStatus[]): Finding {
   const raised = [...new Set(members.flatMap((member) => member.alarms))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
   const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
@@ -191,8 +189,7 @@ function checkAlarms(members: readonly MemberStatus[]): Finding | undefined {
 }
 
 /** Fails only if the etcd versions differ. Leasehold releases are listed for information, because they differ during a rolling upgrade. */
-function checkVersions(members: readonly MemberStatus[]): Finding | undefined {
-  if (members.length === 0) return undefined;
+function checkVersions(members: readonly MemberStatus[]): Finding {
   const versions = [...new Set(members.map(({ version }) => version))].sort();
   const releases = [...new Set(members.map(({ release }) => release))].sort();
   const ok = versions.length === 1;

@@ -43,6 +43,5 @@ export class ParsedMetrics {
 }
 
 function parseNumber(text: string): number {
-  if (text === '+Inf') return Number.POSITIVE_INFINITY;
-  return text === '-Inf' ? Number.NEGATIVE_INFINITY : Number(text);
+  return Number(text.replace(/^([+-])Inf$/, '$1Infinity'));
 }

@@ -22,17 +22,13 @@ function protoName(message: MessageName, label: string): string {
 
 /** A message as JSON. `hexIds` prints cluster and member ids as hexadecimal text, even if 0. */
 export function messageJson<N extends MessageName>(name: N, message: Messages[N], hexIds = false): JsonObject {
-  return toJsonObject(name, message as Readonly<Record<string, unknown>>, hexIds);
-}
-
-function toJsonObject(name: MessageName, message: Readonly<Record<string, unknown>>, hexIds: boolean): JsonObject {
   const entries = parseSchemaFields(name).map(({ label, rule, kind }) => {
-    const value = message[label];
+    const value = (message as Readonly<Record<string, unknown>>)[label];
     const fieldName = protoName(name, label);
     if (hexIds && ['ID', 'clusterId', 'memberId'].includes(label)) return [fieldName, (value as bigint).toString(16)];
     const convert = (each: unknown): JsonValue | undefined =>
       kind in schema && each !== null && each !== undefined
-        ? toJsonObject(kind as MessageName, each as Readonly<Record<string, unknown>>, hexIds)
+        ? messageJson(kind as MessageName, each as Messages[MessageName], hexIds)
         : omitEmpty(each as JsonValue);
     // The schema marks repeated fields with `*`.
     if (rule !== '*') return [fieldName, convert(value)];

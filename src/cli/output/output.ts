@@ -62,10 +62,11 @@ export class Output {
   readonly #style: KeyStyle;
 
   /** Throws if the format is unknown or does not support this `kind` of output. */
-  constructor(sink: Sink, format: string, style: KeyStyle, kind: OutputKind) {
+  constructor(sink: Sink, formatName: string, style: KeyStyle, kind: OutputKind) {
     this.#sink = sink;
     this.#style = style;
-    if (!isFormat(format)) throw badFeature('unsupported output format');
+    const format = formats.find((each) => each === formatName);
+    if (format === undefined) throw badFeature('unsupported output format');
     const isUnsupported = format === 'table' ? kind === 'responses' : format === 'protobuf' && kind === 'rows';
     if (isUnsupported) throw badFeature(`${format} not supported as output format`);
     if (style.valueOnly && format !== 'simple') throw badArgs('print-value-only is only for `--write-out=simple`');
@@ -120,10 +121,6 @@ export class Output {
     const bytes = Buffer.concat(pieces.map((piece) => (typeof piece === 'string' ? Buffer.from(piece) : piece)));
     if (bytes.length > 0) this.#sink.out(bytes);
   }
-}
-
-function isFormat(text: string): text is Format {
-  return (formats as readonly string[]).includes(text);
 }
 
 /** The simple format prints the rows of the table without its headers, with commas between the cells. */

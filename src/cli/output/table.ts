@@ -25,8 +25,7 @@ export function formatTable(headers: readonly string[], rows: readonly (readonly
 
 /** If the padding is odd, the extra space goes to the right, as in tablewriter. */
 function centre(text: string, width: number): string {
-  const left = Math.floor((width - text.length) / 2);
-  return `${' '.repeat(Math.max(0, left))}${text}`.padEnd(width);
+  return text.padStart(Math.floor((width + text.length) / 2)).padEnd(width);
 }
 
 /** Wraps a long cell at spaces into lines of at most `cellWidthMax` characters, or the length of its longest word. */

@@ -58,8 +58,7 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
 }
 
 function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: LeaseTimeline): string {
-  const renewer = renewal === undefined || renewal.address === '' ? undefined : renewal.address;
-  if (renewer !== undefined && revokedBy.startsWith(renewer)) return 'the client that renewed it revoked it';
+  if (renewal?.address && revokedBy.startsWith(renewal.address)) return 'the client that renewed it revoked it';
   if (revokedBy !== '') return `${revokedBy} revoked it`;
   const [first] = missing;
   const detail =
