@@ -174,6 +174,10 @@ describe('json output', () => {
 });
 
 describe('fields output', () => {
+  it('prints a negative lease ID in hexadecimal as Go does', async () => {
+    const argv = ['--endpoints', server.endpoint, '-w', 'fields', '--hex', 'lease', 'timetolive', '--', '-5'];
+    expect((await runLeasectl(argv)).out).toContain('"ID" : -000000000000005\n');
+  });
   it.each<[string, string]>([
     ['lease grant 30', `${fieldsHeader}"ID" : ${id}\n"TTL" : 30\n`],
     [

@@ -1,7 +1,7 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
 
 import type { KeyValue, ResponseHeader } from '../../client/wire/messages.ts';
-import { escapeControls, quoteGo } from './go-format.ts';
+import { escapeControls, hex16, quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;
 
@@ -55,7 +55,7 @@ export class FieldLines {
   }
 
   lease(name: string, id: bigint): this {
-    return this.plain(name, this.#hex ? id.toString(16).padStart(16, '0') : id);
+    return this.plain(name, this.#hex ? hex16(id) : id);
   }
 
   /** Only KV and lease responses have a revision. */
