@@ -39,7 +39,8 @@ export function startChild(
   try {
     const child = spawn(executable, args, { env, stdio: 'inherit' });
     const ended = new Promise<ChildFailure | undefined>((resolve) => {
-      child.on('error', (error) => resolve(startFailure(executable, error)));
+      // Node also emits `error` if it cannot signal a program, which then keeps running.
+      child.on('error', (error) => child.pid === undefined && resolve(startFailure(executable, error)));
       child.on('exit', (code, signal) => resolve(exitFailure(code, signal)));
     });
     const unsubscribe = onAbort(stop, () => child.kill('SIGTERM'));

@@ -1,0 +1,16 @@
+/** Tests how leasectl starts and stops a user's program. */
+import { ChildProcess } from 'node:child_process';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { startChild } from '../../src/cli/child.ts';
+
+test('a program that cannot be signalled ends only when it exits', async () => {
+  // This is how Node reports that the system denied the signal, as for a setuid program.
+  const kill = vi.spyOn(ChildProcess.prototype, 'kill').mockImplementation(function () {
+    this.emit('error', Object.assign(new Error('kill EPERM'), { code: 'EPERM' }));
+    return false;
+  });
+  onTestFinished(() => kill.mockRestore());
+  const { ended } = startChild([process.execPath, '-e', 'process.exit(7)'], process.env, AbortSignal.abort());
+  expect(await ended).toEqual({ text: 'exit status 7', code: 7 });
+  expect(kill).toHaveBeenCalledOnce();
+});
