@@ -1,5 +1,6 @@
 /** Runs a user's program with leasectl's standard streams, for `lock` and `watch`. */
 import { spawn } from 'node:child_process';
+import { basename } from 'node:path';
 import { onAbort } from '../client/abort.ts';
 
 /** A program's failure. `text` follows etcdctl, which prints the errors of Go's `os/exec`. `code` is the exit code for `leasectl lock`. */
@@ -52,14 +53,17 @@ export function startChild(
 }
 
 const startErrors: Readonly<Record<string, string>> = {
-  ENOENT: 'executable file not found in $PATH',
+  ENOENT: 'no such file or directory',
   EACCES: 'permission denied',
   ENOTDIR: 'not a directory',
   EINVAL: 'not an executable file; run a batch file with "cmd /c"',
 };
 
 function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
-  return { text: `exec: ${JSON.stringify(executable)}: ${startErrors[code] ?? message}`, code: 1 };
+  // Only a name without a directory is looked up in $PATH.
+  const isNotInPath = code === 'ENOENT' && basename(executable) === executable;
+  const reason = isNotInPath ? 'executable file not found in $PATH' : (startErrors[code] ?? message);
+  return { text: `exec: ${JSON.stringify(executable)}: ${reason}`, code: 1 };
 }
 
 export function exitFailure(code: number | null, signal: NodeJS.Signals | null): ChildFailure | undefined {

@@ -14,3 +14,13 @@ test('a program that cannot be signalled ends only when it exits', async () => {
   expect(await ended).toEqual({ text: 'exit status 7', code: 7 });
   expect(kill).toHaveBeenCalledOnce();
 });
+
+test.each([
+  ['no-such-program', 'executable file not found in $PATH'],
+  ['./no-such-program', 'no such file or directory'],
+])('the missing program %s is reported as "%s"', async (executable, reason) => {
+  expect(await startChild([executable], process.env).ended).toEqual({
+    text: `exec: "${executable}": ${reason}`,
+    code: 1,
+  });
+});
