@@ -142,8 +142,8 @@ export const authMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/transport/peer/acceptor.ts',
-        '(await authenticateDialer(channel, hello, this.#dialer, this.#events.getRemoteHello)) ??\n      (await this.#recordBoot(hello));',
-        '(await this.#recordBoot(hello)) ?? (await authenticateDialer(channel, hello, this.#dialer, this.#events.getRemoteHello));',
+        '(await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello)) ??\n      (await this.#recordBoot(hello));',
+        '(await this.#recordBoot(hello)) ?? (await authenticateDialer(channel, hello, this.#context, this.#events.getRemoteHello));',
       ),
     ],
     caughtBy: ['S9'],

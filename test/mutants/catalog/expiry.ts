@@ -175,7 +175,7 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'M45',
     what: 'deadlines outlive a demotion and are used again at the next promotion of the same member',
     edits: [
-      edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  #kept: LeaderState | undefined;\n'),
+      edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  #kept: LeaderState | undefined;\n'),
       edit(
         primary,
         '    this.#expiredDeadlinesMs = [];\n    this.#leaderState = undefined;\n',

@@ -42,7 +42,7 @@ export const leaseStateMutants: readonly Mutant[] = [
       ),
       edit(
         leaseApply,
-        "  assert(kv.revisions.current === revision, 'L5: one revoke is one revision, or none');\n",
+        "  assert(kv.revisions.current === revision, 'L5: a revoke must create one revision, or none without keys');\n",
         "  assert(kv.revisions.current >= revision, 'K2: revisions grow');\n",
       ),
     ],
@@ -56,8 +56,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/state/mvcc/kv-store.ts',
-        '    if (slot === NO_SLOT) this.#lessor.detach(version.slot);\n    else this.#lessor.attach(version.slot, slot);',
-        '    if (slot !== NO_SLOT && previous?.hasLease !== true) this.#lessor.attach(version.slot, slot);',
+        '    if (leaseSlot === NO_SLOT) this.#lessor.detach(version.slot);\n    else this.#lessor.attach(version.slot, leaseSlot);',
+        '    if (leaseSlot !== NO_SLOT && previous?.hasLease !== true) this.#lessor.attach(version.slot, leaseSlot);',
       ),
     ],
     caughtBy: ['L9', 'L5', 'D1', 'K1'],

@@ -192,7 +192,7 @@ export const raftMutants: readonly Mutant[] = [
       edit(
         election,
         'core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;\n  becomePreCandidate(core);',
-        'core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;\n  becomeCandidate(core, false);',
+        "core.electionElapsed < core.randomizedElectionTimeout || !core.promotable) return;\n  becomeCandidate(core, 'election');",
       ),
     ],
     caughtBy: ['R10', 'V5'],
@@ -205,7 +205,7 @@ export const raftMutants: readonly Mutant[] = [
       edit(
         election,
         '  core.fastCampaignTicks = core.electionTicks;\n  becomePreCandidate(core);',
-        '  core.fastCampaignTicks = core.electionTicks;\n  becomeCandidate(core, false);',
+        "  core.fastCampaignTicks = core.electionTicks;\n  becomeCandidate(core, 'election');",
       ),
     ],
     caughtBy: ['R10'],

@@ -23,10 +23,10 @@ const noPostpone = edit(
 );
 /** Acknowledges a renewal once its clear is applied, without checking the conditions again. */
 const noRecheckAfterClear = [
-  edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  readonly #permitted = new Set<number>();\n'),
+  edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  readonly #permitted = new Set<number>();\n'),
   edit(
     primary,
-    "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease still has a checkpoint');\n",
+    "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease must have no checkpoint');\n",
     '    if (this.term !== undefined) this.#permitted.add(slot);\n',
   ),
   edit(
@@ -130,7 +130,7 @@ export const renewalMutants: readonly Mutant[] = [
         '    const to = this.#raft.leader;\n    if (to === NO_MEMBER) return;\n    const envelope',
         '    const to = this.#raft.leader;\n    this.#waiting = [];\n    if (to === NO_MEMBER) return;\n    const envelope',
       ),
-      edit(primary, '  #nowMs = 0;\n', '  #nowMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
+      edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
       edit(
         primary,
         'if (!leaderState.decisions.mayClear(slot)) return false;',
@@ -143,7 +143,7 @@ export const renewalMutants: readonly Mutant[] = [
   {
     id: 'M47',
     what: 'a lease is reported gone before the read index is applied',
-    edits: [edit(primary, ' || slot < 0 || ', ' || ')],
+    edits: [edit(primary, ' || slot === NO_SLOT || ', ' || ')],
     caughtBy: ['L2-mirror'],
     searches: ['scenario:model-18', 'primary', 'sim:usual'],
   },

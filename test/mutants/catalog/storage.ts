@@ -71,7 +71,7 @@ export const storageMutants: readonly Mutant[] = [
       edit('src/state/schema/verifier.ts', 'if (digest !== meta.digest)', "if (digest === '')"),
       edit(
         'src/state/load/state-loader.ts',
-        "assert(machine.digest() === meta.digest, 'D3: a restored state matches the stored digest');",
+        "assert(machine.digest() === meta.digest, 'D3: a restored state must match the stored digest');",
         '',
       ),
       edit('src/state/mvcc/kv-store.ts', '    if (!this.history.isComplete) return false;\n', ''),

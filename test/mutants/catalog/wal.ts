@@ -11,7 +11,7 @@ export const walMutants: readonly Mutant[] = [
       edit(tail, '      filled: !seal,\n', '      filled: false,\n'),
       edit(
         tail,
-        "    assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: no write touches an older page');\n",
+        "    assert(state.position === SECTOR_BYTES || state.position % PAGE_BYTES === 0, 'S1: writes must not share a page');\n",
         '',
       ),
     ],
