@@ -31,10 +31,6 @@ const changesPerItem = 32;
 /** Used for the first run, before V8 has compiled the code. */
 const coldChangesPerItem = 4;
 const stepBytes = workPerStep * keyBytesPerWorkUnit;
-/** The headers of this many versions fit in the L1 cache. */
-const prefetchMax = 256;
-/** The CPU prefetches versions by itself if their addresses are on average closer than this, which is 512 bytes. */
-const sequentialDistanceMax = 64;
 /** Each version starts at most one key, and one key is carried over from the previous step. */
 const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
 
@@ -47,10 +43,6 @@ export class KeyLoader {
   #remaining: number;
   /** Index of the next version in the merge's current range. */
   #at = 0;
-  /** Versions below this index have been prefetched. */
-  #prefetchedTo = 0;
-  /** Receives values that are read only to load them into the CPU cache. */
-  readonly #prefetchSink = new Int32Array(1);
   /** Keys that are not in the index yet. The last one may have more versions. */
   readonly #batch = new KeyBatch(keysPerStepMax);
   #changesPerItem = coldChangesPerItem;
@@ -122,7 +114,6 @@ export class KeyLoader {
       if (this.#at === merge.to) {
         merge.next(keysPerStepMax);
         this.#at = merge.from;
-        this.#prefetchedTo = merge.from;
       }
       const added = this.#addVersions(merge, firstRevision, stepBytes - bytes);
       if (added === undefined) return undefined;
@@ -139,9 +130,7 @@ export class KeyLoader {
 
   /** Assigns the next merged versions to their keys. Returns the cost, in key bytes, or undefined if a version is inconsistent. */
   #addVersions(merge: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
-    if (this.#at >= this.#prefetchedTo) this.#prefetch(merge);
-    const { list } = merge;
-    const to = this.#prefetchedTo;
+    const { list, to } = merge;
     const { keys } = this.#index;
     const { blocks } = keys;
     const batch = this.#batch;
@@ -175,22 +164,6 @@ export class KeyLoader {
     this.#remaining -= at - this.#at;
     this.#at = at;
     return bytes;
-  }
-
-  /** Reads the headers of the next versions, so that their cache misses overlap. */
-  #prefetch(merge: KeyMerge): void {
-    const { blocks } = this.#loaded;
-    const { list } = merge;
-    const from = this.#at;
-    const to = Math.min(merge.to, from + prefetchMax);
-    const isSequential = (addressAt(list, to - 1) - addressAt(list, from)) >>> 0 < (to - from) * sequentialDistanceMax;
-    let sum = 0;
-    for (let at = isSequential ? to : from + 1; at < to; at++) {
-      const address = addressAt(list, at);
-      sum ^= blocks.blockAt(address).words[wordOffset(address)] as number;
-    }
-    this.#prefetchSink[0] = sum;
-    this.#prefetchedTo = to;
   }
 
   /** Returns `previous` if both versions belong to the same key, and otherwise 0. */

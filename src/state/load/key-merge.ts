@@ -17,8 +17,6 @@ export interface SortedAddresses {
   readonly base: VersionAddress;
 }
 
-/** Keys prefetched per list, so that their cache misses overlap. */
-const prefetchKeys = 32;
 /** When comparing against a longer key, versions are taken one at a time, because a search would make the step too long. */
 const searchedKeyBytesMax = 4_096;
 /** Re-ranking more lists than this would make the step too long. */
@@ -69,8 +67,6 @@ class ListCursor implements SortedAddresses {
   rank = 0;
   readonly #blocks: Blocks;
   readonly #listIndex: number;
-  /** Keys below this index have been prefetched. */
-  #prefetchedTo = 0;
 
   constructor(blocks: Blocks, list: SortedAddresses, listIndex: number) {
     this.list = list;
@@ -121,18 +117,6 @@ class ListCursor implements SortedAddresses {
     }
     return low;
   }
-
-  /** Prefetches the headers of the next versions, and the cache line in which a typical key ends. */
-  prefetch(sink: Uint8Array): void {
-    if (this.at + 1 < this.#prefetchedTo) return;
-    this.#prefetchedTo = Math.min(this.at + prefetchKeys, this.sorted.length);
-    for (let i = this.at; i < this.#prefetchedTo; i++) {
-      const address = addressAt(this, i);
-      const { bytes } = this.#blocks.blockAt(address);
-      const start = 4 * wordOffset(address);
-      sink[0] = (bytes[start] as number) + (bytes[Math.min(start + 63, bytes.length - 1)] as number);
-    }
-  }
 }
 
 export class KeyMerge {
@@ -144,7 +128,6 @@ export class KeyMerge {
   /** A min-heap ordered by each list's next version. */
   readonly #heap: ListCursor[] = [];
   #listCount = 0;
-  readonly #prefetchSink = new Uint8Array(1);
   readonly #ranks = new KeyRanks();
   /** Comparisons that ranks could not decide since the pivot was last set. */
   #ties = 0;
@@ -178,7 +161,6 @@ export class KeyMerge {
     if (this.#moveTo(lowest, lowest.at + 1)) {
       const second = this.#lowerChild(0);
       if (second >= 0 && !this.#isBefore(lowest, heap[second] as ListCursor)) {
-        lowest.prefetch(this.#prefetchSink);
         heap[0] = heap[second] as ListCursor;
         this.#siftDown(lowest, second);
       } else if (this.#moveTo(lowest, this.#rangeEnd(second, countMax))) this.#siftDown(lowest, 0);
