@@ -38,7 +38,7 @@ const completion: Command = {
   ],
   async run({ args, sink }) {
     const [shell = ''] = args;
-    const script = completionScripts[shell];
+    const script = Object.hasOwn(completionScripts, shell) ? completionScripts[shell] : undefined;
     if (script === undefined || args.length !== 1)
       throw generalError(`name one shell: ${Object.keys(completionScripts).join(', ')}`);
     sink.out(script);
