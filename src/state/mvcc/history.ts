@@ -7,11 +7,11 @@ import { assert } from '../../base/assert.ts';
 import { NumberQueue } from '../../base/collections/number-queue.ts';
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import type { VersionRun } from '../load/version-run.ts';
-import { KvEvent } from './events.ts';
+import { KvEvent, prevValue } from './events.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { Change, KeyVersion } from './memory/key-version.ts';
-import { VersionSlice } from './memory/version-list.ts';
+import { VersionList, VersionSlice } from './memory/version-list.ts';
 import { FIRST_REVISION, isBefore, type Position, type Revisions } from './revision.ts';
 
 const EVENT_CACHE_BYTES_MAX = 4 * 1024 * 1024;
@@ -155,6 +155,20 @@ export class History {
   clearEventCache(): void {
     if (this.#eventCache.size > 0) this.#eventCache = new Map();
     this.#eventCacheBytes = 0;
+  }
+
+  toEvent(change: KeyVersion): KvEvent {
+    return new KvEvent(change, this);
+  }
+
+  /** The key's value before the change, if it had one that is not compacted. */
+  prevValue(change: KeyVersion): KeyVersion | undefined {
+    return prevValue(this, change);
+  }
+
+  /** Creates an empty list that stores versions compactly. */
+  newList(): VersionList<KeyVersion | undefined> {
+    return new VersionList();
   }
 
   /** All events of a revision, in order of sub (W4). Empty for a future, unfinished or compacted one (W9). */

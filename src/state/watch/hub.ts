@@ -15,7 +15,7 @@ import { assert } from '../../base/assert.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../base/limits.ts';
 import { PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
-import { type EventView, KvEvent, type LargeRevisionEvents } from '../mvcc/events.ts';
+import type { EventView, KvEvent, LargeRevisionEvents } from '../mvcc/events.ts';
 import type { History } from '../mvcc/history.ts';
 import type { KeyVersion } from '../mvcc/memory/key-version.ts';
 import { readLargeRevision, scansPerStep } from './large-revision.ts';
@@ -236,10 +236,7 @@ export class WatchHub {
     if (count <= this.scansPerStep) return this.#history.eventsAt(revision);
     const changes = this.#history.versionsAt(revision);
     const [from, to] = watcher.matchSpan(revision, count);
-    return Array.from(
-      { length: to - from },
-      (_, at) => new KvEvent(changes.at(from + at) as KeyVersion, this.#history),
-    );
+    return Array.from({ length: to - from }, (_, at) => this.#history.toEvent(changes.at(from + at) as KeyVersion));
   }
 
   #read(watcher: Watcher, bytesMax: number, compactRevision: number): EventBatch {

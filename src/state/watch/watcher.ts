@@ -3,9 +3,9 @@
  * `WatchHub` (`hub.ts`) delivers its events.
  * Invariants (docs/internals/invariants.md): W7 (only matching events), W8 (exact previous values).
  */
-import type { ByteString } from '../../base/bytes.ts';
+import { type ByteString, byteString } from '../../base/bytes.ts';
 import type { KvEvent } from '../mvcc/events.ts';
-import { covers, type Interval, isNonEmpty, requestInterval } from '../mvcc/key-index.ts';
+import type { Interval } from '../mvcc/key-index.ts';
 
 /** A watch request for [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
 export interface WatchSpec {
@@ -21,8 +21,11 @@ export interface WatchSpec {
 
 /** The range of a spec, or undefined if it can contain no key (etcd: an empty watcher range). */
 export function toKeyRange(spec: WatchSpec): Interval | undefined {
-  const range = requestInterval(spec);
-  return isNonEmpty(range) ? range : undefined;
+  const from = byteString(spec.key);
+  if (spec.rangeEnd.length === 0) return { from, to: `${from}\0` };
+  const to = byteString(spec.rangeEnd);
+  if (to === '\0') return { from, to: undefined };
+  return from < to ? { from, to } : undefined;
 }
 
 /** Of the changes in `revision`, only those with an index in [from, to) can match the watcher. */
@@ -104,7 +107,7 @@ export class Watcher {
   }
 
   covers(key: ByteString): boolean {
-    return covers(this.range, key);
+    return this.range.from <= key && (this.range.to === undefined || key < this.range.to);
   }
 
   /** Whether both watchers receive the same events in the same form. */
