@@ -362,7 +362,7 @@ export class Node {
         break;
       case 'snapshotSent':
         this.#backendWriter.onSnapshotSent(input.to, input.index, input.ok);
-        if (input.damaged === true) this.corruptionChecker.onBackendCorrupt();
+        if (input.damaged === true) this.corruptionChecker.scheduleMemoryCheck();
         break;
       case 'snapshotStaged':
         if (input.lacksMemory === true) this.#dropStateForSnapshot(input.header.meta.index, nowMs);

@@ -11,7 +11,7 @@
 import { turnGatherMsMax, turnPollsMax } from '../base/limits.ts';
 import { stepsMsMax } from '../base/steps.ts';
 import type { Node } from '../node/node.ts';
-import { recordWork } from '../transport/socket/long-turn.ts';
+import { recordTurn } from '../transport/socket/long-turn.ts';
 
 /** With only one client, an extra poll only adds latency. After this many turns without a useful one, a single input no longer waits. */
 export const emptyPollTurnsMax = 16;
@@ -128,7 +128,7 @@ export class TurnLoop {
     try {
       node.turn(nowMs);
       // If the turn was slow, this postpones bulk socket work.
-      recordWork(nowMs);
+      recordTurn(nowMs);
       const pauseMs = this.#afterTurn(node, nowMs);
       if (pauseMs > 0) this.#pausedUntilMs = performance.now() + pauseMs;
     } catch (error) {

@@ -1,7 +1,7 @@
 /** Loads the protobuf types and generates their codecs in small background steps, so that the first RPCs do not have to. */
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { precompileCodecs, stepTypeLoading } from '../api/wire/codec.ts';
-import { isLongTurn } from '../transport/socket/long-turn.ts';
+import { wasLastTurnSlow } from '../transport/socket/long-turn.ts';
 
 /** Initial delay, so that clients that were waiting for startup are served first. */
 const initialDelayMs = 1_000;
@@ -44,6 +44,6 @@ async function waitForIdle(): Promise<void> {
   for (let postponements = 0; postponements <= postponementsMax; postponements++) {
     const before = performance.eventLoopUtilization();
     await sleep(stepIntervalMs, undefined, { ref: false });
-    if (!isLongTurn() && performance.eventLoopUtilization(before).utilization < busyUtilization) return;
+    if (!wasLastTurnSlow() && performance.eventLoopUtilization(before).utilization < busyUtilization) return;
   }
 }

@@ -29,7 +29,7 @@ const pollMs = 5;
 const catchUpMsMax = 10_000;
 
 /** Callbacks to the running member. */
-export interface RepairHost {
+export interface RepairCallbacks {
   /** The applied state; undefined while the member has no valid one. */
   state(): StateMachine | undefined;
   /** Damage was found on disk. */
@@ -39,7 +39,7 @@ export interface RepairHost {
 }
 
 export class DiskRepair {
-  host: RepairHost = { state: () => undefined, onDamage: () => undefined, onMemoryDamage: () => undefined };
+  callbacks: RepairCallbacks = { state: () => undefined, onDamage: () => undefined, onMemoryDamage: () => undefined };
   /** Progress of the current repair. */
   writtenBytes = 0;
   readonly #storage: MemberStorage;
@@ -50,7 +50,7 @@ export class DiskRepair {
     this.#storage = storage;
     this.#paths = paths;
     this.#smallFiles = smallFiles;
-    storage.onDamage = (description) => this.host.onDamage(description);
+    storage.onDamage = (description) => this.callbacks.onDamage(description);
   }
 
   /** Describes damage that is not repaired yet. */
@@ -58,13 +58,13 @@ export class DiskRepair {
     return this.#storage.current.damage ?? this.#storage.smallFileDamage;
   }
 
-  /** Verifies all files, and reports damage to `host.onDamage`. Rejects if an error other than damage prevents the verification. */
+  /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects if an error other than damage prevents the verification. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // During a repair of these files, a finding could be outdated by the time it is reported.
     const [first] = this.#storage.smallFileDamage === undefined ? await findDamagedFiles(this.#smallFiles) : [];
     if (first !== undefined) {
       this.#storage.smallFileDamage = first.description;
-      this.host.onDamage(first.description);
+      this.callbacks.onDamage(first.description);
     }
     const { current, identity } = this.#storage;
     const isObsolete = (): boolean => current !== this.#storage.current || current.damage !== undefined;
@@ -74,7 +74,7 @@ export class DiskRepair {
     try {
       await current.wal.scrub(reader);
       // A member without a valid state waits for a snapshot, which replaces the backend.
-      if (this.host.state() !== undefined) await scrubBackend(current.backend, identity, reader);
+      if (this.callbacks.state() !== undefined) await scrubBackend(current.backend, identity, reader);
     } catch (error) {
       if (!isObsolete()) throw error;
     }
@@ -202,13 +202,13 @@ export class DiskRepair {
     return {
       directory: 'memory',
       isOpen: true,
-      owner: { onDamage: () => this.host.onMemoryDamage() },
+      owner: { onDamage: () => this.callbacks.onMemoryDamage() },
       snapshot: () => ({ chunks: () => readStateChunks(snapshot), close: async () => snapshot.close() }),
     };
   }
 
   #requireState(): StateMachine {
-    const machine = this.host.state();
+    const machine = this.callbacks.state();
     if (machine !== undefined && machine.appliedIndex > 0) return machine;
     throw new Error('this member has no valid state, and waits for that of the leader');
   }

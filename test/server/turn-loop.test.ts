@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { turnGatherMsMax, turnPollsMax } from '../../src/base/limits.ts';
 import type { Node } from '../../src/node/node.ts';
 import { emptyPollTurnsMax, probePeriodTurns, TurnLoop } from '../../src/server/turn-loop.ts';
-import { isLongTurn, longTurnMsMin } from '../../src/transport/socket/long-turn.ts';
+import { longTurnMsMin, wasLastTurnSlow } from '../../src/transport/socket/long-turn.ts';
 
 const tickMs = 20;
 /** The delay that fake timers add between a wake-up and its turn. */
@@ -192,8 +192,8 @@ test.each([
   const { loop } = startLoop(() => void vi.spyOn(performance, 'now').mockReturnValueOnce(performance.now() + tookMs));
   loop.wake();
   vi.advanceTimersByTime(0);
-  expect(isLongTurn()).toBe(waits);
+  expect(wasLastTurnSlow()).toBe(waits);
   vi.advanceTimersByTime(checkMs);
-  expect(isLongTurn()).toBe(false);
+  expect(wasLastTurnSlow()).toBe(false);
   loop.stop();
 });

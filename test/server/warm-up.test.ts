@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { lookupType, precompileCodecs, stepTypeLoading } from '../../src/api/wire/codec.ts';
 import { flatTxnRequest } from '../../src/api/wire/txn-decode.ts';
 import { postponementsMax, warmUpCodecs, warmUpDuringStartup } from '../../src/server/warm-up.ts';
-import { isLongTurn } from '../../src/transport/socket/long-turn.ts';
+import { wasLastTurnSlow } from '../../src/transport/socket/long-turn.ts';
 
 vi.mock('node:timers/promises', () => ({ setTimeout: async () => {}, setImmediate: async () => {} }));
 vi.mock('../../src/transport/socket/long-turn.ts', { spy: true });
@@ -34,7 +34,7 @@ test.each([
   async (longTurns, busyTurns, expected) => {
     let turns = 0;
     const turnsOfSteps: number[] = [];
-    vi.mocked(isLongTurn).mockImplementation(() => ++turns <= longTurns);
+    vi.mocked(wasLastTurnSlow).mockImplementation(() => ++turns <= longTurns);
     vi.spyOn(performance, 'eventLoopUtilization').mockImplementation(() => ({
       idle: 0,
       active: 0,

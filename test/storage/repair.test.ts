@@ -35,13 +35,13 @@ async function openMember(dataFormat = 5) {
   const hook = vi.fn();
   const booted = await boot(paths, { hook });
   const { storage, machine, repair } = booted;
-  const host = { state: () => machine, onDamage: vi.fn(), onMemoryDamage: vi.fn() };
-  repair.host = host;
+  const callbacks = { state: () => machine, onDamage: vi.fn(), onMemoryDamage: vi.fn() };
+  repair.callbacks = callbacks;
   machine.apply(entryAt(8));
   const member = {
     ...booted,
     paths,
-    host,
+    callbacks,
     hook,
     scrub: () => repair.scrub(() => Promise.resolve()),
     async append() {
@@ -83,7 +83,7 @@ async function readBackup(file) {
 test.each([1, 5])('a repair keeps data format %i, and removes the damaged generation', async (format) => {
   const member = await openMember(format);
   await member.damage();
-  expect(member.host.onDamage.mock.calls).toEqual([[expect.stringContaining('OWNER is missing')]]);
+  expect(member.callbacks.onDamage.mock.calls).toEqual([[expect.stringContaining('OWNER is missing')]]);
   await member.repair.run();
   await member.write();
   await member.storage.close();
@@ -99,7 +99,7 @@ test('corrupt memory is neither written nor saved, and the old files stay', asyn
   bytes[bytes.indexOf('value')] ^= 1;
   await expect(member.repair.run()).rejects.toThrow(/^memory: .*digest/);
   await expect(member.repair.openSnapshotFile()).rejects.toThrow(/^memory: .*digest/);
-  expect(member.host.onMemoryDamage).toHaveBeenCalled();
+  expect(member.callbacks.onMemoryDamage).toHaveBeenCalled();
   expect(listGenerations(member.paths)).toEqual(['gen-1']);
   await member.storage.close();
 });

@@ -157,7 +157,7 @@ export class LostLeases {
       else probe.recoveredMs = liveness.lastReceivedMs;
       return 'finished';
     }
-    if (liveness.closedMs !== undefined) {
+    if (liveness.closedAtMs !== undefined) {
       if (state === 'unknown') probe.state = 'closed';
       return 'finished';
     }

@@ -15,7 +15,7 @@ export interface ConnectionLiveness {
   /** When data was last received from the client, by `performance.now()`. */
   readonly lastReceivedMs: number;
   /** When the connection was closed; undefined while it is open. */
-  readonly closedMs: number | undefined;
+  readonly closedAtMs: number | undefined;
   /** The TCP ports of both ends; undefined for other kinds of socket. */
   readonly ports: { readonly local: number; readonly remote: number } | undefined;
   /** Pings the client. Its response updates `lastReceivedMs`. */

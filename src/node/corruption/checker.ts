@@ -99,8 +99,8 @@ export class CorruptionChecker {
     return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
   }
 
-  /** Only schedules a memory check, since a backend that fails verification may have been written from corrupt memory. */
-  onBackendCorrupt(): void {
+  /** Call it when the backend fails verification, because it may have been written from corrupt memory. */
+  scheduleMemoryCheck(): void {
     this.#memoryCheck.scheduleNow();
   }
 

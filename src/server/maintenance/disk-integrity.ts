@@ -45,7 +45,7 @@ export class DiskIntegrity {
       sizeBytes: () => node.machine.sizeBytes + storage.current.wal.sizeBytes,
       isDiskSpaceLow: () => !storage.hasSpareSpace,
     });
-    diskRepair.host = {
+    diskRepair.callbacks = {
       state: () => (node.corruptionChecker.suspendReason === undefined ? node.machine : undefined),
       onDamage: (damage) => {
         this.selfRepair.onDamage(damage);
@@ -54,7 +54,7 @@ export class DiskIntegrity {
       },
       onMemoryDamage: () => {
         // Despite its name, this starts a check of the state in memory.
-        node.corruptionChecker.onBackendCorrupt();
+        node.corruptionChecker.scheduleMemoryCheck();
         // This member has no intact state to send to a follower, so it gives up leadership (V4). `NO_MEMBER` lets Raft pick the successor.
         node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
       },

@@ -17,7 +17,7 @@ export class LivenessTracker implements ConnectionLiveness {
   #connection: OpenConnection | undefined;
   #lastReceivedMs = 0;
   /** The time of the close, by `performance.now()`. */
-  closedMs: number | undefined;
+  closedAtMs: number | undefined;
 
   constructor(connection: OpenConnection, { localPort, remotePort }: Socket) {
     this.#connection = connection;
@@ -37,7 +37,7 @@ export class LivenessTracker implements ConnectionLiveness {
   markClosed(): void {
     if (this.#connection === undefined) return;
     this.#lastReceivedMs = this.#connection.lastReadMs;
-    this.closedMs = performance.now();
+    this.closedAtMs = performance.now();
     this.#connection = undefined;
   }
 }

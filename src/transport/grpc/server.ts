@@ -13,7 +13,7 @@ import { FrameWriter } from '../http2/frame-writer.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
 import type { Stream } from '../http2/stream.ts';
 import { readBytesPerIterationMax } from '../socket/direct-socket.ts';
-import { isLongTurn } from '../socket/long-turn.ts';
+import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { Call, type CallOptions } from './call.ts';
 import { acceptedEncodings, encodingError } from './compression.ts';
 import { GrpcConnection, type GrpcHost } from './connection.ts';
@@ -116,7 +116,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
 
   /** True if the Raft loop has just been slow, or if this event loop iteration has read too many bytes or for too long. */
   get isReadBudgetSpent(): boolean {
-    if (isLongTurn() || this.#readBytes >= readBytesPerIterationMax) return true;
+    if (wasLastTurnSlow() || this.#readBytes >= readBytesPerIterationMax) return true;
     // Bytes alone do not bound the time, because code that V8 has not yet optimized is much slower.
     return performance.now() - this.#readingSinceMs > stepsMsMax;
   }

@@ -10,7 +10,7 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import { isLongTurn } from '../socket/long-turn.ts';
+import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { type DialRejection, type DialResult, dial, type PeerContext } from './dial.ts';
@@ -150,7 +150,7 @@ export class Link {
         this.#flush();
       });
     }
-    if (this.#drains <= drainsPerIterationMax && !isLongTurn()) this.#flush();
+    if (this.#drains <= drainsPerIterationMax && !wasLastTurnSlow()) this.#flush();
   }
 
   #flush(): void {

@@ -15,16 +15,16 @@ export const longTurnMsMin = 2 * stepsMsMax;
 let longTurnCount = 0;
 
 /**
- * Call this in the event loop's check phase, after work that began at `startMs` (`performance.now()`). If the work was slow, `isLongTurn`
- * is true until the next check phase.
+ * Call this in the event loop's check phase, after work that began at `startMs` (`performance.now()`). If the work was slow,
+ * `wasLastTurnSlow` is true until the next check phase.
  */
-export function recordWork(startMs: number): void {
+export function recordTurn(startMs: number): void {
   if (performance.now() - startMs < longTurnMsMin) return;
   longTurnCount++;
   setImmediate(() => longTurnCount--);
 }
 
 /** Whether the previous, completed turn was slow. In contrast, `Ports.turnIsLong` tells a running turn that its time is used up. */
-export function isLongTurn(): boolean {
+export function wasLastTurnSlow(): boolean {
   return longTurnCount > 0;
 }

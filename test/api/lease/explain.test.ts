@@ -105,7 +105,7 @@ test('with authentication, omits other clients’ identities and keys that the c
 /** A client connection that the test controls. */
 class FakeConnection implements ConnectionLiveness {
   lastReceivedMs = 0;
-  closedMs: number | undefined;
+  closedAtMs: number | undefined;
   pings = 0;
   readonly ports = { local: 1, remote: 2 };
   ping(): void {
@@ -161,7 +161,7 @@ test('the client of an expired lease is pinged, and classified by its TCP state 
   }
   await expireLease(5n, fourth);
   fourth.lastReceivedMs = nowMs + 1;
-  fifth.closedMs = nowMs;
+  fifth.closedAtMs = nowMs;
   await expireLease(6n, fifth);
   expect([stateOf(5n), stateOf(6n), fifth.pings]).toEqual(['responsive', 'closed', 0]);
 });

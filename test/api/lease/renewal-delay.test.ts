@@ -40,7 +40,7 @@ afterEach(() => void vi.useRealTimers());
 function openStream(id: number, ttlMs = 9_000) {
   member.apply({ type: 'grant', id: BigInt(id), ttlMs });
   const abort = new AbortController();
-  const liveness = { lastReceivedMs: 0, closedMs: undefined, ports: undefined, ping: () => {} };
+  const liveness = { lastReceivedMs: 0, closedAtMs: undefined, ports: undefined, ping: () => {} };
   const ctx = {
     peer: `c:${id}`,
     connection: { liveness },

@@ -61,7 +61,11 @@ export const corruptionMutants: readonly Mutant[] = [
     id: 'Q7',
     what: 'a leader whose backend fails verification does not check its memory',
     edits: [
-      edit('src/node/node.ts', '        if (input.damaged === true) this.corruptionChecker.onBackendCorrupt();\n', ''),
+      edit(
+        'src/node/node.ts',
+        '        if (input.damaged === true) this.corruptionChecker.scheduleMemoryCheck();\n',
+        '',
+      ),
     ],
     caughtBy: ['V2'],
     searches: ['scenario:corrupt-snapshot-sender'],

@@ -334,7 +334,7 @@ test('a late response retains only the liveness record of a closed connection', 
   await new Promise(setImmediate);
   collectGarbage();
   expect(lateConnections.map((connection) => connection.deref() === undefined)).toEqual([true]);
-  expect(livenessRecords.map((record) => record?.closedMs)).toEqual([expect.any(Number)]);
+  expect(livenessRecords.map((record) => record?.closedAtMs)).toEqual([expect.any(Number)]);
 });
 
 test('non-gRPC methods and content types get an HTTP error status', async () => {
