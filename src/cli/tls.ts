@@ -41,7 +41,7 @@ export function loadTlsOptions(values: FlagValues, prefix = ''): NamedTlsOptions
 
 const printedReasons = new WeakMap<Sink, string>();
 
-/** Prints why connecting failed, unless each of the semicolon-separated causes in `reason` has already been printedReasons. */
+/** Prints why connecting failed, unless each of the semicolon-separated causes in `reason` has already been printed. */
 export function printReason(sink: Sink, reason: string): void {
   const before = printedReasons.get(sink) ?? '';
   if (reason.split('; ').every((part) => before.includes(part))) return;

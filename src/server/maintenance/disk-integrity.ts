@@ -53,7 +53,6 @@ export class DiskIntegrity {
         void peers.reportDiskDamage();
       },
       onMemoryDamage: () => {
-        // Despite its name, this starts a check of the state in memory.
         node.corruptionChecker.scheduleMemoryCheck();
         // This member has no intact state to send to a follower, so it gives up leadership (V4). `NO_MEMBER` lets Raft pick the successor.
         node.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });

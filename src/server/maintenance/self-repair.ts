@@ -11,7 +11,7 @@ const retryMsMin = 1_000;
 const retryMsMax = 60_000;
 const progressIntervalMs = 5_000;
 const remedy =
-  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#diskRepair-corruption';
+  'do not restart this member, and save a snapshot from it: docs/operate/troubleshooting.md#disk-corruption';
 
 export class SelfRepair {
   repairs = 0;

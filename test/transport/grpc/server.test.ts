@@ -22,7 +22,7 @@ import { Prng } from '../../../src/base/prng.ts';
 import { ClientListener, type ListenerOptions } from '../../../src/transport/grpc/listener/client-listener.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/server.ts';
 import { readBytesPerIterationMax } from '../../../src/transport/socket/direct-socket.ts';
-import { longTurnMsMin, recordWork } from '../../../src/transport/socket/long-turn.ts';
+import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-turn.ts';
 import { bytes, framed, text, until } from '../../api/wire-client.ts';
 import { http2Preface } from '../../cluster/support/helpers.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
@@ -547,7 +547,7 @@ test.each([
   for (let id = 1; id < 2 * count; id += 4) socket.push(Buffer.concat([...call(id), ...call(id + 2)]));
   let iterations = 0;
   for (; seen.ran < count && iterations < 1_000; iterations++) {
-    recordWork(performance.now() - nodeMs);
+    recordTurn(performance.now() - nodeMs);
     await new Promise(setImmediate);
   }
   expect(seen.ran).toBe(count);

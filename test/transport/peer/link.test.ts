@@ -7,7 +7,7 @@ import {
   peerSocketBytesMax,
 } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import { longTurnMsMin, recordWork } from '../../../src/transport/socket/long-turn.ts';
+import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-turn.ts';
 import { startPair, TestMember, unreachableUrl, until } from './member.ts';
 
 function append(from: bigint, to: bigint, payload: Uint8Array): PeerMessage {
@@ -69,7 +69,7 @@ test('a long turn fills the socket once, and the rest follows', async () => {
   const { a, b } = await startPair();
   await new Promise(setImmediate);
   const payload = Buffer.alloc(peerSocketBytesMax);
-  recordWork(performance.now() - longTurnMsMin);
+  recordTurn(performance.now() - longTurnMsMin);
   const queuedAtItsEnd = new Promise((resolve) => setImmediate(() => resolve(a.outgoing(2n).queuedBytes)));
   for (let i = 0; i < 4; i++) a.peers.send(2n, append(1n, 2n, payload));
   expect(await queuedAtItsEnd).toBeGreaterThan(3 * payload.length);
