@@ -36,7 +36,7 @@ export class EventBuffer<E> {
     this.#wake();
   }
 
-  /** Closes the buffer. After any events that are kept, readers get the error or undefined. */
+  /** Closes the buffer. With `keepUnread`, readers first get the remaining events. Then they get the error, or undefined. */
   end(error: LeaseError | undefined, unread: 'keepUnread' | 'discardUnread'): void {
     if (this.#ended !== undefined) return;
     this.#ended = { error };
@@ -46,9 +46,8 @@ export class EventBuffer<E> {
 
   /** Waits for the next event; undefined at the end. */
   async shift(): Promise<E | undefined> {
-    await this.#waitForEvent();
-    const entry = this.#entries[this.#head];
-    if (entry === undefined) return undefined;
+    while (this.#size() === 0) if (!(await this.#waitForChange())) return undefined;
+    const entry = this.#entries[this.#head] as Entry<E>;
     this.#entries[this.#head++] = undefined;
     this.#totalBytes -= entry.sizeBytes;
     if (this.#head === this.#entries.length) this.#clear();
@@ -61,23 +60,20 @@ export class EventBuffer<E> {
 
   /** Waits for an event, and returns all buffered ones; undefined at the end. */
   async drain(): Promise<readonly E[] | undefined> {
-    await this.#waitForEvent();
+    while (this.#size() === 0) if (!(await this.#waitForChange())) return undefined;
     const events = this.#entries.slice(this.#head).flatMap((entry) => (entry === undefined ? [] : [entry.event]));
     this.#clear();
-    return events.length === 0 ? undefined : events;
+    return events;
   }
 
   #size(): number {
     return this.#entries.length - this.#head;
   }
 
-  /** Resolves when there is an event, or at a normal end. Rejects with the error passed to `end`. */
-  async #waitForEvent(): Promise<void> {
-    while (this.#size() === 0) {
-      if (this.#ended?.error !== undefined) throw this.#ended.error;
-      if (this.#ended !== undefined) return;
-      await new Promise<void>((resolve) => this.#waiters.push(resolve));
-    }
+  /** Returns false at a normal end, and throws the error passed to `end`. Another reader may take the event that ends the wait. */
+  #waitForChange(): Promise<boolean> | false {
+    if (this.#ended?.error !== undefined) throw this.#ended.error;
+    return this.#ended === undefined && new Promise((resolve) => this.#waiters.push(() => resolve(true)));
   }
 
   #clear(): void {
