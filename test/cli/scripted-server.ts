@@ -40,10 +40,11 @@ export class ScriptedServer {
     const root = new protobuf.Root();
     const folder = fileURLToPath(new URL('../../proto/', import.meta.url));
     root.resolvePath = (_origin, target) => (target.startsWith('google/api/') ? null : `${folder}${target}`);
-    root.loadSync('etcd/rpc.proto', { keepCase: true });
+    root.loadSync(['etcd/rpc.proto', 'etcd/auth_service.proto'], { keepCase: true });
     const server = new Server();
     const requests: RecordedRequest[] = [];
-    for (const name of ['KV', 'Lease', 'Cluster', 'Maintenance', 'Watch']) mount(server, root, name, script, requests);
+    for (const name of ['KV', 'Lease', 'Cluster', 'Maintenance', 'Watch', 'Auth'])
+      mount(server, root, name, script, requests);
     const port = await new Promise<number>((resolve, reject) =>
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) =>
         error === null ? resolve(bound) : reject(error),

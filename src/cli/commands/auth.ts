@@ -58,10 +58,9 @@ const interactive: Flag = {
 
 async function readNewPassword(context: Context, name: string): Promise<string> {
   if (!context.values.isOn('interactive')) {
-    const [first = ''] = Buffer.from(await context.input())
-      .toString()
-      .split(/\s/);
-    return first;
+    // As in etcdctl, the password is the first word of the first line.
+    const input = Buffer.from(await context.input()).toString();
+    return /^[ \t]*(\S*)/.exec(input)?.[1] ?? '';
   }
   const password = await context.promptSecret(`Password of ${name}: `);
   if (password === '') throw badArgs('empty password');
