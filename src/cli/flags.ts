@@ -1,6 +1,6 @@
 /**
  * Parses flags as etcdctl's library does: `--flag value`, `--flag=value`, `-f value`, `-fvalue`, `-f=value`, switches without a value,
- * repeated list flags, and `--` before arguments that are not flags. Also validates flag values from the environment.
+ * repeated list flags, and `--` before arguments that are not flags. Also validates flag values.
  */
 import { nearestName, parseBool, parseDurationMs } from '../base/argv.ts';
 import { generalError } from './exit.ts';

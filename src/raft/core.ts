@@ -61,7 +61,7 @@ export interface Leadership {
   /** The target of a leadership transfer, or `NO_MEMBER`. Invariant: no proposal is accepted while it is set (R14). */
   leadTransferee: MemberId;
   transferElapsed: number;
-  /** Number of times that a silent follower has returned. */
+  /** How often a follower has resumed replication after a silence long enough for a restart. */
   rejoinCount: number;
   /** The newest round number. Every heartbeat and append carries it. */
   newestRound: number;
@@ -81,7 +81,9 @@ export class ReadTickets {
   confirmed: ReadState | undefined;
   /** A leader change has invalidated tickets, and no `Ready` has reported that yet. */
   lost = false;
-  /** The last request number that this follower sent. Responses from `firstContext` to `context` belong to the request in flight. */
+  /**
+   * The number of the last request sent. Each retry gets a new one, so any from `firstContext` to `context` means the request in flight.
+   */
   context = 0;
   firstContext = 0;
   /** Ticks since this follower last sent its request. */

@@ -133,7 +133,7 @@ export class Http1Server implements ProtocolServer, HttpConnections {
     request.socket.destroy();
   }
 
-  /** Node closes idle connections only of servers that listen. */
+  /** Closes idle connections now, and the others after their last response. Node would do this only for a server that listens. */
   drain(): void {
     this.#draining = true;
     for (const [socket, { open }] of this.#connections) if (open.size === 0) socket.destroy();

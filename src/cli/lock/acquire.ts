@@ -12,7 +12,7 @@ export interface LockRequest {
   readonly waitMs: number | undefined;
 }
 
-/** With less time left, the lock is tried only once, because a wait could time out before the first response even for a free lock. */
+/** If less than this remains, the lock is tried only once: such a short wait could time out even for a free lock. */
 const waitMsMin = 100;
 
 export function parseLockRequest(name: string, values: FlagValues): LockRequest {

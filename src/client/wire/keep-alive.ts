@@ -8,7 +8,7 @@ import { calls } from './schema.ts';
 export interface RenewalProtocol {
   /** Full name of the streaming method. */
   readonly path: string;
-  /** Maximum number of ids sent together, with one timestamp; also the maximum per message. */
+  /** The maximum number of ids passed to one `encode` call. Their TTLs all count from the same send time. */
   readonly batchSizeMax: number;
   /**
    * The maximum number of ids in flight. A TTL counts from when the renewal was sent, so waiting in a member's queue uses it up. An urgent

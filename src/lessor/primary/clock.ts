@@ -1,6 +1,6 @@
 /**
  * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the Raft loop. They differ in how they treat
- * a stall of this process:
+ * a stall of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`:
  *
  * - `leaseMs` follows the host's clock. It timestamps grants and renewals, so no deadline is ever early.
  * - `dueMs` decides which deadlines have passed. It pauses in a stall, so that renewals waiting in sockets are read first (L12).
@@ -23,7 +23,7 @@ export class LessorClock {
   #nowMs = 0;
   #leaseMs = 0;
   #dueMs = 0;
-  /** The remaining duration of the freeze according to the state, and when this member first saw that value. */
+  /** The remaining duration of the freeze in the replicated state, and when this member first saw that value. */
   #freezeRemainingMs = 0;
   #freezeUpdatedAtMs = 0;
   /** The `hostMs` at which this member first saw the current freeze. */
@@ -31,7 +31,7 @@ export class LessorClock {
 
   /**
    * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `holdExpiry` pauses `dueMs` while
-   * renewals wait for a command that takes several turns to apply. `frozenMs` is the remaining duration of a freeze according to the state.
+   * renewals wait for a command that takes several turns to apply. `frozenMs` is the replicated remaining duration of a freeze.
    */
   advance(monoMs: number, holdExpiry = false, frozenMs = 0): number {
     // A clock that goes back (it must not) only delays deadlines.

@@ -20,7 +20,7 @@ export function openLogDestinations(names: readonly string[], formatGap: GapForm
   };
 }
 
-/** systemd collects stderr into its journal. */
+/** Returns `stdout`, `stderr` or an absolute path. `systemd/journal` means stderr, which systemd collects into its journal. */
 function resolveDestination(name: string): string {
   if (name === 'stdout') return name;
   return ['default', 'stderr', 'systemd/journal'].includes(name) ? 'stderr' : resolve(name);

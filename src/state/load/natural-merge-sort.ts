@@ -1,19 +1,19 @@
 /**
- * A natural merge sort for versions whose keys mostly ascend, as with imports, timestamps or counters. It finds the ascending segments and
- * merges them. It aborts early if the segments are so short that `KeySort` (`key-sort.ts`) is faster. Each step yields its cost, so that
- * the caller can pause.
+ * Sorts versions by key with a natural merge sort, which is fast if keys were written in mostly ascending order, as with imports,
+ * timestamps or counters. It finds the ascending segments and merges them, and aborts early if they are so short that `KeySort`
+ * (`key-sort.ts`) is faster. Each step yields its cost, so that the caller can pause.
  */
 import { itemsPerStep, itemsPerWorkUnit, numbersPerItem } from '../../base/load-steps.ts';
 import { compareKeysAt, keyLengthAt } from '../mvcc/memory/block.ts';
 import { type Blocks, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 import { KeyMerge } from './key-merge.ts';
 
-/** The minimum average segment length, both when scanning and when merging, and the number of extra segments tolerated. */
+/** The sort aborts if it meets more than `shortSegmentsMax` segments plus one per `segmentLengthMin` versions. */
 const segmentLengthMin = 16;
 const shortSegmentsMax = 16;
 /** The heap operations for one segment cost as much as this many versions. */
 const segmentCost = 32;
-/** Comparing longer keys would make a step too long. */
+/** The sort aborts at a longer key, because comparing such keys would make a step too long. */
 const shortKeyBytesMax = 255;
 
 export class NaturalMergeSort {

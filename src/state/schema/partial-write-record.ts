@@ -1,7 +1,7 @@
 /**
- * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key of the first record
- * written before the batch's final, atomic write, so that `dropPartialBatch` (`storage/backend/leveldb/batch.ts`) can delete the records
- * written so far after a crash. Release 0.1.0 treats a backend with this marker as corrupt.
+ * A marker record that exists only while a large batch is being written to the backend in parts. It holds the key at which the batch's new
+ * records start, so that `dropPartialBatch` (`storage/backend/leveldb/batch.ts`) can delete them after a crash. Release 0.1.0 treats a
+ * backend with this marker as corrupt.
  */
 import type { BackendRecord } from '../../storage/format/backend.ts';
 import { CRC_BYTES, rawRecord } from './fields.ts';

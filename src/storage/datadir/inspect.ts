@@ -11,8 +11,8 @@ import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
- * The DISOWNED file keeps a directory from ever starting again. Its second line is this marker if the member was removed from its cluster.
- * Otherwise the file means that peers found the directory to be a stale copy.
+ * A DISOWNED file prevents any further start from this directory. Its first line is the reason. Its second line is this marker if the
+ * member was removed from its cluster. Without the marker, peers found the directory to be a stale copy.
  */
 export const removedMarker = 'removed';
 const removedRemedy =

@@ -48,8 +48,8 @@ export interface GrpcHost {
 }
 
 /**
- * An RPC within this time after a redirect (a stream refused so that the client tries another member) is assumed to be the retry of a
- * client that has no other endpoint.
+ * A redirect refuses a stream so that the client tries another member. A client that sends another RPC within this time probably has no
+ * other endpoint, and is not redirected again.
  */
 const retryMsMax = 400;
 

@@ -7,8 +7,8 @@ const fragmentHeaderBytes = 7;
 const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
 /**
- * Yields the complete records of a LevelDB log. Throws if a requested check fails. Only `everything` rejects an incomplete last record,
- * which LevelDB may still be writing.
+ * Yields the complete records of a LevelDB log, up to the first fragment that is cut off or has an unknown type. `checksums` throws on a
+ * mismatch. `everything` also throws if bytes follow the last complete record, so use it only while LevelDB is not writing the file.
  */
 export function* readLogRecords(
   file: Buffer,
