@@ -117,7 +117,7 @@ export const expiryMutants: readonly Mutant[] = [
         'this.#dueMs + elapsedMs * catchUpFactor',
       ),
     ],
-    caughtBy: ['L12', 'L4', 'L11'],
+    caughtBy: ['L12', 'L4', 'L11', 'L3'],
     searches: ['scenario:stalled-leader', 'sim:leases', 'sim:usual'],
   },
   {

@@ -43,7 +43,7 @@ export const membershipMutants: readonly Mutant[] = [
     id: 'M58',
     what: 'a configuration stays active after its entry is truncated',
     edits: [edit('src/raft/core.ts', '      this.configurations.truncateFrom(first.index);\n', '')],
-    caughtBy: ['R10', 'R15', 'R1', 'R4', 'R5', 'R7', 'S1', 'V1'],
+    caughtBy: ['R10', 'R15', 'R16', 'R1', 'R4', 'R5', 'R7', 'S1', 'V1'],
     searches: ['changes'],
   },
   {

@@ -88,15 +88,10 @@ export const renewalMutants: readonly Mutant[] = [
   },
   {
     id: 'M41',
-    what: 'a renewal is not checked again after its clear is applied',
+    what: 'the first renewal after a clear is applied is not checked again',
     edits: noRecheckAfterClear,
-    caughtBy: ['L1', 'L2'],
-    searches: ['primary', 'sim:leases'],
-    equivalent: {
-      because:
-        'the clear counts as decided until it is applied, and blocked renewals are acknowledged in that same step: nothing can be decided in between; a waiting renewal has also raised the deadline',
-      pair: 'M41b',
-    },
+    caughtBy: ['L1', 'L2', 'L6'],
+    searches: ['sim:leases'],
   },
   {
     id: 'M41b',
