@@ -177,7 +177,7 @@ export const etcdMutants: readonly Mutant[] = [
         "  blockedRenewals(): LeaseQuery<Key>[] {\n    return [...this.#blocked.values()].flat().filter(({ kind }) => kind === 'keepAlive');\n  }\n\n  /** Removes and returns every query that waits. */\n",
       ),
     ],
-    caughtBy: ['L1', 'L6', 'L2'],
+    caughtBy: ['L1', 'L6', 'L2', 'R12'],
     searches: ['scenario:cut-at-every-stage', 'sim:leases', 'sim:usual'],
   },
   {
