@@ -127,12 +127,14 @@ export const backendOpsPerStepMax = 250;
 export const waitingRequestsMax = 100_000;
 /** Total command bytes of waiting requests. One command is charged at most a quarter of this limit, so it cannot exclude all others. */
 export const waitingBytesMax = 64 * 1024 * 1024;
-/** Bytes queued to one peer before messages are dropped. One message is charged at most half of this limit. */
+/** Bytes of urgent, and of bulk messages, queued to one peer before more are dropped. One message is charged at most half of this limit. */
 export const peerQueueBytesMax = 64 * 1024 * 1024;
 /** Size of one frame of the protocol between members. */
 export const peerFrameBytesMax = 8 * 1024 * 1024;
 /** Peer frames above this size are split into parts of this size, which are interleaved with other frames. */
 export const peerPartBytes = 128 * 1024;
+/** On a slow link the parts are smaller, down to this size. */
+export const peerPartBytesMin = 4 * 1024;
 /** Size of a reassembled frame. An entry may be twice as large as its request. */
 export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackBytes;
 

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { peerFirstFrameBytesMax, peerFrameBytesMax } from '../../base/limits.ts';
 import { DirectSocket, largeChunkBytesMin, readBytesPerIterationMax } from '../socket/direct-socket.ts';
 import { remoteHost } from '../socket/remote-host.ts';
-import { FragmentWindow } from './fragment-window.ts';
+import { SendWindow } from './send-window.ts';
 import type { PeerTimings } from './timings.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 import { Reassembler } from './wire/fragments.ts';
@@ -19,7 +19,7 @@ export class Channel {
   readonly address: string;
   receivedBytes = 0;
   sentBytes = 0;
-  /** Called when the socket drains or `canSendFragments` may have become true. */
+  /** Called when the socket drains or `freeWindowBytes` may have grown. */
   onDrain: (() => void) | undefined;
   /** Called with the round-trip time of each keepalive ping. */
   onRoundTrip: ((ms: number) => void) | undefined;
@@ -35,7 +35,7 @@ export class Channel {
   readonly #parser = new FrameParser(peerFirstFrameBytesMax);
   /** Joins the fragments (`part` frames) of a large frame. Undefined during the handshake, when the peer may not send any. */
   #reassembler: Reassembler | undefined;
-  readonly #fragmentWindow = new FragmentWindow();
+  readonly #window = new SendWindow();
   #closeReason: string | undefined;
   #resolveStopped: () => void = () => {};
   #reader: ((frame: Frame | undefined) => void) | undefined;
@@ -85,9 +85,9 @@ export class Channel {
     return this.#socket.writableLength;
   }
 
-  /** False while too many fragments are unacknowledged. */
-  get canSendFragments(): boolean {
-    return this.#fragmentWindow.canSend(performance.now());
+  /** How many more bytes of bulk messages may be sent before the peer acknowledges some. */
+  get freeWindowBytes(): number {
+    return this.#window.freeBytes;
   }
 
   /** Allows large frames and starts the keepalive. Call this after the handshake. */
@@ -136,25 +136,27 @@ export class Channel {
   send(frames: readonly FrameBytes[]): void {
     if (this.#closeReason !== undefined) return;
     const socket = this.#socket;
+    for (const frame of frames) if (frame.isBulk === true) this.#window.recordSent(frame.bytes);
     const [first] = frames;
-    if (frames.length === 1 && first?.pieces.length === 1 && first.isFragment !== true) {
+    if (frames.length === 1 && first?.pieces.length === 1 && !this.#window.needsPing) {
       this.#sendPiece(first.pieces[0] as Buffer);
       return;
     }
-    let fragmentBytes = 0;
     socket.cork();
     for (const frame of frames) {
       this.sentBytes += frame.bytes;
-      if (frame.isFragment === true) fragmentBytes += frame.bytes;
       for (const piece of frame.pieces) socket.write(piece);
     }
-    // The pong acknowledges the fragments.
-    if (fragmentBytes > 0) {
-      const nowMs = performance.now();
-      this.#fragmentWindow.recordSent(fragmentBytes, nowMs);
-      this.write('ping', (writer) => writer.f64(nowMs));
-    }
+    this.#requestAcknowledgement();
     socket.uncork();
+  }
+
+  /** Sends a ping if the window needs one. Its pong acknowledges the bulk messages before it. */
+  #requestAcknowledgement(): void {
+    if (!this.#window.needsPing) return;
+    const nowMs = performance.now();
+    this.#window.recordPing(nowMs);
+    this.write('ping', (writer) => writer.f64(nowMs));
   }
 
   #sendPiece(piece: Buffer): void {
@@ -253,8 +255,10 @@ export class Channel {
       const nowMs = performance.now();
       // A pong echoes this process's clock. Any other value would corrupt the latency metrics.
       if (sentMs < 0 || sentMs > nowMs) this.destroy('malformed pong');
-      else if (this.#fragmentWindow.acknowledge(sentMs, nowMs)) this.onDrain?.();
-      else this.onRoundTrip?.(nowMs - sentMs);
+      else if (this.#window.acknowledge(sentMs, nowMs)) {
+        this.#requestAcknowledgement();
+        this.onDrain?.();
+      } else this.onRoundTrip?.(nowMs - sentMs);
     }
     // Pongs are not queued up for a peer that does not read.
     else if (this.#socket.writableLength === 0) this.write('pong', (writer) => writer.f64(sentMs));

@@ -158,7 +158,7 @@ export class Link {
     if (channel === undefined) return;
     const freeBytes = peerSocketBytesMax - channel.bufferedBytes;
     if (freeBytes <= 0) return;
-    const frames = this.#outbox.take(freeBytes, channel.canSendFragments);
+    const frames = this.#outbox.take(freeBytes, channel.freeWindowBytes);
     if (frames.length > 0) channel.send(frames);
   }
 

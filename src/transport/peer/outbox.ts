@@ -1,84 +1,101 @@
 /**
- * The bounded send queue for one member. It has two FIFO lanes: elections and heartbeats overtake appends and forwarded requests, so that a
- * large message on a slow link does not look like a dead leader. A large message is sent in fragments (`Fragmenter`). Everything except
- * appends and commands overtakes it, so that reads and renewals do not wait for it. A full queue rejects new messages, so the queued ones
- * have no gaps.
+ * The bounded send queue for one member. It has two FIFO lanes, and a message's type selects one (`wire/message-types.ts`). Urgent
+ * messages overtake bulk messages, so that heartbeats, renewals and health reports do not wait for replication. A bulk message is sent in
+ * fragments (`Fragmenter`) if it is large for the link. A full queue rejects new messages, so the queued ones have no gaps.
+ * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import { assert } from '../../base/assert.ts';
-import { peerFrameBytesMax, peerPartBytes } from '../../base/limits.ts';
+import { peerFrameBytesMax, peerPartBytes, peerPartBytesMin } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
 import { Fragmenter } from './wire/fragments.ts';
 import { type FrameBytes, FrameWriter, seal } from './wire/frame.ts';
 import { estimateMessageBytes, writePeerMessage } from './wire/message-codec.ts';
 import { messageTypes } from './wire/message-types.ts';
 
-/** One or more complete frames that are dequeued together. */
+/** One or more frames that are dequeued together. */
 interface Batch {
   /** The buffers to write, in order. */
   pieces: readonly Buffer[];
+  /** The bytes that are still queued. */
   bytes: number;
   messages: number;
-  /** Set instead of `pieces` for a fragmented message. */
-  readonly fragments?: Fragmenter;
+  readonly isBulk: boolean;
+  /** Whether this is a single frame that may be sent in fragments. It has no checksum yet. */
+  readonly isDivisible: boolean;
+  /** Set once the first fragment has been dequeued. */
+  fragmenter: Fragmenter | undefined;
 }
 
-/** Frames are coalesced up to this size. */
-const coalesceBytesMax = 64 * 1024;
 /** Dequeued batches are removed from their array once there are this many. */
 const dequeuedBatchesMax = 1024;
 
 class Lane {
+  readonly #isBulk: boolean;
   readonly #writer = new FrameWriter();
   #batches: Batch[] = [];
   /** Index of the oldest batch that is still queued. */
   #first = 0;
-  /** Fragmented messages that are queued or being sent. */
-  fragmentedCount = 0;
+  bytes = 0;
+  messages = 0;
 
-  /** Returns the bytes queued; undefined for a message that is too large. */
-  push(message: PeerMessage, reassembledBytesMax: number): number | undefined {
+  constructor({ isBulk }: { readonly isBulk: boolean }) {
+    this.#isBulk = isBulk;
+  }
+
+  /** Returns false for a message that is too large. */
+  push(message: PeerMessage, reassembledBytesMax: number): boolean {
     const frame = this.#writer.unsealed('message', (writer) => writePeerMessage(writer, message));
-    if (frame.bytes > peerPartBytes && frame.bytes <= reassembledBytesMax) {
-      const fragments = new Fragmenter(frame);
-      this.#batches.push({ pieces: [], bytes: fragments.bytes, messages: 1, fragments });
-      this.fragmentedCount++;
-      return fragments.bytes;
-    }
-    if (frame.bytes > peerFrameBytesMax) return undefined;
-    seal(frame);
+    const { pieces, bytes } = frame;
+    // The receiver reassembles one frame at a time, so only one lane may use fragments.
+    const isDivisible = this.#isBulk && bytes > peerPartBytesMin && bytes <= reassembledBytesMax;
+    if (!isDivisible && bytes > peerFrameBytesMax) return false;
+    if (!isDivisible) seal(frame);
     const last = this.#first < this.#batches.length ? this.#batches.at(-1) : undefined;
     const coalesced = last === undefined ? undefined : coalesce(last, frame);
     if (last !== undefined && coalesced !== undefined) {
       last.pieces = [coalesced];
-      last.bytes += frame.bytes;
+      last.bytes += bytes;
       last.messages++;
-    } else this.#batches.push({ pieces: frame.pieces, bytes: frame.bytes, messages: 1 });
-    return frame.bytes;
+    } else this.#batches.push({ pieces, bytes, messages: 1, isBulk: this.#isBulk, isDivisible, fragmenter: undefined });
+    this.bytes += bytes;
+    this.messages++;
+    return true;
   }
 
-  /** Dequeues the next batch or fragment. For a fragment, `messages` is 1 if it completes its message, and otherwise 0. */
-  take(allowFragments = true): Batch | undefined {
+  /** Dequeues the next batch, or a fragment of it if it exceeds `fragmentBytes`. */
+  take(fragmentBytes = Number.POSITIVE_INFINITY): FrameBytes | undefined {
     const batch = this.#batches[this.#first];
-    if (batch === undefined || (batch.fragments !== undefined && !allowFragments)) return undefined;
-    const fragment = batch.fragments?.next();
-    if (fragment !== undefined) {
-      batch.bytes -= fragment.bytes;
-      if (batch.bytes > 0) return { ...fragment, messages: 0 };
-      this.fragmentedCount--;
+    if (batch === undefined) return undefined;
+    if (batch.isDivisible && batch.bytes > fragmentBytes) batch.fragmenter ??= new Fragmenter(batch);
+    if (batch.fragmenter === undefined) {
+      this.#remove(batch);
+      return batch.isDivisible ? seal(batch) : batch;
     }
+    const fragment = batch.fragmenter.next(fragmentBytes) as FrameBytes;
+    this.bytes -= batch.bytes - batch.fragmenter.remainingBytes;
+    batch.bytes = batch.fragmenter.remainingBytes;
+    if (batch.bytes === 0) this.#remove(batch);
+    return { ...fragment, isBulk: true };
+  }
+
+  /** Removes the oldest batch. */
+  #remove({ bytes, messages }: Batch): void {
+    this.bytes -= bytes;
+    this.messages -= messages;
+    assert(this.bytes >= 0 && this.messages >= 0, 'outbox: counters must not be negative');
     this.#first++;
     if (this.#first === this.#batches.length) this.clear();
     else if (this.#first >= dequeuedBatchesMax) {
       this.#batches = this.#batches.slice(this.#first);
       this.#first = 0;
     }
-    return fragment === undefined ? batch : { ...fragment, messages: 1 };
   }
 
   clear(): void {
     this.#batches = [];
     this.#first = 0;
-    this.fragmentedCount = 0;
+    this.bytes = 0;
+    this.messages = 0;
   }
 }
 
@@ -89,66 +106,55 @@ function coalesce(last: Batch, frame: FrameBytes): Buffer | undefined {
   if (before === undefined || after === undefined || last.pieces.length > 1 || frame.pieces.length > 1)
     return undefined;
   const adjacent = before.buffer === after.buffer && before.byteOffset + before.byteLength === after.byteOffset;
-  if (!adjacent || last.bytes + frame.bytes > coalesceBytesMax) return undefined;
+  if (!adjacent || last.isDivisible || last.bytes + frame.bytes > peerPartBytesMin) return undefined;
   return Buffer.from(before.buffer, before.byteOffset, last.bytes + frame.bytes);
 }
 
 export class Outbox {
-  readonly #urgent = new Lane();
-  readonly #bulk = new Lane();
-  #bytes = 0;
-  #messages = 0;
+  readonly #urgent = new Lane({ isBulk: false });
+  readonly #bulk = new Lane({ isBulk: true });
 
   get bytes(): number {
-    return this.#bytes;
+    return this.#urgent.bytes + this.#bulk.bytes;
   }
 
   get messages(): number {
-    return this.#messages;
+    return this.#urgent.messages + this.#bulk.messages;
   }
 
   /**
-   * Encodes and queues the message. Returns false if the queue would exceed `bytesMax`, or the message is too large for the member.
+   * Encodes and queues the message. Returns false if its lane would exceed `bytesMax`, or the message is too large for the member.
    * `reassembledBytesMax` is the largest message that the member accepts in fragments.
    */
   push(message: PeerMessage, bytesMax: number, reassembledBytesMax: number): boolean {
-    if (this.#bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return false;
-    const overtakes = messageTypes[message.type].isUrgent || (this.#bulk.fragmentedCount > 0 && !isBulky(message));
-    const bytes = (overtakes ? this.#urgent : this.#bulk).push(message, reassembledBytesMax);
-    if (bytes === undefined) return false;
-    this.#bytes += bytes;
-    this.#messages++;
-    return true;
+    const lane = messageTypes[message.type].isUrgent ? this.#urgent : this.#bulk;
+    if (lane.bytes + Math.min(estimateMessageBytes(message), bytesMax / 2) > bytesMax) return false;
+    return lane.push(message, reassembledBytesMax);
   }
 
-  /** Dequeues `bytesMax`, rounded up to whole frames, urgent ones first. Fragmented messages wait if `allowFragments` is false. */
-  take(bytesMax: number, allowFragments = true): readonly FrameBytes[] {
+  /** Dequeues `bytesMax`, urgent messages first, including at most `bulkBytesMax` of bulk messages. Both are rounded up to frames. */
+  take(bytesMax: number, bulkBytesMax = bytesMax): readonly FrameBytes[] {
     const frames: FrameBytes[] = [];
-    let bytes = 0;
-    while (bytes < bytesMax) {
-      const batch = this.#urgent.take() ?? this.#bulk.take(allowFragments);
-      if (batch === undefined) break;
-      frames.push(batch);
-      bytes += batch.bytes;
-      this.#messages -= batch.messages;
+    for (let bytes = 0, bulkBytes = 0; bytes < bytesMax; ) {
+      const frame = this.#urgent.take() ?? this.#takeBulk(bulkBytesMax - bulkBytes);
+      if (frame === undefined) break;
+      frames.push(frame);
+      bytes += frame.bytes;
+      if (frame.isBulk === true) bulkBytes += frame.bytes;
     }
-    this.#bytes -= bytes;
-    assert(this.#bytes >= 0 && this.#messages >= 0, 'outbox: counters must not be negative');
     return frames;
+  }
+
+  #takeBulk(freeBytes: number): FrameBytes | undefined {
+    if (freeBytes <= 0) return undefined;
+    return this.#bulk.take(Math.min(peerPartBytes, Math.max(peerPartBytesMin, Math.floor(freeBytes))));
   }
 
   /** Drops all messages after their connection is lost. Returns their number. */
   clear(): number {
-    const messages = this.#messages;
+    const { messages } = this;
     this.#urgent.clear();
     this.#bulk.clear();
-    this.#bytes = 0;
-    this.#messages = 0;
     return messages;
   }
-}
-
-/** Only these messages can be large. Appends must stay in order, because a gap would cause them all to be resent. */
-function isBulky({ type }: PeerMessage): boolean {
-  return type === 'append' || type === 'forwardCommands';
 }

@@ -7,23 +7,12 @@
  * On the wire a fragment is called a `part`. It holds at most `peerPartBytes` of data.
  */
 import { peerPartBytes, peerReassembledBytesMax } from '../../../base/limits.ts';
-import {
-  decodeFrameType,
-  type Frame,
-  type FrameBytes,
-  FrameWriter,
-  frameHeaderBytes,
-  seal,
-  typeOffset,
-} from './frame.ts';
+import { decodeFrameType, type Frame, type FrameBytes, FrameWriter, seal, typeOffset } from './frame.ts';
 
 const remainingFieldBytes = 4;
-const fragmentHeaderBytes = frameHeaderBytes + remainingFieldBytes;
 
 /** Splits one frame. Fragments are built on demand, because checksumming them all at once would block the event loop. */
 export class Fragmenter {
-  /** Total wire size of the fragments. */
-  readonly bytes: number;
   /** The writer's buffer is small, because large data is passed by reference. */
   readonly #writer = new FrameWriter(1024);
   /** The data that is not in a fragment yet, and its size. */
@@ -35,18 +24,21 @@ export class Fragmenter {
     const [header, ...rest] = pieces as [Buffer, ...Buffer[]];
     this.#pieces = [header.subarray(typeOffset), ...rest];
     this.#remaining = bytes - typeOffset;
-    this.bytes = this.#remaining + Math.ceil(this.#remaining / peerPartBytes) * fragmentHeaderBytes;
   }
 
-  /** Returns undefined after the last fragment. */
-  next(): FrameBytes | undefined {
+  get remainingBytes(): number {
+    return this.#remaining;
+  }
+
+  /** Returns a fragment with at most `bytesMax` of data, or undefined after the last one. */
+  next(bytesMax = peerPartBytes): FrameBytes | undefined {
     if (this.#remaining === 0) return undefined;
-    const slices = this.#take(Math.min(this.#remaining, peerPartBytes));
+    const slices = this.#take(Math.min(this.#remaining, bytesMax));
     const fragment = this.#writer.unsealed('part', (writer) => {
       writer.u32(this.#remaining);
       for (const piece of slices) writer.raw(piece);
     });
-    return { ...seal(fragment), isFragment: true };
+    return seal(fragment);
   }
 
   #take(bytes: number): Buffer[] {

@@ -75,7 +75,8 @@ export type FrameError = 'frame too large' | 'frame checksum differs' | 'unknown
 export interface FrameBytes {
   readonly pieces: readonly Buffer[];
   readonly bytes: number;
-  readonly isFragment?: boolean;
+  /** Whether they count against the send window (`../send-window.ts`). */
+  readonly isBulk?: boolean;
 }
 
 /** Builds frames. Consecutive small ones are adjacent in memory, so that `../outbox.ts` can send them as one buffer. */

@@ -37,16 +37,14 @@ test('frames of any length are fragmented and reassembled', () => {
     });
     const fragments = new Fragmenter(whole);
     const parser = new FrameParser(peerFrameBytesMax);
-    let bytes = 0;
     let joined: Frame | string | undefined;
     for (let fragment = fragments.next(); fragment !== undefined; fragment = fragments.next()) {
       expect(joined).toBeUndefined();
       expect(fragment.bytes).toBeLessThanOrEqual(peerPartBytes + 13);
-      bytes += fragment.bytes;
       parser.push(Buffer.concat(fragment.pieces as Buffer[]));
       joined = reassembler.push((parser.next() as Frame).body);
     }
-    expect(bytes).toBe(fragments.bytes);
+    expect(fragments.remainingBytes).toBe(0);
     if (typeof joined !== 'object') throw new Error(`seed ${seed} round ${round}: ${joined}`);
     expect([joined.type, joined.owned, joined.body.equals(Buffer.concat(bodies))]).toEqual(['message', true, true]);
   }
@@ -119,7 +117,7 @@ test('invalid fragments close the connection', async () => {
 
 test('a fast link sends a bounded number of bytes per event loop iteration', async () => {
   const { a, b } = await startPair();
-  // The first messages let the fragment window grow.
+  // The first messages let the send window grow.
   for (let n = 1; n <= 4; n++) {
     a.peers.send(2n, append(n, 20_000_000));
     const deadlineMs = performance.now() + 30_000;
