@@ -1,28 +1,30 @@
 /**
  * Takes one Lock or Campaign RPC through its wait queue: as in etcd, the keys under the lock's prefix, ordered by create revision. A call
  * joins by creating its key, and holds the lock when that key is first. It uses callbacks because thousands may wait, and a suspended async
- * function costs a kilobyte. After a wait, success is reported only when the key is found to be first after a linearizable read barrier
- * (F3). Invariants (docs/internals/invariants.md): A1 (roles limit access), F3 (one owner per lock).
+ * function costs a kilobyte. After a wait, success is reported only when the key is found to be first after a linearizable read barrier.
+ *
+ * Calls with the same lease share a key, on any member. Two rules keep the cleanup of one from releasing the lock of another
+ * (docs/decisions/0016): a call succeeds only if the latest write of the key is its own, and the key of a failed call is deleted only if
+ * the latest write is that call's.
+ * Invariants (docs/internals/invariants.md): A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
  */
-import { byteString, compareBytes } from '../../base/bytes.ts';
-import type { ShardedMap } from '../../base/collections/sharded-map.ts';
-import type { Command, LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId, Txn } from '../../state/commands/command.ts';
 import {
   type Candidate,
-  candidateKey,
-  type JoinResult,
+  isFirstAfter,
   joinCommand,
   leaveCommand,
-  leaveUnknownCommand,
+  modRevisionOf,
   oldestKeyRange,
   parseJoinResult,
-  proclaimCommand,
+  type QueuePosition,
   QueueWaiter,
   queuePrefix,
+  rewriteCommand,
 } from '../../state/lock/queue.ts';
 import type { Member } from '../member.ts';
-import { write } from '../method.ts';
-import { isNoLeaderOrTimeout, rpcError, throwIfDenied, UnavailableError } from '../wire/errors.ts';
+import { type WriteResult, write } from '../method.ts';
+import { isNoLeaderOrTimeout, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
 import type { Waiter } from '../wire/waiter.ts';
@@ -31,9 +33,8 @@ export interface AcquireRequest {
   readonly name: Uint8Array;
   /** With NO_LEASE, the server grants a lease. */
   readonly lease: LeaseId;
-  readonly value: Uint8Array;
-  /** Whether `value` replaces the value of a lease that is already in the queue. */
-  readonly replacesValue: boolean;
+  /** The value of a Campaign. A Lock has none, and keeps the value of a key that is already in the queue. */
+  readonly value: Uint8Array | undefined;
   readonly requestBytes: number;
 }
 
@@ -52,99 +53,72 @@ interface Acquisition {
 /** 'gone' means that the key was deleted while it waited. */
 export type AcquireResult = Acquisition | 'gone';
 
-/** The RPCs on this member that share one key. */
-export interface KeyUsage {
-  calls: number;
-  /** Whether one of them has acquired the lock, in which case the others must not remove the key when they fail. */
-  acquired: boolean;
-}
-
-/** Deletes a key in the background. `buildCommand` is called when the deletion is about to be proposed. */
-export type DeleteKey = (buildCommand: () => Command) => void;
-
 export class AcquireCall {
   readonly #member: Member;
-  /** Shared by all calls, and indexed by `usageId`. */
-  readonly #usageByKey: ShardedMap<KeyUsage>;
   readonly #request: AcquireRequest;
   readonly #ctx: CallContext;
   readonly #result: Waiter<AcquireResult>;
-  readonly #deleteKey: DeleteKey | undefined;
   #candidate: Candidate | undefined;
-  #keyUsage: KeyUsage | undefined;
   #joinRevision = 0;
+  #writeRevision = 0;
   #queueWaiter: QueueWaiter | undefined;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
-  /** If the RPC fails before it has acquired the lock, its key is deleted with `deleteKey`, if that is given. */
-  constructor(
-    member: Member,
-    usageByKey: ShardedMap<KeyUsage>,
-    request: AcquireRequest,
-    ctx: CallContext,
-    result: Waiter<AcquireResult>,
-    deleteKey?: DeleteKey,
-  ) {
+  constructor(member: Member, request: AcquireRequest, ctx: CallContext, result: Waiter<AcquireResult>) {
     this.#member = member;
-    this.#usageByKey = usageByKey;
     this.#request = request;
     this.#ctx = ctx;
     this.#result = result;
-    this.#deleteKey = deleteKey;
+  }
+
+  /** The revision at which this call last wrote its key, or 0 if no write is known to have been applied. */
+  get writeRevision(): number {
+    return this.#writeRevision;
   }
 
   /** Enters the queue. If that fails, the returned promise rejects and `result` is not notified. */
-  async start(onJoined: () => void): Promise<void> {
-    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
-    const { name, lease, value, requestBytes } = this.#request;
+  async start(): Promise<void> {
+    const { name, lease, value } = this.#request;
     const prefix = queuePrefix(name);
-    const member = this.#member;
-    const revisionBefore = member.state.revision;
-    try {
-      const { result, revision } = await write(
-        member,
-        joinCommand(prefix, lease, value),
-        'txn',
-        this.#ctx,
-        requestBytes,
-      );
-      onJoined();
-      this.#onJoined(parseJoinResult(prefix, lease, result, revision), revision);
-    } catch (error) {
-      // The join may have been applied, or may be applied later. Either way, its key is created after `revisionBefore`, so the cleanup
-      // deletes only such a key and spares that of an earlier call.
-      if (error instanceof UnavailableError)
-        this.#deleteKey?.(() => leaveUnknownCommand(candidateKey(prefix, lease), revisionBefore));
-      throw error;
+    // Only a write with a known outcome can be undone, so the member waits for it beyond the client's deadline.
+    this.#ctx.timeoutMs = undefined;
+    // The cleanup of an earlier call may delete an existing key before this call has rewritten it. The call then joins again.
+    for (;;) {
+      const { result, revision } = await this.#write(joinCommand(prefix, lease, value));
+      const { candidate, created, first } = parseJoinResult(prefix, lease, result, revision);
+      this.#candidate = candidate;
+      this.#joinRevision = revision;
+      if (created) {
+        this.#writeRevision = revision;
+        if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+        return first ? this.#onAcquired(revision) : this.#wait();
+      }
+      const position = await this.#rewrite();
+      if (position === 'first') return this.#onAcquired(first ? revision : this.#writeRevision);
+      if (position === 'waiting') return this.#wait();
     }
   }
 
-  #onJoined({ candidate, created, first, value }: JoinResult, revision: number): void {
-    this.#candidate = candidate;
-    this.#joinRevision = revision;
-    this.#keyUsage = this.#retainKey(candidate);
-    const { replacesValue, value: newValue } = this.#request;
-    // If the caller has gone, a key that is new or must wait is removed. A key that existed and is first stays, because an earlier call
-    // with this lease may hold the lock.
-    if (hasCallEnded(this.#ctx) && (created || !first)) this.#fail(rpcError('canceled'));
-    else if (replacesValue && !created && compareBytes(value, newValue) !== 0) this.#proclaim(candidate, first);
-    else this.#waitUntilFirst(first);
+  async #write(command: Txn): Promise<WriteResult<'txn'>> {
+    if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
+    return await write(this.#member, command, 'txn', this.#ctx, this.#request.requestBytes);
   }
 
-  #proclaim({ key, createRevision }: Candidate, first: boolean): void {
-    const { lease, value, requestBytes } = this.#request;
-    write(this.#member, proclaimCommand(key, createRevision, value, lease), 'txn', this.#ctx, requestBytes).then(
-      ({ result }) => (result.succeeded ? this.#waitUntilFirst(first) : this.#fail(rpcError('electionNotLeader'))),
-      this.#fail,
-    );
+  /**
+   * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed even if its client has
+   * gone: the other call may hold the lock, so the key must not be deleted.
+   */
+  async #rewrite(): Promise<QueuePosition> {
+    const candidate = this.#candidate as Candidate;
+    const { lease, value } = this.#request;
+    const { result, revision } = await this.#write(rewriteCommand(candidate, lease, value));
+    if (!result.succeeded) return 'gone';
+    this.#writeRevision = revision;
+    return isFirstAfter(result, candidate.createRevision) ? 'first' : 'waiting';
   }
 
-  #waitUntilFirst(first: boolean): void {
-    if (first) {
-      this.#onAcquired(this.#joinRevision);
-      return;
-    }
+  #wait(): void {
     this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#candidate as Candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
     this.#scheduleCheck();
@@ -177,6 +151,11 @@ export class AcquireCall {
     if (position === 'waiting') return;
     this.#isIdle = false;
     if (position === 'gone') this.#end('gone');
+    else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision)
+      this.#rewrite().then(
+        (after) => (after === 'first' ? this.#onAcquired(this.#writeRevision) : this.#scheduleCheck()),
+        this.#fail,
+      );
     else if (confirmed) this.#onAcquired(state.revision);
     else this.#tryBarrier().then((passed) => this.#scheduleCheck(passed), this.#fail);
   }
@@ -204,37 +183,16 @@ export class AcquireCall {
 
   #onAcquired(acquireRevision: number): void {
     const { key, createRevision: token } = this.#candidate as Candidate;
-    (this.#keyUsage as KeyUsage).acquired = true;
     this.#end({ key, token, lease: this.#request.lease, joinRevision: this.#joinRevision, acquireRevision });
   }
 
   #end(result: AcquireResult): void {
-    this.#releaseKey();
+    this.#queueWaiter?.close();
     this.#result.done(result);
   }
 
   readonly #fail = (error: unknown): void => {
-    const { key, createRevision } = this.#candidate as Candidate;
-    const { calls, acquired } = this.#keyUsage as KeyUsage;
-    if (calls === 1 && !acquired) this.#deleteKey?.(() => leaveCommand(key, createRevision));
-    this.#releaseKey();
+    this.#queueWaiter?.close();
     this.#result.failed(error);
   };
-
-  #retainKey(candidate: Candidate): KeyUsage {
-    const id = usageId(candidate);
-    const keyUsage = this.#usageByKey.get(id) ?? { calls: 0, acquired: false };
-    keyUsage.calls++;
-    this.#usageByKey.set(id, keyUsage);
-    return keyUsage;
-  }
-
-  #releaseKey(): void {
-    this.#queueWaiter?.close();
-    if (--(this.#keyUsage as KeyUsage).calls === 0) this.#usageByKey.delete(usageId(this.#candidate as Candidate));
-  }
-}
-
-function usageId({ key, createRevision }: Candidate): string {
-  return `${createRevision} ${byteString(key)}`;
 }

@@ -1,7 +1,8 @@
 /**
  * Manages the Lock and Campaign RPCs waiting on this member: admission, server-granted leases and cleanup. An RPC that ends before it
- * acquires the lock deletes its key, unless another RPC on this member shares the key, and revokes any lease that was granted for it. A
- * member that shuts down deletes no keys, so that clients can retry on another member and keep their position.
+ * acquires the lock deletes its key, unless another call has written it since, and revokes any lease that was granted for it. A member
+ * that shuts down deletes no keys, so that clients can retry on another member and keep their position.
+ * Invariants (docs/internals/invariants.md): F10 (cleanup releases no lock).
  */
 
 import { byteString } from '../../base/bytes.ts';
@@ -9,6 +10,7 @@ import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import { queueLeaveAttemptsMax } from '../../base/limits.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import { type Command, type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
+import { abandonCommand, candidateKey, queuePrefix } from '../../state/lock/queue.ts';
 import type { Client } from '../admission/client.ts';
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
 import type { RequestContext } from '../member.ts';
@@ -16,8 +18,7 @@ import { type Api, write } from '../method.ts';
 import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
 import type { CallContext } from '../wire/transport.ts';
 import { toPromise } from '../wire/waiter.ts';
-import { AcquireCall, type AcquireRequest, type AcquireResult, type DeleteKey, type KeyUsage } from './acquire-call.ts';
-import { LockKeyOrder, type OrderId } from './key-order.ts';
+import { AcquireCall, type AcquireRequest, type AcquireResult } from './acquire-call.ts';
 
 /** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */
 const sessionTtlSeconds = 60;
@@ -35,14 +36,20 @@ interface AdmittedRpc {
   readonly client: Client;
   /** The admission cost of each of its writes. */
   readonly costUs: number;
-  readonly orderId: OrderId;
   /** Set if its key is to be deleted. Resolves when the deletion has ended. */
   cleanup?: Promise<void>;
+  call?: AcquireCall;
+}
+
+/** The RPCs on this member that share one key. The last to end does the cleanup, so that one that fails does not end the others' wait. */
+interface KeyUsage {
+  calls: number;
+  /** The last write of a call that failed; 0 if there is none, or a call that wrote later has succeeded. */
+  abandonedRevision: number;
 }
 
 export class LockQueues {
   readonly #api: Api;
-  readonly #order = new LockKeyOrder();
   readonly #keyUsage = new ShardedMap<KeyUsage>();
 
   constructor(api: Api) {
@@ -56,12 +63,8 @@ export class LockQueues {
     const costUs = lockCostUs(request.requestBytes);
     client.recordRequest(request.requestBytes, costUs);
     if (!client.tryReserve('lock_waiters', weight)) return Promise.reject(rpcError('tooManyRequests'));
-    const hasLease = request.lease !== NO_LEASE;
-    const orderId = hasLease ? `${request.lease} ${byteString(request.name)}` : Symbol('new lease');
-    const rpc: AdmittedRpc = { request, ctx, client, costUs, orderId };
-    const result = hasLease
-      ? this.#join(rpc, request.lease, (buildCommand) => this.#cleanUp(rpc, buildCommand))
-      : this.#joinWithNewLease(rpc);
+    const rpc: AdmittedRpc = { request, ctx, client, costUs };
+    const result = request.lease === NO_LEASE ? this.#joinWithNewLease(rpc) : this.#joinWithGivenLease(rpc);
     // An RPC counts against the limit on lock waiters until its key is deleted, which limits pending cleanups too.
     const release = (): void => client.release('lock_waiters', weight);
     const onEnd = (): void => (rpc.cleanup === undefined ? release() : void rpc.cleanup.then(release, release));
@@ -79,15 +82,36 @@ export class LockQueues {
     return result.id;
   }
 
-  #join(rpc: AdmittedRpc, lease: LeaseId, deleteKey?: DeleteKey): Promise<AcquireResult> {
-    const { request, ctx, client, costUs, orderId } = rpc;
+  #join(rpc: AdmittedRpc, lease: LeaseId): Promise<AcquireResult> {
+    const { request, ctx, client, costUs } = rpc;
     const { member, admission } = this.#api;
     return toPromise((waiter) => {
-      const call = new AcquireCall(member, this.#keyUsage, { ...request, lease }, ctx, waiter, deleteKey);
-      this.#order
-        .join(orderId, (onJoined) => admission.writes.run(client.writes, costUs, () => call.start(onJoined)))
-        .catch((error: unknown) => waiter.failed(error));
+      const call = new AcquireCall(member, { ...request, lease }, ctx, waiter);
+      rpc.call = call;
+      admission.writes.run(client.writes, costUs, () => call.start()).catch((error: unknown) => waiter.failed(error));
     });
+  }
+
+  #joinWithGivenLease(rpc: AdmittedRpc): Promise<AcquireResult> {
+    const { name, lease } = rpc.request;
+    const id = `${lease} ${byteString(name)}`;
+    const usage = this.#keyUsage.get(id) ?? { calls: 0, abandonedRevision: 0 };
+    this.#keyUsage.set(id, usage);
+    usage.calls++;
+    const onEnd = (hasFailed: boolean): void => {
+      const { writeRevision } = rpc.call as AcquireCall;
+      if (writeRevision > usage.abandonedRevision) usage.abandonedRevision = hasFailed ? writeRevision : 0;
+      if (--usage.calls > 0) return;
+      this.#keyUsage.delete(id);
+      if (usage.abandonedRevision > 0)
+        this.#cleanUp(rpc, abandonCommand(candidateKey(queuePrefix(name), lease), usage.abandonedRevision));
+    };
+    const result = this.#join(rpc, lease);
+    result.then(
+      () => onEnd(false),
+      () => onEnd(true),
+    );
+    return result;
   }
 
   /** No other RPC uses the new lease, so the cleanup revokes it. That deletes the key even if the outcome of the join is unknown. */
@@ -98,28 +122,27 @@ export class LockQueues {
       result = await this.#join(rpc, lease);
       return result;
     } finally {
-      if (result === 'gone') this.#cleanUp(rpc, () => ({ type: 'revoke', id: lease }));
+      if (result === 'gone') this.#cleanUp(rpc, { type: 'revoke', id: lease });
     }
   }
 
   /** Deletes the key of an RPC in the background. No client receives an error from this, so only a bug is reported. */
-  #cleanUp(rpc: AdmittedRpc, buildCommand: () => Command): void {
-    rpc.cleanup = this.#order
-      .leave(rpc.orderId, () => this.#proposeWithRetries(rpc, buildCommand))
-      .catch((error: unknown) => void toRpcError(error, this.#api.onBug));
+  #cleanUp(rpc: AdmittedRpc, command: Command): void {
+    rpc.cleanup = this.#proposeWithRetries(rpc, command).catch(
+      (error: unknown) => void toRpcError(error, this.#api.onBug),
+    );
   }
 
   /** If all attempts fail, the key is deleted when its lease expires. */
-  async #proposeWithRetries({ client, costUs }: AdmittedRpc, buildCommand: () => Command): Promise<void> {
+  async #proposeWithRetries({ client, costUs }: AdmittedRpc, command: Command): Promise<void> {
     const { member, admission } = this.#api;
-    for (let attempt = 1; attempt <= queueLeaveAttemptsMax; attempt++) {
+    for (let attempt = 1; ; attempt++) {
       try {
-        await admission.writes.run(client.lockCleanups, costUs, () => member.propose(buildCommand(), internalContext));
+        await admission.writes.run(client.lockCleanups, costUs, () => member.propose(command, internalContext));
         return;
       } catch (error) {
         if (!(error instanceof UnavailableError)) throw error;
-        if (error.reason === 'stopped') return;
-        // After the last attempt, this wait still delays a new join with the same key, which that attempt may yet delete.
+        if (error.reason === 'stopped' || attempt === queueLeaveAttemptsMax) return;
         await new Promise<void>((resolve) => member.clock.after(member.options.electionTimeoutMs, resolve));
       }
     }

@@ -32,7 +32,7 @@ export function lockService({ member, headers }: Api, queues: LockQueues): Servi
   return {
     '/v3lockpb.Lock/Lock': lockUnary('Lock', (message, ctx, requestBytes) => {
       const [name, lease] = [normalizeBytes(message.name), toBigInt(message.lease)];
-      const request = { name, lease, value: emptyBytes, replacesValue: false, requestBytes };
+      const request = { name, lease, value: undefined, requestBytes };
       return queues.acquire(request, ctx).then(toResponse);
     }),
     '/v3lockpb.Lock/Unlock': lockUnary('Unlock', async ({ key }, ctx, requestBytes) => {
@@ -49,7 +49,7 @@ export function electionService(api: Api, queues: LockQueues): ServiceMethods {
   return {
     '/v3electionpb.Election/Campaign': lockUnary('Campaign', async (message, ctx, requestBytes) => {
       const [name, value] = [normalizeBytes(message.name), normalizeBytes(message.value)];
-      const request = { name, lease: toBigInt(message.lease), value, replacesValue: true, requestBytes };
+      const request = { name, lease: toBigInt(message.lease), value, requestBytes };
       const acquisition = await queues.acquire(request, ctx);
       if (acquisition === 'gone')
         throw rpcError((await leaseExists(member, request.lease, ctx)) ? 'electionNotLeader' : 'leaseNotFound');

@@ -5,7 +5,7 @@
  *
  * Keys join only at the end, so a later owner has a greater token. A former owner's write therefore fails, both in a txn that compares its
  * token and at a resource that has seen a greater one. A wait succeeds only if one state has the waiter's key and no older key. Proclaiming
- * and resigning require the token. Invariants (docs/internals/invariants.md): F1, F2, F3, F4, F5.
+ * and resigning require the token. Invariants (docs/internals/invariants.md): F1, F2, F3, F4, F5, F10.
  */
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
@@ -38,7 +38,6 @@ export interface JoinResult {
   readonly candidate: Candidate;
   /** False if the lease already had a key in the queue. */
   readonly created: boolean;
-  readonly value: Uint8Array;
   /** Whether the key is already the owner. */
   readonly first: boolean;
 }
@@ -61,7 +60,7 @@ export function candidateKey(prefix: Uint8Array, lease: LeaseId): Uint8Array {
 }
 
 /** Builds a txn that creates the lease's key unless it exists, and reads the oldest key. See `parseJoinResult`. */
-export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Array): Txn {
+export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Array = emptyBytes): Txn {
   const key = candidateKey(prefix, lease);
   const oldest = oldestKeyRange(prefix);
   return {
@@ -74,17 +73,39 @@ export function joinCommand(prefix: Uint8Array, lease: LeaseId, value: Uint8Arra
 
 /** `revision` is the store revision after the txn. */
 export function parseJoinResult(prefix: Uint8Array, lease: LeaseId, result: TxnResult, revision: number): JoinResult {
-  const [ownResponse, oldest] = result.responses;
-  assert(oldest?.type === 'range', 'F3: the join txn must read the oldest key');
+  const [ownResponse] = result.responses;
   const own = ownResponse?.type === 'range' ? ownResponse.kvs[0] : undefined;
   assert(own !== undefined || result.succeeded, 'F3: the join txn must create the key or find it');
   const createRevision = own?.createRevision ?? revision;
   return {
     candidate: { prefix, key: candidateKey(prefix, lease), createRevision },
     created: own === undefined,
-    value: own?.value ?? emptyBytes,
-    first: oldest.kvs[0]?.createRevision === createRevision,
+    first: isFirstAfter(result, createRevision),
   };
+}
+
+/**
+ * Builds a txn that writes the candidate's key again if it still exists, and reads the oldest key. The key keeps its position, and without
+ * `value` also its value. Its new mod revision makes every earlier `abandonCommand` fail.
+ */
+export function rewriteCommand(
+  { prefix, key, createRevision }: Candidate,
+  lease: LeaseId,
+  value: Uint8Array | undefined,
+): Txn {
+  const put: Put = { ...putCommand(key, value ?? emptyBytes, lease), ignoreValue: value === undefined };
+  return {
+    type: 'txn',
+    compares: [createdAt(key, createRevision)],
+    success: [put, oldestKeyRange(prefix)],
+    failure: [],
+  };
+}
+
+/** Whether the key with this token was the owner after a `joinCommand`, or a `rewriteCommand` that succeeded. */
+export function isFirstAfter({ responses: [, oldest] }: TxnResult, createRevision: number): boolean {
+  assert(oldest?.type === 'range', 'F3: the txn must read the oldest key');
+  return oldest.kvs[0]?.createRevision === createRevision;
 }
 
 /** Deletes the key if it still has this token. */
@@ -92,9 +113,9 @@ export function leaveCommand(key: Uint8Array, createRevision: number): Txn {
   return conditionalTxn(createdAt(key, createRevision), deleteCommand(key));
 }
 
-/** Deletes the key if it was created after this revision. Use it after a `joinCommand` with an unknown outcome. */
-export function leaveUnknownCommand(key: Uint8Array, revision: number): Txn {
-  return conditionalTxn({ ...createdAt(key, revision), result: 'greater' }, deleteCommand(key));
+/** Deletes the key of a call that failed, unless it was written after `writeRevision`, that call's last write (F10). */
+export function abandonCommand(key: Uint8Array, writeRevision: number): Txn {
+  return conditionalTxn({ ...createdAt(key, writeRevision), target: 'mod' }, deleteCommand(key));
 }
 
 /** Changes the key's value if it still has this token. */
@@ -105,6 +126,11 @@ export function proclaimCommand(key: Uint8Array, createRevision: number, value: 
 /** Reads the oldest key of a queue, its owner, as of `revision` (0: now). */
 export function oldestKeyRange(prefix: Uint8Array, revision = 0): Range {
   return { ...defaultRange(prefix, prefixEnd(prefix)), revision, limit: 1, sortOrder: 'ascend', sortTarget: 'create' };
+}
+
+/** The revision of the latest write of the candidate's key; undefined if there is no such key. */
+export function modRevisionOf(state: QueueState, { key }: Candidate): number | undefined {
+  return readFirst(state, defaultRange(key))?.modRevision;
 }
 
 /**

@@ -42,7 +42,6 @@ const calls: readonly (readonly [string, Fields, 'leaves'?])[] = [
   ['Lease/LeaseGrant', { ID: -5, TTL: 60 }],
   ['Lock/Lock', { name: 'm', lease: 99 }],
   ['Lock/Lock', { name: 'm', lease: 0x1f }],
-  ['Lock/Lock', { name: 'm', lease: 0x1f }],
   ['Lock/Lock', { name: 'n', lease: -5 }],
   ['Lock/Lock', { name: '', lease: 0x1f }],
   ['KV/Range', { key: '\0', rangeEnd: '\0' }],
@@ -68,7 +67,6 @@ const calls: readonly (readonly [string, Fields, 'leaves'?])[] = [
   ['Election/Proclaim', { leader: {}, value: 'v' }],
   ['Election/Resign', { leader: {} }],
   ['Election/Campaign', { name: 'e', lease: 99, value: 'v' }],
-  ['Election/Campaign', { name: 'e', lease: 0x1f, value: 'v' }],
   ['Election/Campaign', { name: 'e', lease: 0x1f, value: 'v' }],
   ['Election/Campaign', { name: 'e', lease: 0x1f, value: 'w' }],
   ['Election/Leader', { name: 'e' }],
@@ -134,6 +132,19 @@ test('C70, C71: every scripted call gets the same response as from etcd', {
   await both('Election/Resign', { leader });
   await both('Election/Resign', { leader });
   await both('Election/Proclaim', { leader, value: 'e' });
+});
+
+test('C70: a repeated Lock gets the same response as from etcd, but writes its key again', {
+  tags: ['etcd'],
+}, async () => {
+  const seen = [];
+  for (const client of [etcd.client, fixture.client()]) {
+    await plainCall(client, 'Lease/LeaseGrant', { ID: 0x40, TTL: 60 });
+    const first = await plainCall(client, 'Lock/Lock', { name: 'again', lease: 0x40 });
+    expect(await plainCall(client, 'Lock/Lock', { name: 'again', lease: 0x40 })).toEqual(first);
+    seen.push(await plainCall(client, 'KV/Range', { key: 'again/40' }));
+  }
+  expect(seen).toMatchObject([{ kvs: [{ version: 1 }] }, { kvs: [{ version: 2 }] }]);
 });
 
 test('C71: an observer receives the same responses as from etcd', { tags: ['etcd'], timeout: 60_000 }, async () => {

@@ -138,7 +138,7 @@ describe('C58: a failed campaign leaves no key', () => {
     await until(() => member.state.keyCount === 1, 'its key is gone');
   });
 
-  test('when its new value cannot be proclaimed', async () => {
+  test('F10: unless an earlier campaign with its lease has won', async () => {
     grantLease(1);
     await campaign(1, 'one');
     const big = 'v'.repeat(1_572_864 - 20);
@@ -157,7 +157,7 @@ describe('C58: a failed campaign leaves no key', () => {
       }
     };
     expect(await campaign(1, big)).toEqual({ code: 2, text: 'etcdserver: request timed out' });
-    await until(() => member.state.keyCount === 0, 'its key is gone');
+    expect(await leaderNow()).toBe('one');
   });
 });
 

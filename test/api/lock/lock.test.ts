@@ -1,7 +1,9 @@
 /** Tests the Lock service (F1–F4, C56–C58, C70). `differential/lock.test.ts` compares its behavior with etcd. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { RequestContext } from '../../../src/api/member.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
+import type { Waiter } from '../../../src/api/wire/waiter.ts';
 import { queueLeaveAttemptsMax } from '../../../src/base/limits.ts';
 import type { Command } from '../../../src/state/commands/command.ts';
 import type { KeyValue, Outcome } from '../../../src/state/commands/outcome.ts';
@@ -24,8 +26,38 @@ class ControlledMember extends FakeMember {
     if (this.failWith !== undefined) throw new UnavailableError(this.failWith);
   }
 
+  readonly #holds = new Set<{ matches(command: Command): boolean; wait(): Promise<void> }>();
+
+  /** The context of the latest write of a client. */
+  context: RequestContext | undefined;
+
+  override proposeFor(waiter: Waiter<Outcome>, command: Command, context: RequestContext): void {
+    this.context = context;
+    super.proposeFor(waiter, command, context);
+  }
+
+  /** Delays the next command that matches until `release`. */
+  hold(matches: (command: Command) => boolean) {
+    let resume: (() => void) | undefined;
+    this.#holds.add({ matches, wait: () => new Promise((resolve) => (resume = resolve)) });
+    const arrived = () => until(() => resume !== undefined, 'the command is proposed');
+    return {
+      get hasArrived() {
+        return resume !== undefined;
+      },
+      arrived,
+      release: async () => {
+        await arrived();
+        resume?.();
+        await new Promise((resolve) => setImmediate(resolve));
+      },
+    };
+  }
+
   override async propose(command: Command): Promise<Outcome> {
-    await undefined;
+    const hold = [...this.#holds].find(({ matches }) => matches(command));
+    if (hold !== undefined) this.#holds.delete(hold);
+    await hold?.wait();
     this.before?.(command);
     return super.propose(command);
   }
@@ -68,6 +100,19 @@ const createRevisionOf = (key: string): number => {
 /** Each waiter has two watchers. */
 const waitForWaiters = (count: number): Promise<void> =>
   until(() => member.hub.count === 2 * count, `${count} calls wait in the queue`);
+const firstOperation = (command: Command) => (command.type === 'txn' ? command.success[0]?.type : undefined);
+const isJoin = (command: Command): boolean => command.type === 'txn' && command.compares[0]?.operand === 0;
+const isDelete = (command: Command): boolean => firstOperation(command) === 'deleteRange';
+const startLock = (lease: number) =>
+  client.serverStream('/v3lockpb.Lock/Lock', wire.LockRequest.encode({ name: bytes('m'), lease }));
+const untilCallEnds = () => until(() => member.context?.signal.aborted, 'the member has ended the call');
+async function cancelWhileWaiting(lease: number): Promise<void> {
+  const others = member.hub.count / 2;
+  const call = startLock(lease);
+  await waitForWaiters(others + 1);
+  call.cancel();
+  await waitForWaiters(others);
+}
 
 describe('C70', () => {
   test('the key ends with the lease id in hexadecimal, and the holder’s lease reacquires the lock immediately', async () => {
@@ -277,27 +322,35 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
     expect(keys()).toEqual(['m/1']);
   });
 
-  test('when the outcome of its join is unknown, but an older key is kept', async () => {
+  test('when its deadline passes while it joins', async () => {
     grantLease(1);
-    let lost = 0;
-    member.before = (command) => {
-      if (command.type !== 'txn' || command.success[0]?.type !== 'put') return;
-      lost++;
-      member.apply(command);
-      throw new UnavailableError('timedOut');
-    };
-    expect(await lock(1)).toEqual({ code: 2, text: 'etcdserver: request timed out' });
-    await until(() => keys().length === 0 && lost === 1, 'its key is gone');
-    member.before = undefined;
+    const join = member.hold(isJoin);
+    expect(await lock(1, 500)).toMatchObject(deadlineExceeded);
+    await untilCallEnds();
+    expect(member.context?.timeoutMs, 'the member waits for the outcome').toBeUndefined();
+    await join.release();
+    await until(() => member.state.revision === 3, 'its key is created and deleted');
+    expect(keys()).toEqual([]);
+  });
+
+  test('when its retry fails too, even if the first cleanup is late', async () => {
+    for (const lease of [1, 2]) grantLease(lease);
     await lock(1);
-    member.before = () => {
-      member.before = undefined;
-      throw new UnavailableError('timedOut');
-    };
-    const before = member.proposed.length;
-    expect(await lock(1)).toEqual({ code: 2, text: 'etcdserver: request timed out' });
-    await until(() => member.proposed.length > before, 'the cleanup is proposed');
-    expect(keys()).toEqual(['m/1']);
+    const cleanup = member.hold(isDelete);
+    await cancelWhileWaiting(2);
+    await cleanup.arrived();
+    await cancelWhileWaiting(2);
+    await until(() => keys().length === 1, 'its key is gone');
+  });
+
+  test('when it is the last of two calls with the same key', async () => {
+    for (const lease of [1, 2]) grantLease(lease);
+    await lock(1);
+    const earlier = startLock(2);
+    await waitForWaiters(1);
+    await cancelWhileWaiting(2);
+    earlier.cancel();
+    await until(() => keys().length === 1, 'its key is gone');
   });
 
   test('unless all cleanup attempts fail, which leaves the key to its lease', async () => {
@@ -339,6 +392,103 @@ describe('C58: a call that fails before acquiring the lock leaves no key', () =>
     expect(keys()).toEqual(['m/1', 'm/2']);
     await unlock('m/1');
     expect(await stays).toMatchObject({ key: 'm/2' });
+  });
+});
+
+describe('F10: the cleanup of a call does not release the lock of another call with the same lease', () => {
+  /** A second API layer on the same state, as on another member. */
+  let other: Fixture;
+  beforeEach(async () => {
+    other = await Fixture.start({ member });
+    for (const lease of [1, 2]) grantLease(lease);
+  });
+  afterEach(() => other.stop());
+  const lockElsewhere = (lease: number) => plainCall(other.client(), 'Lock/Lock', { name: 'm', lease });
+
+  test.each(['noLeader', 'timedOut'] as const)('a join that fails with %s deletes nothing', async (reason) => {
+    member.before = () => {
+      member.before = undefined;
+      throw new UnavailableError(reason);
+    };
+    const cleanup = member.hold(isDelete);
+    expect(await lock(2)).toMatchObject({ code: 2 });
+    expect(await lockElsewhere(2)).toMatchObject({ key: 'm/2' });
+    expect(cleanup.hasArrived).toBe(false);
+  });
+
+  test('a late cleanup spares a retry that finds the key first', async () => {
+    await lock(1);
+    const cleanup = member.hold(isDelete);
+    await cancelWhileWaiting(2);
+    await unlock('m/1');
+    expect(await lockElsewhere(2)).toMatchObject({ key: 'm/2' });
+    await cleanup.release();
+    expect(keys()).toEqual(['m/2']);
+  });
+
+  test('a late cleanup spares a retry that still waits, which keeps its position', async () => {
+    await lock(1);
+    const cleanup = member.hold(isDelete);
+    await cancelWhileWaiting(2);
+    const retry = lockElsewhere(2);
+    await waitForWaiters(1);
+    await cleanup.release();
+    await unlock('m/1');
+    expect(await retry).toMatchObject({ key: 'm/2' });
+    expect(createRevisionOf('m/2')).toBe(3);
+  });
+
+  test('a retry joins again if the cleanup arrives between its two writes', async () => {
+    await lock(1);
+    const cleanup = member.hold(isDelete);
+    await cancelWhileWaiting(2);
+    await unlock('m/1');
+    const rewrite = member.hold((command) => firstOperation(command) === 'put' && !isJoin(command));
+    const retry = lockElsewhere(2);
+    await rewrite.arrived();
+    await cleanup.release();
+    await rewrite.release();
+    expect(await retry).toMatchObject({ key: 'm/2' });
+    expect(keys()).toEqual(['m/2']);
+  });
+
+  test('the late cleanup of a later call spares an earlier one that acquires', async () => {
+    await lock(1);
+    const earlier = lockElsewhere(2);
+    await waitForWaiters(1);
+    const cleanup = member.hold(isDelete);
+    await cancelWhileWaiting(2);
+    await unlock('m/1');
+    expect(await earlier).toMatchObject({ key: 'm/2' });
+    await cleanup.release();
+    expect(keys()).toEqual(['m/2']);
+  });
+
+  test('the late join of a canceled call does not disturb a retry that waits', async () => {
+    await lock(1);
+    const join = member.hold(isJoin);
+    const canceled = startLock(2);
+    await join.arrived();
+    canceled.cancel();
+    await untilCallEnds();
+    const retry = lockElsewhere(2);
+    await waitForWaiters(1);
+    await join.release();
+    await unlock('m/1');
+    expect(await retry).toMatchObject({ key: 'm/2' });
+  });
+
+  test('a call that is canceled while it rewrites the holder’s key deletes nothing', async () => {
+    await lockElsewhere(2);
+    const rewrite = member.hold((command) => firstOperation(command) === 'put' && !isJoin(command));
+    const cleanup = member.hold(isDelete);
+    const again = startLock(2);
+    await rewrite.arrived();
+    again.cancel();
+    await untilCallEnds();
+    await rewrite.release();
+    expect(await plainCall(client, 'KV/Range', { key: 'm/2' })).toMatchObject({ kvs: [{ version: 2 }] });
+    expect(cleanup.hasArrived).toBe(false);
   });
 });
 

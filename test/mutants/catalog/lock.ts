@@ -24,8 +24,8 @@ export const lockMutants: readonly Mutant[] = [
     edits: [
       edit(
         queue,
-        'first: oldest.kvs[0]?.createRevision === createRevision,',
-        'first: own === undefined || oldest.kvs[0]?.createRevision === createRevision,',
+        'first: isFirstAfter(result, createRevision),',
+        'first: own === undefined || isFirstAfter(result, createRevision),',
       ),
     ],
     caughtBy: lockInvariants,

@@ -5,15 +5,17 @@ import type { Command, Txn } from '../../../src/state/commands/command.ts';
 import type { Outcome } from '../../../src/state/commands/outcome.ts';
 import { ElectionObserver } from '../../../src/state/lock/election-observer.ts';
 import {
+  abandonCommand,
   candidateKey,
   type JoinResult,
   joinCommand,
   leaveCommand,
-  leaveUnknownCommand,
+  oldestKeyRange,
   parseJoinResult,
   proclaimCommand,
   QueueWaiter,
   queuePrefix,
+  rewriteCommand,
 } from '../../../src/state/lock/queue.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { WatchHub } from '../../../src/state/watch/hub.ts';
@@ -179,13 +181,16 @@ describe('leaving', () => {
     expect(txn(leaveCommand(now.key, now.createRevision)).succeeded).toBe(true);
   });
 
-  test('C58: undoing a join with an unknown outcome spares an older key of the same lease', () => {
-    const before = replica.machine.revision;
-    const { key } = join(1n).candidate;
-    const after = replica.machine.revision;
-    expect(txn(leaveUnknownCommand(key, after)).succeeded).toBe(false);
-    expect(txn(leaveUnknownCommand(key, before)).succeeded).toBe(true);
-    expect(txn(leaveUnknownCommand(key, before)).succeeded).toBe(false);
+  test('F10: a key that was rewritten keeps its token and value, and only the latest write can be abandoned', () => {
+    const { candidate } = join(1n, 'kept');
+    const { key, createRevision } = candidate;
+    const { revision } = apply(rewriteCommand(candidate, 1n, undefined));
+    expect(txn(abandonCommand(key, createRevision)).succeeded).toBe(false);
+    expect(replica.machine.range(oldestKeyRange(prefix))).toMatchObject({
+      kvs: [{ createRevision, modRevision: revision, value: bytes('kept'), lease: 1n }],
+    });
+    expect(txn(abandonCommand(key, revision)).succeeded).toBe(true);
+    expect(txn(rewriteCommand(candidate, 1n, undefined)).succeeded).toBe(false);
   });
 });
 
