@@ -26,7 +26,9 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
     const header = headers.field().bytes;
     // As in etcd, a lease that does not exist has TTL -1.
     if (ttl === undefined) return encodeTimeToLiveResponse(header, id, -1, 0);
-    return encodeTimeToLiveResponse(header, id, Math.trunc(ttl.remainingMs / 1000), wholeSeconds(ttl.grantedMs), key);
+    // Clients take a negative TTL for the end of the lease, but an overdue lease can be renewed until its expiry is proposed (L2).
+    const seconds = Math.max(0, Math.floor(ttl.remainingMs / 1000));
+    return encodeTimeToLiveResponse(header, id, seconds, wholeSeconds(ttl.grantedMs), key);
   };
   const respondWithKeys = (id: LeaseId, ttl: LeaseTtl | undefined, ctx: CallContext): MaybePromise<UnaryResponse> => {
     if (ttl === undefined) return encode(id, ttl);

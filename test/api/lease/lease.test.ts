@@ -114,7 +114,7 @@ describe('revoke and time to live', () => {
     for (const id of [0n, 5n]) expect(await timeToLive(id, true)).toEqual({ ttl: -1, granted: 0, keys: [] });
   });
 
-  test('C13: the TTL is truncated to seconds and negative when overdue; keys are sorted and read after a barrier', async () => {
+  test('C13: the TTL is truncated to seconds and 0 when overdue; keys are sorted and read after a barrier', async () => {
     await grant(10n, 7n);
     for (const name of ['c', 'a\xff', 'a', 'b']) {
       fixture.member.apply({
@@ -138,7 +138,7 @@ describe('revoke and time to live', () => {
     fixture.member.nowMs = 10_900;
     expect((await timeToLive(7n)).ttl).toBe(0);
     fixture.member.nowMs = 11_000;
-    expect((await timeToLive(7n)).ttl).toBe(-1);
+    expect((await timeToLive(7n)).ttl).toBe(0);
   });
 
   test('a member that stays leader needs no extra barrier', async () => {
