@@ -27,7 +27,8 @@ ${clients.map(({ name, what }) => `  ${name.padEnd(16)} ${what}`).join('\n')}
 
 npm run compat -- requests [flags] sends the same random requests to both and compares the responses; see its --help.
 
-Exit 1: something fails on leasehold that passes on etcd, and is not in scripts/compat/gaps.ts.
+Exit 1: something fails on leasehold that passes on etcd, and is not in scripts/compat/gaps.ts; or lock-faults fails, which does not
+run etcd.
 `;
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));

@@ -14,6 +14,8 @@ export interface Client {
   readonly members?: number;
   /** The credentials that the cluster requires of clients; none by default. */
   readonly security?: Security;
+  /** Its checks must pass whatever etcd does, so etcd is not run. Its cluster can be partitioned. */
+  readonly isLeaseholdOnly?: true;
   /** Fetches and builds the client, or reuses a cached build. Throws `MissingPrerequisite` if that is impossible here. */
   prepare(): Promise<Run>;
 }

@@ -7,6 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
 import { fetchPage, metric } from '../../cluster/launcher/member-process.ts';
 import { inNamespace } from '../../cluster/launcher/namespaces.ts';
+import { PeerLinks } from '../../cluster/launcher/peer-links.ts';
 import { killOnExit } from './child-processes.ts';
 import { Credentials, type Security } from './credentials.ts';
 import { postJson } from './gateway.ts';
@@ -15,6 +16,16 @@ import { postJson } from './gateway.ts';
 export interface Server {
   readonly name: string;
   readonly command: readonly [string, ...string[]];
+}
+
+export interface ClusterOptions {
+  /** Three by default. */
+  readonly members?: number | undefined;
+  /** Without it, the members accept any client. */
+  readonly security?: Security | undefined;
+  readonly extraFlags?: readonly string[];
+  /** Routes peer traffic through proxies, for `partitionFollower`. etcd lacks the flag for that. */
+  readonly isProxied?: boolean | undefined;
 }
 
 const startMsMax = 60_000;
@@ -28,15 +39,18 @@ export class Cluster {
   readonly credentials: Credentials | undefined;
   readonly #layout: readonly MemberSpec[];
   readonly #flags: readonly (readonly string[])[];
+  readonly #links: PeerLinks | undefined;
   readonly #processes: (ChildProcess | undefined)[] = [];
   /** Index of the member that `killLeader` killed. */
   #killed: number | undefined;
+  #partitionCount = 0;
 
   private constructor(
     server: Server,
     { folder, credentials }: Pick<Cluster, 'folder' | 'credentials'>,
     layout: readonly MemberSpec[],
     flags: readonly (readonly string[])[],
+    links: PeerLinks | undefined,
   ) {
     this.server = server;
     this.folder = folder;
@@ -44,26 +58,26 @@ export class Cluster {
     this.#layout = layout;
     this.credentials = credentials;
     this.#flags = flags;
+    this.#links = links;
   }
 
-  /** Resolves when all members serve. Without `security` they accept any client. */
+  /** Resolves when all members serve. */
   static async start(
     server: Server,
-    members = 3,
-    security?: Security,
-    extraFlags: readonly string[] = [],
+    { members = 3, security, extraFlags = [], isProxied = false }: ClusterOptions = {},
   ): Promise<Cluster> {
     const folder = mkdtempSync(join(tmpdir(), 'compat-'));
     const layout = await freeLayout(members, folder);
     const names = layout.map(({ name }) => name);
     const credentials = security === undefined ? undefined : new Credentials(folder, names, security);
     const scheme = security === undefined ? 'http' : 'https';
+    const links = isProxied ? await PeerLinks.between(layout) : undefined;
     const flags = layout.map((member) => [
-      ...buildMemberFlags(member, layout, { token: folder, scheme }),
+      ...buildMemberFlags(member, layout, { token: folder, scheme, dialPorts: links?.dialPorts(member.name) }),
       ...(credentials?.memberFlags(member.name) ?? []),
       ...extraFlags,
     ]);
-    const cluster = new Cluster(server, { folder, credentials }, layout, flags);
+    const cluster = new Cluster(server, { folder, credentials }, layout, flags, links);
     try {
       for (const i of cluster.endpoints.keys()) cluster.#start(i);
       for (const i of cluster.endpoints.keys()) await cluster.#waitUntilHealthy(i);
@@ -108,6 +122,25 @@ export class Cluster {
     this.#killed = undefined;
   }
 
+  /** Stops the leader's process until `endFault`. */
+  async pauseLeader(): Promise<void> {
+    this.#processes[await this.leader()]?.kill('SIGSTOP');
+  }
+
+  /** Cuts a follower off from its peers, but not from clients, until `endFault`. Every second partition resets the connections. */
+  async partitionFollower(): Promise<void> {
+    if (this.#links === undefined) throw new Error('a partition needs a cluster that was started with isProxied');
+    const follower = this.member(((await this.leader()) + 1) % this.endpoints.length);
+    this.#links.cut(follower.name, /* silent */ this.#partitionCount++ % 2 === 0);
+  }
+
+  /** Ends a pause or partition; resolves when all members serve. */
+  async endFault(): Promise<void> {
+    for (const child of this.#processes) child?.kill('SIGCONT');
+    this.#links?.heal();
+    for (const i of this.endpoints.keys()) await this.#waitUntilHealthy(i);
+  }
+
   /** The last lines of the members' logs. */
   logTails(): string {
     return this.endpoints
@@ -119,6 +152,7 @@ export class Cluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.endpoints.map((_, i) => this.#kill(i)));
+    await this.#links?.close();
     rmSync(this.folder, { recursive: true, force: true });
   }
 

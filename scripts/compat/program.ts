@@ -53,5 +53,8 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
 async function performAction(action: string, cluster: Cluster): Promise<void> {
   if (action === 'kill the leader') await cluster.killLeader();
   else if (action === 'restart the killed member') await cluster.restartKilled();
+  else if (action === 'pause the leader') await cluster.pauseLeader();
+  else if (action === 'partition a follower') await cluster.partitionFollower();
+  else if (action === 'end the fault') await cluster.endFault();
   else throw new Error(`unknown action: ${action}`);
 }

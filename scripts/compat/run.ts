@@ -12,6 +12,8 @@ export interface Result {
   readonly version: string;
   readonly what: string;
   readonly verdict?: Verdict;
+  /** The checks of a client that runs only against leasehold. */
+  readonly checks?: readonly Check[];
   /** Why it was skipped. */
   readonly skipped?: string;
   /** The folder with its output, if a check failed. */
@@ -35,6 +37,13 @@ export async function runClient(client: Client, sides: Sides, gaps: readonly Gap
     return { ...about, skipped: error.message };
   }
   const ours = await runOn(sides.ours, client, run);
+  if (client.isLeaseholdOnly === true) {
+    const result = { ...about, checks: ours.checks, verdict: compareChecks(name, ours.checks, [], gaps) };
+    if (result.verdict.failures.length === 0) return result;
+    mkdirSync(outputs, { recursive: true });
+    writeFileSync(join(outputs, `${name}.leasehold.txt`), ours.text);
+    return { ...result, outputs };
+  }
   const etcd = await runOn(sides.etcd, client, run);
   const verdict = compareChecks(name, ours.checks, etcd.checks, gaps);
   progress(
@@ -51,7 +60,8 @@ export async function runClient(client: Client, sides: Sides, gaps: readonly Gap
 async function runOn(server: Server, client: Client, run: Run): Promise<{ checks: readonly Check[]; text: string }> {
   progress(`${client.name} ${client.version}: on ${server.name}`, false);
   const printed: string[] = [];
-  const cluster = await Cluster.start(server, client.members, client.security);
+  const { members, security, isLeaseholdOnly } = client;
+  const cluster = await Cluster.start(server, { members, security, isProxied: isLeaseholdOnly });
   let checks: readonly Check[];
   try {
     checks = await run(cluster, (text) => void printed.push(text));

@@ -33,22 +33,31 @@ export function countNewFailures(results: readonly Result[]): number {
   return results.flatMap(({ verdict }) => verdict?.failures ?? []).filter(({ known }) => known === undefined).length;
 }
 
-function formatCells({ client, version, what, verdict, skipped }: Result): readonly string[] {
+function formatCells({ client, version, what, verdict, checks, skipped }: Result): readonly string[] {
   if (verdict === undefined) return [client, version, what, skipped === undefined ? '' : 'skipped', ''];
-  return [client, version, what, formatRatio(verdict.ours), formatRatio(verdict.etcd)];
+  return [
+    client,
+    version,
+    what,
+    formatRatio(verdict.ours),
+    checks === undefined ? formatRatio(verdict.etcd) : 'not run',
+  ];
 }
 
 function formatRatio({ passed, of }: Score): string {
   return `${passed} of ${of}`;
 }
 
-function formatNotes({ client, verdict, skipped, outputs }: Result): readonly string[] {
+function formatNotes({ client, verdict, checks, skipped, outputs }: Result): readonly string[] {
   if (skipped !== undefined) return [`skipped ${client}: ${skipped}`];
   const failures = verdict?.failures ?? [];
   const reasons = new Map<string, number>();
   for (const { known } of failures) if (known !== undefined) reasons.set(known, (reasons.get(known) ?? 0) + 1);
-  const etcdFailures = verdict === undefined ? 0 : verdict.etcd.of - verdict.etcd.passed;
+  const etcdFailures = verdict === undefined || checks !== undefined ? 0 : verdict.etcd.of - verdict.etcd.passed;
   return [
+    ...(checks ?? []).flatMap(({ name, observed }) =>
+      observed === undefined ? [] : [`${client}: ${name}: ${observed}`],
+    ),
     ...(etcdFailures === 0 ? [] : [`${client}: ${etcdFailures} fail on etcd and are ignored (outputs: ${outputs})`]),
     ...failures
       .filter(({ known }) => known === undefined)

@@ -31,7 +31,7 @@ export async function withAuthCluster<T>(
   const flags = [`--bcrypt-cost=${bcryptCost}`, tokenType === 'JWT' ? jwtFlag : `--auth-token-ttl=${ttlSeconds}`];
   let cluster: Cluster | undefined;
   try {
-    cluster = await Cluster.start(server, members, undefined, flags);
+    cluster = await Cluster.start(server, { members, extraFlags: flags });
     const admin = new Admin(cluster);
     await admin.call('auth/user/add', { name: 'root', password });
     await admin.call('auth/user/grant', { user: 'root', role: 'root' });

@@ -8,6 +8,7 @@ import { etcdTests } from './etcd-tests.ts';
 import { authEtcdctls, etcdctls } from './etcdctl.ts';
 import { h2spec } from './h2spec.ts';
 import { libraries } from './languages.ts';
+import { lockFaults } from './lock-faults.ts';
 import { patroni } from './patroni.ts';
 import { proxies } from './proxies.ts';
 import { requests } from './requests.ts';
@@ -24,6 +25,7 @@ export const clients: readonly Client[] = [
   ...clientv3s,
   resolver,
   ...libraries,
+  lockFaults,
   coredns,
   patroni,
   ...authEtcdctls,
