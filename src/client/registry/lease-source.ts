@@ -3,12 +3,12 @@
  * replaced when lost. Lost leases are remembered until they are revoked, because the key may still be attached to one of them.
  */
 
-import { backoffMs } from '../backoff.ts';
-import { type Clock, sleep } from '../clock.ts';
 import { createLease, type Lease, type LeaseContext } from '../lease/lease.ts';
 import type { Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
-import type { Duration, KeyLike } from '../values.ts';
+import type { Duration } from '../values.ts';
+import { type ConditionalPut, type ConditionalPutResult, putConditionally } from './conditional-put.ts';
+import { SessionKey } from './session-key.ts';
 
 export interface LeaseSource {
   /** Returns a held lease. Rejects if none is available. */
@@ -23,8 +23,10 @@ export interface LeaseSource {
   onRegistered(): void;
   /** True if no further lease will follow. */
   readonly exhausted: boolean;
-  /** Deletes the key, directly or by revoking its lease. `key` is undefined if no put was attempted. Never rejects. */
-  release(key: KeyLike | undefined): Promise<void>;
+  /** Writes the key; see `putConditionally`. */
+  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult>;
+  /** Deletes the key, directly or by revoking its lease. Never rejects. */
+  release(): Promise<void>;
 }
 
 /** Maximum number of lost leases to remember. */
@@ -75,6 +77,10 @@ class DedicatedLeaseSource implements LeaseSource {
     void this.#revokeFormer();
   }
 
+  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult> {
+    return putConditionally(this.#context.core, put, settings);
+  }
+
   async release(): Promise<void> {
     this.detach();
     await this.#revokeFormer();
@@ -86,11 +92,11 @@ class DedicatedLeaseSource implements LeaseSource {
 }
 
 class SessionLeaseSource implements LeaseSource {
-  readonly #clock: Clock;
+  readonly #key: SessionKey;
   readonly #lease: Lease;
 
   constructor({ core }: LeaseContext, { lease }: Session) {
-    this.#clock = core.clock;
+    this.#key = new SessionKey(core, lease);
     this.#lease = lease;
   }
 
@@ -116,31 +122,12 @@ class SessionLeaseSource implements LeaseSource {
 
   onRegistered(): void {}
 
-  /** Deletes only this key of the session; if no member can be reached, retries in the background. */
-  async release(key: KeyLike | undefined): Promise<void> {
-    if (key !== undefined && !(await this.#tryDelete(key))) void this.#deleteLater(key);
+  put(put: ConditionalPut, settings: () => CallSettings): Promise<ConditionalPutResult> {
+    return this.#key.put(put, settings);
   }
 
-  /**
-   * Retries until the session ends. If the key is registered again under this session meanwhile, a retry deletes the new key too; that
-   * registration then puts it again.
-   */
-  async #deleteLater(key: KeyLike): Promise<void> {
-    for (let failures = 0; !this.exhausted; failures++) {
-      await sleep(this.#clock, backoffMs(this.#clock, failures), this.#lease.signal);
-      if (await this.#tryDelete(key)) return;
-    }
-  }
-
-  /** Also returns true if the lease is lost, since the key is deleted with it. */
-  async #tryDelete(key: KeyLike): Promise<boolean> {
-    if (this.exhausted) return true;
-    try {
-      await this.#lease.delete(key);
-      return true;
-    } catch {
-      return this.exhausted;
-    }
+  release(): Promise<void> {
+    return this.#key.release();
   }
 }
 

@@ -13,7 +13,7 @@ import type { CallSettings } from '../transport/calls.ts';
 import type { KeyLike } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
-import { type ConditionalPut, putConditionally } from './conditional-put.ts';
+import type { ConditionalPut } from './conditional-put.ts';
 import type { DesiredValue } from './desired-value.ts';
 import type { RegistrationLostReason } from './events.ts';
 import type { LeaseSource } from './lease-source.ts';
@@ -59,7 +59,6 @@ export class Registrar {
   readonly #options: RegistrarOptions;
   readonly #stop = new AbortController();
   #current: RegisteredKey | undefined;
-  #lastAttemptedKey: KeyLike | undefined;
   #failure: LeaseError | undefined;
   #loop: Promise<void> = Promise.resolve();
 
@@ -74,7 +73,7 @@ export class Registrar {
       const result = await this.#put(() => true, createBudget(this.#context.core, settings));
       if ('lease' in result) this.#loop = this.#run(result);
     } catch (error) {
-      void this.#options.leaseSource.release(this.#lastAttemptedKey);
+      void this.#options.leaseSource.release();
       throw error;
     }
   }
@@ -115,7 +114,7 @@ export class Registrar {
     }
     unsubscribe();
     this.#stop.abort();
-    if (!closed.aborted) await leaseSource.release(this.#lastAttemptedKey);
+    if (!closed.aborted) await leaseSource.release();
     desired.end(closedError('the registration', { mayHaveApplied: true }));
     onLost('closed');
   }
@@ -162,7 +161,7 @@ export class Registrar {
       if (write === undefined) return { reason: 'closed' };
       try {
         const put = { key, value: write.value, lease, canWrite };
-        const result = await putConditionally(this.#context.core, put, () => ({ signal }));
+        const result = await this.#options.leaseSource.put(put, () => ({ signal }));
         if (!result.exists) return { reason: 'deleted' };
         if (!result.owned) return { reason: 'replaced', conflict: { key, revision: result.revision } };
         write.onWritten();
@@ -202,10 +201,9 @@ export class Registrar {
     const { leaseSource, keyOf, desired } = this.#options;
     const lease = await leaseSource.lease(settings());
     const key = keyOf(lease.id);
-    this.#lastAttemptedKey = key;
     const write = desired.latestWrite();
     try {
-      const result = await putConditionally(this.#context.core, { key, value: write.value, lease, canWrite }, settings);
+      const result = await leaseSource.put({ key, value: write.value, lease, canWrite }, settings);
       if (!result.owned) {
         leaseSource.detach();
         return { key, revision: result.revision };
