@@ -9,6 +9,7 @@ import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { checkEndpoint, resolveCredentials } from '../endpoints.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
+import { MirrorWriter } from '../mirror-writer.ts';
 import { loadTlsOptions } from '../tls.ts';
 
 /** How often the number of written keys is printed. */
@@ -54,7 +55,7 @@ unless it exceeds --max-txn-ops. Exits if the history that it needs has been com
 };
 
 class Mirror {
-  readonly #destination: Client;
+  readonly #writer: MirrorWriter;
   readonly #prefix: Buffer;
   readonly #destinationPrefix: Buffer;
   readonly #operationsMax: number;
@@ -63,7 +64,7 @@ class Mirror {
   writtenCount = 0;
 
   constructor({ values, interrupted }: Context, destination: Client) {
-    this.#destination = destination;
+    this.#writer = new MirrorWriter(destination.core, interrupted);
     this.#prefix = Buffer.from(values.text('prefix'));
     const destinationPrefix = values.text('dest-prefix') || values.text('prefix');
     this.#destinationPrefix = Buffer.from(values.isOn('no-dest-prefix') ? '' : destinationPrefix);
@@ -110,9 +111,8 @@ class Mirror {
     if (pending.length > 0) await this.#write(pending);
   }
 
-  /** Safe to repeat, as the destination has no other writer. */
   async #write(success: readonly Sparse<RequestOp>[]): Promise<void> {
-    await this.#destination.core.calls.call('txn', { success }, { kind: 'repeatable' }, { signal: this.#signal });
+    await this.#writer.write(success);
     this.writtenCount += success.length;
   }
 

@@ -1,0 +1,58 @@
+/**
+ * Writes the transactions of `leasectl make-mirror` to its destination. A transaction without a response is sent again, and its first copy
+ * may arrive after later ones. Each therefore requires that none of its keys has been put since the previous response.
+ */
+import type { Core } from '../client/core.ts';
+import { hasCode } from '../client/errors.ts';
+import { compareResult, compareTarget } from '../client/kv/guard.ts';
+import { getHeader, type Sparse } from '../client/wire/codec.ts';
+import type { RequestOp } from '../client/wire/messages.ts';
+
+type Operations = readonly Sparse<RequestOp>[];
+
+/** The compares fail if a key existed before the first write, if a response was lost, or if another client writes the keys. */
+const attemptsMax = 5;
+
+export class MirrorWriter {
+  readonly #core: Core;
+  readonly #signal: AbortSignal;
+  /** The destination's revision in the last response. */
+  #revision = 0n;
+  /** Compares need read permission, which the destination's user may lack. */
+  #canCompare = true;
+
+  constructor(core: Core, signal: AbortSignal) {
+    this.#core = core;
+    this.#signal = signal;
+  }
+
+  /** Applies puts and deletes of single keys atomically. If compares cannot be used, the transaction is not repeated. */
+  async write(success: Operations): Promise<void> {
+    try {
+      for (let attempt = 0; this.#canCompare && attempt < attemptsMax; attempt++)
+        if (await this.#writeIfUnchanged(success)) return;
+    } catch (error) {
+      if (hasCode(error, 'permission_denied')) this.#canCompare = false;
+      else if (!hasCode(error, 'request_too_large')) throw error;
+    }
+    const response = await this.#core.calls.call('txn', { success }, { kind: 'once' }, { signal: this.#signal });
+    this.#revision = getHeader(response).revision;
+  }
+
+  async #writeIfUnchanged(success: Operations): Promise<boolean> {
+    const unchanged = {
+      target: compareTarget.modRevision,
+      result: compareResult.less,
+      modRevision: this.#revision + 1n,
+    };
+    const compare = success.map((op) => ({ key: (op.requestPut ?? op.requestDeleteRange)?.key, ...unchanged }));
+    const response = await this.#core.calls.call(
+      'txn',
+      { compare, success },
+      { kind: 'repeatable' },
+      { signal: this.#signal },
+    );
+    this.#revision = getHeader(response).revision;
+    return response.succeeded;
+  }
+}
