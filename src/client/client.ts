@@ -122,7 +122,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     this.#kv = new Kv(this.core, this.leasedTxns);
     const cleanup = new Cleanup(this.core);
     this.#queueContext = { core: this.core, watchPool: this.lanes, cleanup };
-    this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions));
+    this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions), clock);
     this.#locks = new Locks(this.#queueContext, this.#sessions, new TryLockFastPath(this.leaseParts, cleanup));
   }
 

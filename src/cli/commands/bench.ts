@@ -131,7 +131,7 @@ class Leases {
     let revoked = 0;
     const call = async (index: number): Promise<void> => {
       try {
-        await this.client.revoke(this.#firstId + BigInt(index));
+        await this.client.leaseParts.calls.revoke(this.#firstId + BigInt(index), {}, { isUnique: true });
       } catch (error) {
         if (!(error instanceof LeaseError) || error.code !== 'lease_not_found') {
           stop.abort();

@@ -15,6 +15,7 @@ import {
   ttlSeconds,
   withoutNamespace,
 } from '../values.ts';
+import { LeaseIds } from './lease-ids.ts';
 
 export interface GrantOptions extends CallSettings {
   /** The lease id; random by default. Fails with `lease_exists` if the id is in use. */
@@ -48,11 +49,18 @@ export interface TimeToLive {
   readonly keys: readonly Uint8Array[];
 }
 
+interface RevokeOptions {
+  /** The ID will never be granted again. By default, that is assumed only of the IDs that this client generated. */
+  readonly isUnique?: boolean;
+}
+
 export class LeaseCalls {
   readonly #core: Core;
+  readonly #ids: LeaseIds;
 
   constructor(core: Core) {
     this.#core = core;
+    this.#ids = new LeaseIds(core.clock);
   }
 
   async grant(ttl: Duration, { id, exact, ...settings }: GrantOptions = {}): Promise<Granted> {
@@ -102,15 +110,19 @@ export class LeaseCalls {
     }
   }
 
-  /** Revokes a lease and deletes its keys. Ignores `lease_not_found` on a retry, since an earlier attempt may have succeeded. */
-  async revoke(id: LeaseIdLike, settings: CallSettings = {}): Promise<void> {
+  /**
+   * Revokes a lease and deletes its keys. Only the revoke of a unique ID is repeated if it may have been applied: any other ID may have
+   * been granted again by then. Ignores `lease_not_found` on such a retry, since an earlier attempt may have succeeded.
+   */
+  async revoke(id: LeaseIdLike, settings: CallSettings = {}, { isUnique }: RevokeOptions = {}): Promise<void> {
+    const ID = parseLeaseId(id);
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
     };
-    const plan = { kind: 'repeatable', onAttempt } as const;
+    const kind = (isUnique ?? this.isGenerated(ID)) ? 'repeatable' : 'once';
     try {
-      await this.#core.calls.call('leaseRevoke', { ID: parseLeaseId(id) }, plan, settings);
+      await this.#core.calls.call('leaseRevoke', { ID }, { kind, onAttempt }, settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found') || !inDoubt) throw error;
     }
@@ -135,10 +147,13 @@ export class LeaseCalls {
     return response.leases.map(({ ID }) => ID);
   }
 
-  /** @internal Returns a random positive 63-bit id. Collisions between clients are negligible. */
+  /** @internal Returns an ID that has never been used. */
   newId(): bigint {
-    const { clock } = this.#core;
-    const randomBits = (bits: number): bigint => BigInt(Math.floor(clock.random() * 2 ** bits));
-    return (randomBits(31) << 32n) | randomBits(32) || 1n;
+    return this.#ids.next();
+  }
+
+  /** @internal Whether the ID came from `newId`. */
+  isGenerated(id: bigint): boolean {
+    return this.#ids.includes(id);
   }
 }

@@ -75,7 +75,10 @@ export class LeaseClient {
     return keepAliveOnce(this.core, this.#renewer, id, settings);
   }
 
-  /** Revokes a lease and deletes its keys. */
+  /**
+   * Revokes a lease and deletes its keys. Unless this client generated the ID, the request is not repeated if it may have been applied,
+   * because the ID may have been granted again.
+   */
   revoke(id: LeaseIdLike, settings?: CallSettings): Promise<void> {
     return this.#leaseCalls.revoke(id, settings);
   }

@@ -19,6 +19,7 @@ import {
   wireKey,
 } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
+import { ChosenIdRevoker } from './chosen-id.ts';
 import { explainLease, type LeaseStory, type RenewalTiming } from './explain.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 import type { Renewer } from './renewer.ts';
@@ -86,8 +87,10 @@ export class Lease extends EventTarget implements AsyncDisposable {
   readonly ttl: number;
   readonly #context: LeaseContext;
   readonly #name: string;
-  readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onLost(loss) };
+  readonly #listener: LeaseListener = { onRenewed: () => undefined, onLost: (loss) => this.#onReportedLost(loss) };
   readonly #tracked: TrackedLease;
+  /** Undefined if the client generated the ID. */
+  readonly #revoker: ChosenIdRevoker | undefined;
   #loss: LeaseLoss | undefined;
   /** Captured when the lease is lost, for `explain`. */
   #timingAtLoss: RenewalTiming | undefined;
@@ -100,6 +103,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     this.ttl = ttlMs;
     this.#context = context;
     this.#name = formatLeaseName(id, label);
+    this.#revoker = context.calls.isGenerated(id) ? undefined : new ChosenIdRevoker(context.calls, context.core);
     this.#tracked = context.renewer.track(id, this.#listener, {
       confirmation: { sent, ttlMs: this.ttl },
       timeoutMs: this.ttl,
@@ -195,11 +199,14 @@ export class Lease extends EventTarget implements AsyncDisposable {
     this.#release('closed');
   }
 
-  /** Revokes the lease and deletes its keys. Succeeds if the lease is already gone. */
+  /**
+   * Revokes the lease and deletes its keys. Succeeds if the lease is already gone. If you chose its `id` and the lease may have ended,
+   * rejects with `lease_lost` instead of revoking what may be a later lease with that ID.
+   */
   async revoke(settings: CallSettings = {}): Promise<void> {
     this.#release('revoked');
     try {
-      await this.#context.calls.revoke(this.id, settings);
+      await this.#sendRevoke(settings);
     } catch (error) {
       if (!hasCode(error, 'lease_not_found')) throw error;
     }
@@ -212,7 +219,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
     if (!this.held()) return;
     this.#release('closed');
     try {
-      await this.#context.calls.revoke(this.id);
+      await this.#sendRevoke({});
     } catch {
       // The lease will expire instead.
     }
@@ -232,6 +239,15 @@ export class Lease extends EventTarget implements AsyncDisposable {
   override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
   override removeEventListener(type: string, listener: unknown, options?: ListenOptions): void {
     super.removeEventListener(type, listener as (event: Event) => void, options);
+  }
+
+  #sendRevoke(settings: CallSettings): Promise<void> {
+    return this.#revoker?.revoke(this.#tracked, settings) ?? this.#context.calls.revoke(this.id, settings);
+  }
+
+  #onReportedLost(loss: LeaseLoss): void {
+    if (loss.reason === 'expired' || loss.reason === 'revoked') this.#revoker?.onEnded();
+    this.#onLost(loss);
   }
 
   #release(reason: LostReason): void {

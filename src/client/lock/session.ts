@@ -3,6 +3,7 @@
  * manages the implicit sessions that the client creates when the caller supplies none. A term is a period of leadership in an election.
  */
 import { unlessAborted } from '../abort.ts';
+import type { Clock } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import type { Lease, LeaseOptions } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -29,11 +30,12 @@ export const defaultSessionTtl: Duration = '15s';
 export class Session implements AsyncDisposable {
   /** The session's lease, to which you can attach other keys. */
   readonly lease: Lease;
-  #lastSerial = 0n;
+  #lastSerial: bigint;
 
   /** Use `client.session()`. */
-  constructor(lease: Lease) {
+  constructor(lease: Lease, lastSerial = 0n) {
     this.lease = lease;
+    this.#lastSerial = lastSerial;
   }
 
   /** The lease's id. */
@@ -107,14 +109,18 @@ interface ImplicitSession {
 /** Opens sessions for the user, and shares one implicit session per TTL among locks and elections. */
 export class Sessions {
   readonly #createLease: LeaseFactory;
+  readonly #clock: Clock;
   readonly #implicitByTtl = new Map<number, ImplicitSession>();
 
-  constructor(createLease: LeaseFactory) {
+  constructor(createLease: LeaseFactory, clock: Clock) {
+    this.#clock = clock;
     this.#createLease = createLease;
   }
 
   async open({ ttl = defaultSessionTtl, ...settings }: SessionOptions): Promise<Session> {
-    return new Session(await this.#createLease({ ttl, ...settings }));
+    // The options of a lease are accepted too. A chosen ID may have been used before, and the keys of that session must not be used again.
+    const lastSerial = 'id' in settings ? BigInt(Math.floor(this.#clock.random() * 2 ** 48)) : 0n;
+    return new Session(await this.#createLease({ ttl, ...settings }), lastSerial);
   }
 
   /** Returns a handle to the given session, or else to the implicit one for that TTL. Rejects with `lease_lost` or the signal's reason. */

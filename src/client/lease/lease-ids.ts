@@ -1,0 +1,29 @@
+/** Generates a client's lease IDs, and recognizes them without storing them. A generated ID is never generated again. */
+import type { Clock } from '../clock.ts';
+
+/** Multiplying by an odd number permutes the 63-bit values, and scatters consecutive ones. Multiplying by its inverse undoes that. */
+const multiplier = 0x1e37_79b9_7f4a_7c15n;
+const inverse = 0x71de_83e1_9937_733dn;
+
+export class LeaseIds {
+  readonly #clock: Clock;
+  /** The random start of the sequence, chosen at its first use. */
+  #start: bigint | undefined;
+  #count = 0n;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Returns a positive 63-bit ID. Collisions between clients are negligible. */
+  next(): bigint {
+    const randomBits = (bits: number): bigint => BigInt(Math.floor(this.#clock.random() * 2 ** bits));
+    this.#start ??= (randomBits(31) << 32n) | randomBits(32);
+    return BigInt.asUintN(63, (this.#start + this.#count++) * multiplier) || this.next();
+  }
+
+  /** Whether `next` has returned this ID. */
+  includes(id: bigint): boolean {
+    return this.#start !== undefined && id > 0n && BigInt.asUintN(63, id * inverse - this.#start) < this.#count;
+  }
+}
