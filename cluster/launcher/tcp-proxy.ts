@@ -97,8 +97,8 @@ export class TcpProxy {
   /** Resets every connection, even in the middle of a message; new ones still pass. */
   reset(): void {
     for (const pair of this.#pairs) {
-      pair.client.resetAndDestroy();
-      pair.target.resetAndDestroy();
+      resetSocket(pair.client);
+      resetSocket(pair.target);
     }
     this.#pairs.clear();
   }
@@ -147,7 +147,7 @@ export class TcpProxy {
     for (const pair of this.#pairs) {
       const [dropped, survivor] = side === 'client' ? [pair.client, pair.target] : [pair.target, pair.client];
       dropped.removeAllListeners('close');
-      dropped.resetAndDestroy();
+      resetSocket(dropped);
       survivor.removeAllListeners('data');
       survivor.resume();
     }
@@ -197,7 +197,7 @@ export class TcpProxy {
         flow.bytesUntilCut = undefined;
         // The last bytes reach the kernel before the reset, so that the reader sees a truncated message.
         to.end(() => {
-          from.resetAndDestroy();
+          resetSocket(from);
           to.destroy();
         });
       }
@@ -247,4 +247,10 @@ export class TcpProxy {
 
 function source(pair: Pair, direction: Direction): Socket {
   return direction === 'up' ? pair.client : pair.target;
+}
+
+/** Node cannot reset a socket whose shutdown is pending: the socket stays open, and the process then never exits. */
+function resetSocket(socket: Socket): void {
+  if (socket.writableEnded && !socket.writableFinished) socket.destroy();
+  else socket.resetAndDestroy();
 }
