@@ -25,6 +25,7 @@ static int logMax = 4, termMax = 3, renewalMax = 1;
 static int members = 3, voters = 3, changes = 0;
 static int expires = 1, checkpoints = 1, clears = 1, empties = 0, revokes = 0, endingPuts = 0, grants = 0;
 static int countdowns = 1, transfers = 1, selfTransfers = 0, lag = 0, outbox = 0, lateResponses = 0, raiseOnArrival = 0, transferFirst = 0;
+static int load = 0;
 static int bits = 24, seconds = 600, trace = 1;
 
 struct Option {
@@ -58,6 +59,7 @@ static const Option options[] = {
     {"lateResponses", &lateResponses, "1: a response is sent at any time after the step that decided it"},
     {"raiseOnArrival", &raiseOnArrival, "1: a renewal in flight raises the deadline when it arrives"},
     {"transferFirst", &transferFirst, "1: a TTL transfer also takes precedence over a checkpoint"},
+    {"load", &load, "1: empty entries are clients' long commands, and L4 and L12 are checked; needs exact clocks"},
     {"bits", &bits, "capacity for 2^bits states, of 14 bytes each"},
     {"seconds", &seconds, "time limit"},
     {"trace", &trace, "0: do not print the steps to a violation"},
@@ -72,6 +74,7 @@ enum Guard {
   COUNTDOWN_CLEARED, COUNTDOWN_START, COUNTDOWN_AT_APPLY,
   PAUSE, PAUSE_COMMITTED, LAST_ENTRY, LAST_TERM, TRANSFER_STAMP, TRANSFER_RAISED,
   ONE_CHANGE, OWN_FIRST, LEARNER_ROUNDS, LEARNER_COMMITS, NEWEST_VOTERS, VOTERS_AT_END, DIRECTORY,
+  CLOCK_RUNS, EXPIRY_FIRST, EXPIRY_OVERLAPS, WAITING_RENEWAL, TTL_FROM_RESPONSE,
   GUARDS
 };
 struct GuardText {
@@ -115,6 +118,11 @@ static const GuardText guardTexts[GUARDS] = {
     {"newestVoters", "a round counts the newest voters, not those of the leader's election"},
     {"votersAtEnd", "... nor those at the renewal's arrival"},
     {"directory", "a member whose directory is lost never rejoins"},
+    {"clockRuns", "deadlines approach while the leader applies entries"},
+    {"expiryFirst", "an expire that is due is proposed before any client's command"},
+    {"expiryOverlaps", "... even if a checkpoint of the lease is pending"},
+    {"waitingRenewal", "no expire while a renewal waits for an entry"},
+    {"ttlFromResponse", "... and that renewal's TTL counts from its response"},
 };
 static bool removed[GUARDS];
 static inline bool enabled(Guard guard) { return !removed[guard]; }
@@ -159,6 +167,8 @@ struct Renewal {
   u8 readIndex;
   /** The same count for a response with TTL 0, and whether the lease existed when the renewal arrived. */
   u8 grantIndex, existed;
+  /** Used only with `load`: whether the leader found that it must wait for an entry. */
+  u8 waits;
 };
 constexpr int DONE = 15;
 
@@ -182,7 +192,8 @@ struct Member {
   Renewal renewals[renewalCapacity];
   /** The log length that each member has acknowledged to this leader, or 0 once that is committed. */
   u8 match[memberCapacity];
-  u8 padding;
+  /** Used only with `load`: the ticks of real time until this primary should expire the lease. No rule reads it. */
+  u8 realLeft;
 };
 
 struct State {
@@ -205,9 +216,9 @@ static_assert(std::has_unique_object_representations_v<State>, "states are compa
 
 // ── Properties ──────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-static const char* const propertyNames[] = {"L1", "L2", "L3", "L8", "R4"};
-enum Property { L1, L2, L3, L8, R4, PROPERTIES };
-static bool isChecked[PROPERTIES] = {true, true, true, true, true};
+static const char* const propertyNames[] = {"L1", "L2", "L3", "L4", "L8", "L12", "R4"};
+enum Property { L1, L2, L3, L4, L8, L12, R4, PROPERTIES };
+static bool isChecked[PROPERTIES] = {true, true, true, true, true, true, true};
 static const char* violation;
 static Property violatedProperty;
 static void violate(Property property, const char* text) {
@@ -334,7 +345,7 @@ static void commit(State& s, int n) {
 }
 
 static void loseLeadership(Member& m) {
-  m.leads = m.committed = m.pausedUntil = m.transferUsed = m.earlierRound = 0;
+  m.leads = m.committed = m.pausedUntil = m.transferUsed = m.earlierRound = m.realLeft = 0;
   m.queued = entry(NOTHING, 0);
   for (u8& match : m.match) match = 0;
   if (enabled(DEMOTION)) m.promoted = m.deadline = m.ackedDeadline = 0;
@@ -375,6 +386,7 @@ static void promote(State& s, Member& m) {
   Lease lease = leaseAt(m, m.applied);
   m.promoted = 1;
   m.deadline = m.ackedDeadline = firstDeadline(m, lease);
+  if (load) m.realLeft = m.deadline;
   if (mayUseTransfer(m, lease))
     for (Member& other : s) other.transferUsed |= other.pausedUntil && other.term == m.transfer.term;
   // A deposed leader may be promoted late, but its entries can no longer be chosen.
@@ -403,7 +415,8 @@ static void applyTo(State& s, Member& m, int length) {
     bool effective = apply(after, m.log[at]);
     if (effective && countdowns) updateCountdown(m, at, after);
     if (m.promoted && effective && m.log[at].kind == GRANT) m.deadline = m.ackedDeadline = grantedSteps();
-    if (m.promoted && !after.isLive) m.deadline = m.ackedDeadline = 0;
+    if (m.promoted && effective && m.log[at].kind == GRANT && load) m.realLeft = ttl;
+    if (m.promoted && !after.isLive) m.deadline = m.ackedDeadline = m.realLeft = 0;
     for (Renewal& r : m.renewals)
       if (r.inFlight && r.cleared == at + 1) r.cleared = effective ? DONE : 0;
     if (at != ownFirst || m.term == 1) continue;
@@ -481,6 +494,16 @@ static void renew(Member& m, int steps) {
   m.deadline = enabled(LATER_DEADLINE) ? std::max<int>(m.deadline, steps) : steps;
 }
 
+/** Sets the deadline for a renewal that is acknowledged. */
+static void renew(Member& m, const Renewal& r) {
+  renew(m, r.waits && enabled(TTL_FROM_RESPONSE) ? grantedSteps() : r.localLeft);
+  if (load) m.realLeft = std::max<int>(m.realLeft, r.waits ? ttl : r.left);
+}
+
+static bool hasWaitingRenewal(const Member& m) {
+  return std::any_of(m.renewals, m.renewals + renewalCapacity, [](const Renewal& r) { return r.waits && !r.checked; });
+}
+
 // ── Steps ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
 /** Whether a transferred TTL can still be used, by a later leader with a matching log or by one that is not yet promoted. */
@@ -546,7 +569,7 @@ static void forEachStep(const State& s, Visit visit) {
   int least[memberCapacity] = {}, most[memberCapacity] = {};
   for (int n = 0; n < members; n++) {
     const Member& m = s.member[n];
-    bool read = m.deadline || m.countdown || m.transfer.left || (!enabled(COUNTDOWN_START) && m.sinceApply < grantedSteps());
+    bool read = m.deadline || m.realLeft || m.countdown || m.transfer.left || (!enabled(COUNTDOWN_START) && m.sinceApply < grantedSteps());
     for (u8 left : m.arrived) read |= left > 0;
     for (const Renewal& r : m.renewals) read |= r.localLeft > 0, timeMatters |= r.left > 0;
     least[n] = read ? slowest : 0;
@@ -565,7 +588,10 @@ static void forEachStep(const State& s, Visit visit) {
                   for (u8& left : t.guaranteed) decrease(left, 1);
                   for (int n = 0; n < members; n++) {
                     Member& m = t.member[n];
-                    for (u8* left : {&m.deadline, &m.ackedDeadline, &m.countdown, &m.transfer.left}) decrease(*left, steps[n]);
+                    bool isPaused = !enabled(CLOCK_RUNS) && m.applied < m.committed;
+                    for (u8* left : {&m.deadline, &m.ackedDeadline}) decrease(*left, isPaused ? 0 : steps[n]);
+                    for (u8* left : {&m.countdown, &m.transfer.left}) decrease(*left, steps[n]);
+                    decrease(m.realLeft, 1);
                     for (u8& left : m.arrived) decrease(left, steps[n]);
                     for (Renewal& r : m.renewals) decrease(r.left, 1), decrease(r.localLeft, steps[n]);
                     if (!enabled(COUNTDOWN_START)) m.sinceApply = std::min(grantedSteps(), m.sinceApply + steps[n]);
@@ -666,6 +692,7 @@ static void forEachStep(const State& s, Visit visit) {
     Lease lease = leaseAt(m, m.applied);
     bool hasCapacity = m.length < logMax;
     auto append = [&](State& t, Member& u, Entry e) {
+      if (e.kind == EXPIRE && (u.realLeft > 0 || hasWaitingRenewal(u))) violate(L12, "a lease expires because its renewal had to wait");
       u.log[u.length++] = e;
       commit(t, n);
       if (!enabled(COUNTDOWN_AT_APPLY)) u.arrived[u.length - 1] = addDrift(e.remaining);
@@ -678,13 +705,16 @@ static void forEachStep(const State& s, Visit visit) {
     };
     if (hasCapacity && m.queued.kind != NOTHING)
       step(change([&](State& t, Member& u) { append(t, u, u.queued), u.queued = entry(NOTHING, 0); }), label("appends the queued command"));
-    bool expirePending = false, checkpointPending = false;
+    bool expirePending = false, checkpointPending = false, clearPending = false;
     for (int i = m.applied; i < m.length; i++) {
       expirePending |= m.log[i].kind == EXPIRE;
       checkpointPending |= m.log[i].kind == CHECKPOINT;
+      clearPending |= m.log[i].kind == CLEAR;
     }
+    bool mayExpire = m.promoted && lease.isLive && m.deadline == 0 && !expirePending && !(enabled(WAITING_RENEWAL) && hasWaitingRenewal(m)) &&
+                     (enabled(EXPIRY_OVERLAPS) || !checkpointPending);
+    if (mayExpire && s.expires < expires) propose(entry(EXPIRE, m.term, lease.stamp), &State::expires);
     if (m.promoted && lease.isLive) {
-      if (m.deadline == 0 && s.expires < expires && !expirePending) propose(entry(EXPIRE, m.term, lease.stamp), &State::expires);
       if (m.deadline > 0 && s.checkpoints < checkpoints)
         propose(entry(CHECKPOINT, m.term, lease.stamp, std::min(removeDrift(m.deadline), ttl * units)), &State::checkpoints);
       if (s.clears < clears && hasCapacity && (lease.remaining || checkpointPending)) {
@@ -696,7 +726,15 @@ static void forEachStep(const State& s, Visit visit) {
                  label("appends clear for a renewal"));
       }
     }
-    if (s.empties < empties) propose(entry(EMPTY, m.term), &State::empties);
+    if (s.empties < empties && !load) propose(entry(EMPTY, m.term), &State::empties);
+    // A client's command may take any time to apply, so none may get ahead of an expiry. An expire needs the stamp that a clear issues.
+    if (s.empties < empties && load && hasCapacity && !(enabled(EXPIRY_FIRST) && mayExpire && !clearPending))
+      step(change([&](State& t, Member& u) {
+             if (u.promoted && lease.isLive && u.realLeft == 0 && !expirePending && !clearPending && !hasWaitingRenewal(u))
+               violate(L4, "a client's command enters the log after the deadline, and before the expire");
+             t.empties++, append(t, u, entry(EMPTY, u.term));
+           }),
+           label("appends a client's command"));
     if (s.revokes < revokes) propose(entry(REVOKE, m.term), &State::revokes);
     if (s.puts < endingPuts) propose(entry(PUT, m.term), &State::puts);
     if (s.grants < grants && s.revokes + s.puts > 0) propose(entry(GRANT, m.term), &State::grants);
@@ -744,6 +782,7 @@ static void forEachStep(const State& s, Visit visit) {
              if (enabled(ROUND) && !free->confirmed) completeRound(t, u, *free);
              free->minGeneration = t.chosen.isLive ? t.chosen.generation : t.chosen.grantCount;
              if (raiseOnArrival && u.promoted && lease.isLive) u.deadline = std::max<int>(u.deadline, grantedSteps());
+             if (raiseOnArrival && u.promoted && lease.isLive && load) u.realLeft = ttl;
            }),
            label("receives a renewal"));
     if (!enabled(FRESH_ROUND) && !m.earlierRound)
@@ -769,7 +808,7 @@ static void forEachStep(const State& s, Visit visit) {
                  label("gets an ack for a renewal's round from " + name(f)));
       if (r.checked) {
         step(change([&](State& t, Member& u, Renewal& q) {
-               if (!enabled(ONE_STEP) && leads && u.promoted) renew(u, q.localLeft);
+               if (!enabled(ONE_STEP) && leads && u.promoted) renew(u, q);
                acknowledge(t, q, q.generation);
              }),
              label("sends the response"));
@@ -785,16 +824,18 @@ static void forEachStep(const State& s, Visit visit) {
              }),
              label("responds with TTL 0"));
       if (!lease.isLive || !confirmed || !own) continue;
+      if (load && leads && !r.waits && !mayAcknowledge(m, r, lease))
+        step(change([](State&, Member&, Renewal& q) { q.waits = 1; }), label("lets a renewal wait for an entry"));
       if (leads ? !mayAcknowledge(m, r, lease) : enabled(LEADERSHIP)) continue;
       if (lateResponses || !enabled(ONE_STEP))
         step(change([&](State&, Member& u, Renewal& q) {
                q.checked = 1, q.generation = lease.generation;
-               if (enabled(ONE_STEP) && u.promoted) renew(u, q.localLeft);
+               if (enabled(ONE_STEP) && u.promoted) renew(u, q);
              }),
              label("checks a renewal: OK"));
       else
         step(change([&](State& t, Member& u, Renewal& q) {
-               if (leads && u.promoted) renew(u, q.localLeft);
+               if (leads && u.promoted) renew(u, q);
                acknowledge(t, q, lease.generation);
              }),
              label("acknowledges a renewal"));
@@ -909,6 +950,7 @@ static State firstState() {
   s.firstVoters = (1 << voters) - 1;
   s.member[0].leads = s.member[0].promoted = 1;
   s.member[0].deadline = s.member[0].ackedDeadline = grantedSteps();
+  s.member[0].realLeft = load ? ttl : 0;
   s.guaranteed[0] = ttl;
   s.chosen = firstLease;
   s.chosenTerm = 1;
@@ -989,7 +1031,7 @@ static int usage(const std::string& message) {
   for (const Option& o : options) fprintf(out, "  %-16s %s (default %d)\n", o.name, o.meaning, *o.value);
   fprintf(out, "\nGuards:\n");
   for (const GuardText& g : guardTexts) fprintf(out, "  %-18s %s\n", g.name, g.meaning);
-  fprintf(out, "\nProperties: L1, L2, L3, L8, and always R4. Exit code 0: holds, 1: violated, 2: wrong usage, 3: unfinished.\n");
+  fprintf(out, "\nProperties: L1, L2, L3, L4, L8, L12, and always R4. Exit code 0: holds, 1: violated, 2: wrong usage, 3: unfinished.\n");
   return message.empty() ? 0 : 2;
 }
 
@@ -1020,6 +1062,6 @@ int main(int argc, char** argv) {
   }
   bool fits = ttl >= 1 && units >= 1 && fastest >= units && slowest <= fastest && ttl * units <= 15 && logMax <= logCapacity &&
               termMax <= 7 && renewalMax <= renewalCapacity && clears + grants <= 6 && bits >= 10 && bits <= 31 && members >= 3 &&
-              members <= memberCapacity && voters >= 1 && voters <= members;
+              members <= memberCapacity && voters >= 1 && voters <= members && (!load || (slowest == 1 && fastest == 1));
   return fits ? search() : usage("a bound is out of range");
 }

@@ -11,7 +11,7 @@ const source: string = fileURLToPath(new URL('lease.cpp', import.meta.url));
 /** The arguments of one search and its expected outcome: `holds`, or the first invariant violated. */
 export interface Run {
   readonly args: string;
-  readonly expected: 'holds' | 'L1' | 'L2' | 'L3' | 'L8' | 'R4';
+  readonly expected: 'holds' | 'L1' | 'L2' | 'L3' | 'L4' | 'L8' | 'L12' | 'R4';
   /** Set if the search takes only seconds and is part of the test suite. */
   readonly short?: true;
 }
@@ -59,6 +59,8 @@ export function search(program: string, args: string): Promise<SearchResult> {
   });
 }
 
+const underLoad = 'load=1 slowest=1 raiseOnArrival=1 transfers=0';
+
 /** Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with `slowest=1`. */
 export const bounds: readonly Run[] = [
   { args: 'log=3 checkpoints=0 clears=0', expected: 'holds', short: true },
@@ -99,6 +101,10 @@ export const bounds: readonly Run[] = [
     expected: 'holds',
     short: true,
   },
+  { args: `${underLoad} log=3 terms=1 empties=2`, expected: 'holds', short: true },
+  { args: `${underLoad} log=4 terms=1 empties=2`, expected: 'holds' },
+  { args: `${underLoad} log=4 terms=2 empties=1`, expected: 'holds' },
+  { args: `${underLoad} log=3 terms=1 empties=1 puts=1 grants=1`, expected: 'holds' },
 ];
 
 /** Each run removes one guard. The last three guards are redundant, so the invariants still hold. */
@@ -154,6 +160,11 @@ export const guards: readonly Run[] = [
   { args: 'without=stamp log=4 slowest=1 revokes=1 grants=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
   { args: 'without=decision log=3 slowest=1 outbox=1 checkpoints=0 clears=0 only=L1', expected: 'L1' },
   { args: 'without=margin log=3 ttl=3 slowest=2 units=2 fastest=3 checkpoints=0 clears=0 only=L1', expected: 'L1' },
+  { args: `without=clockRuns ${underLoad} log=4 terms=1 empties=2`, expected: 'L4', short: true },
+  { args: `without=expiryFirst ${underLoad} log=4 terms=1 empties=2`, expected: 'L4', short: true },
+  { args: `without=expiryOverlaps ${underLoad} log=4 terms=1 empties=2`, expected: 'L4', short: true },
+  { args: `without=waitingRenewal ${underLoad} log=4 terms=1 empties=2`, expected: 'L12', short: true },
+  { args: `without=ttlFromResponse ${underLoad} log=4 terms=1 empties=2`, expected: 'L12', short: true },
   { args: 'without=countdownAtApply log=4 slowest=1 transfers=0', expected: 'holds' },
   { args: 'without=transferRaised log=3 slowest=1 raiseOnArrival=1 checkpoints=0 clears=0', expected: 'holds' },
   {
