@@ -95,7 +95,7 @@ export const leasesMax = 2 ** 24;
 export const leasesPerCommandMax = 1_000;
 /** Keys deleted by one `expire` command, unless a single lease has more. */
 export const expireKeysPerCommandMax = 4_000;
-/** `expire` commands proposed and not yet applied. */
+/** `expire` commands per turn, and full ones that are proposed and not yet applied. The latter limit grows while it delays expiry. */
 export const expireCommandsInFlightMax = 8;
 /** Leases checkpointed per second. */
 export const checkpointLeasesPerSecondMax = 10_000;
@@ -105,7 +105,7 @@ export const checkpointEveryMs = 100;
 export const promotionSliceLeasesMax = 10_000;
 /**
  * A longer gap between two turns is treated as a process stall. The clock that triggers lease expiry then advances by only this much, and
- * catches up gradually, so that renewals sent during the stall can be handled first.
+ * counts the rest a little later, so that renewals sent during the stall can be handled first.
  */
 export const lessorClockStepMsMax = 250;
 

@@ -10,8 +10,6 @@ import { isDigestMessage, isForward } from './peer-message.ts';
 /** The cost of a command or read, and of each transaction operation, relative to a renewal. */
 const commandWork = 6;
 const operationWork = 6;
-/** The cost multiplier for requests that a long command blocked. They all complete at once, and slowly, because their code is cold. */
-const blockedWeight = 5;
 /** The size from which a write counts as large. */
 export const largeBytesMin = 16 * 1024;
 
@@ -21,8 +19,6 @@ export class InputQueue {
   readonly #leaseInputs: Input[] = [];
   /** The number of leading inputs known to touch the state. This avoids rescanning them in each turn of a long command. */
   #scanned = 0;
-  /** The number of leading inputs that a long command has blocked. */
-  #blocked = 0;
   #largeBytes = 0;
 
   constructor(perTurnMax = inputsPerTurnMax) {
@@ -52,20 +48,12 @@ export class InputQueue {
     this.#largeBytes += largeWriteBytes(input);
   }
 
-  /** Marks the inputs that `takeStateless` skipped as blocked by a long command. Later turns take them in smaller batches. */
-  markBlocked(): void {
-    this.#blocked = this.#scanned;
-  }
-
-  /** Whether requests that queued up behind a long command are still waiting. */
-  get hasBlocked(): boolean {
-    return this.#blocked > 0;
-  }
-
   /** Takes the inputs for one turn: at least one, and more up to the work limit. Each query in a batch counts towards it. */
   take(): readonly Input[] {
-    // Draining the backlog can take seconds, during which heartbeats must continue.
-    return this.hasBlocked ? [...this.takeStateless(), ...this.#takeBatch()] : this.#withLeaseInputs(this.#takeBatch());
+    // Draining the backlog of a long command can take seconds, during which heartbeats must continue.
+    return this.#scanned > 0
+      ? [...this.takeStateless(), ...this.#takeBatch()]
+      : this.#withLeaseInputs(this.#takeBatch());
   }
 
   /** Adds the turn's share of lease inputs. */
@@ -82,11 +70,10 @@ export class InputQueue {
     let end = 0;
     for (let budget = this.#perTurnMax; end < inputs.length && budget > 0; end++) {
       const input = inputs[end] as Input;
-      budget -= estimateWork(input) * (end < this.#blocked ? blockedWeight : 1);
+      budget -= estimateWork(input);
       this.#largeBytes -= largeWriteBytes(input);
     }
     this.#scanned = Math.max(0, this.#scanned - end);
-    this.#blocked = Math.max(0, this.#blocked - end);
     this.#inputs = end === inputs.length ? [] : inputs.slice(end);
     return end === inputs.length ? inputs : inputs.slice(0, end);
   }

@@ -10,7 +10,7 @@
  *
  * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
  * 2. Request one quorum round for all new reads and lease renewals.
- * 3. Propose the waiting commands, or forward them to the leader. The leader adds its own, such as lease expiry.
+ * 3. Propose the waiting commands, or forward them to the leader. The leader first proposes its own, such as lease expiry.
  * 4. Process Raft's `Ready`: send messages and start a WAL write.
  * 5. Apply committed entries, and respond to the clients that wait for them.
  * 6. Flush the applied state to the backend if that is due.
@@ -190,9 +190,7 @@ export class Node {
   /** Runs one turn. `monoMs` is the host's monotonic clock, which may stop but never goes back. */
   turn(monoMs: number): void {
     const { busy } = this.#applier;
-    // Renewals may be waiting behind a large command, or behind the requests that it blocked. Pause expiry until both are done (L12).
-    const renewalsWait = busy || this.queue.hasBlocked;
-    const nowMs = this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'));
+    const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode(), nowMs);
@@ -201,6 +199,7 @@ export class Node {
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
+    if (busy) this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
     if (busy) this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
     else this.#submit(nowMs);
     const ready = this.#pacer.takeReady(nowMs, !busy);
@@ -444,10 +443,7 @@ export class Node {
     if (this.health.isCutOff) this.#clients.failWhileCutOff(this.health.cutOffMs, nowMs);
     if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
     const blockedMs = this.#applier.tick(nowMs);
-    if (blockedMs > 0) {
-      this.#clients.extendDeadlines(blockedMs);
-      this.queue.markBlocked();
-    }
+    if (blockedMs > 0) this.#clients.extendDeadlines(blockedMs);
     this.#clients.expire(nowMs, this.raft, this.#machine);
   }
 

@@ -1,7 +1,7 @@
 /**
  * Batches the waiting requests once per turn (iteration of the Raft loop). The leader packs commands into log entries and proposes them. A
  * follower forwards commands and lease queries to the leader.
- * Invariants (docs/internals/invariants.md): L19 (unrelated entries never delay renewals).
+ * Invariants (docs/internals/invariants.md): L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -53,14 +53,17 @@ export class Proposer {
     return this.forwards.queued().length + this.#proposals.unsent().length;
   }
 
-  /** Proposes the forwarded commands, then those of local clients, then the leader's own. */
+  /**
+   * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter the log only here,
+   * so none gets ahead of an expiry that fell due during a long command, or takes the room that a refused one needs (L4).
+   */
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: number): void {
+    if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
     const { forwards, waiting } = this;
     if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
       forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
       this.#proposals.markSent(this.#proposeAll(this.#proposals.unsent(), leaderTasks), leaderTerm);
     }
-    this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);
   }
 
   /**
@@ -72,11 +75,13 @@ export class Proposer {
     else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
   }
 
-  #proposeLeaderCommands(commands: readonly Command[], leaderTasks: LeaderTasks): void {
+  /** Returns whether all were proposed. */
+  #proposeLeaderCommands(commands: readonly Command[], leaderTasks: LeaderTasks): boolean {
     const origin = { member: this.#member, boot: this.#boot, seq: 0 };
     const items = commands.map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
     const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);
     for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);
+    return proposed === items.length;
   }
 
   /** Counts an applied client command for `GroupCommit`. The leader's own commands have sequence number 0. */

@@ -227,13 +227,14 @@ test('C80 a put on an overdue lease succeeds until the expiry is applied, which 
   const { machine } = harness.node;
   for (let i = 0; i < 12; i++) harness.tick(4).ackRound();
   expect(machine.lessor.count).toBe(1);
-  // In the turn in which the lease is due, client proposals come first.
-  harness.nowMs += 80;
+  // The put is proposed before the lease is due, and applied afterwards.
   const before = harness.node.raft.lastIndex;
   harness.propose(put('late', 'v', { lease: 7n }));
   expect(harness.node.raft.lastIndex).toBeGreaterThan(before);
+  harness.nowMs += 80;
+  expect(harness.turn().node.status().primary.expiresInFlight).toBe(1);
   expect(machine.revision).toBe(1);
-  harness.ack();
+  harness.ack(before + 1);
   expect(harness.takeResponses()).toEqual(['outcome']);
   const eventsAt = (revision: number): string[] =>
     readEvents(machine, revision).map(({ type, key }) => `${type} ${key}`);

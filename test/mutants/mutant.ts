@@ -19,8 +19,8 @@ export type SearchName = 'raft' | 'changes' | 'primary' | 'holders' | `sim:${str
 export interface Mutant {
   /**
    * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y locks, Z compaction and
-   * nested transactions, Q corruption detection, H client library, U authentication, X rare cases, P partial failures, BL apply backlog, M
-   * all others.
+   * nested transactions, Q corruption detection, H client library, U authentication, X rare cases, P partial failures, BL apply backlog, E
+   * expiry under load, M all others.
    */
   readonly id: string;
   /** What the change does, in one line. */

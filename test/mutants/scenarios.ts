@@ -31,7 +31,13 @@ import {
   snapshotUnderWatches,
   sweepFromLostTerm,
 } from '../sim/scenarios/rare.ts';
-import { followerAppliesFirst, renewedBehindCheckpoint, renewedDuringLongCommand } from '../sim/scenarios/renewal.ts';
+import {
+  abandonedUnderLoad,
+  followerAppliesFirst,
+  renewalOutwaitsTtl,
+  renewedBehindCheckpoint,
+  renewedDuringLongCommand,
+} from '../sim/scenarios/renewal.ts';
 import { checkLeaseCacheInvalidation, runAuthModel } from '../state/auth/fixture.ts';
 import { checkTxnLeases } from '../state/support/leased-txns.ts';
 import { checkLeaseListing } from '../state/support/listed-leases.ts';
@@ -52,6 +58,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'renewed-during-long-command': renewedDuringLongCommand,
   'renewed-behind-checkpoint': renewedBehindCheckpoint,
   'follower-applies-first': followerAppliesFirst,
+  'abandoned-under-load': abandonedUnderLoad,
+  'renewal-outwaits-ttl': renewalOutwaitsTtl,
   'checkpoint-in-flight': checkpointInFlight,
   'transfer-while-partitioned': transferWhilePartitioned,
   'longer-old-log': longerOldLog,

@@ -56,14 +56,19 @@ test('a request is pending from its arrival to its response, and a tick is not a
   ]);
 });
 
-test('only requests that a long command blocked are taken in smaller batches', () => {
-  const queue = new InputQueue(300);
+test('ticks overtake the requests that a long command has left, and no others', () => {
+  const queue = new InputQueue(60);
   const read: Input = { type: 'barrier', timeoutMs: 5_000, reply: () => {} };
-  for (let n = 0; n < 20; n++) queue.push(read);
-  queue.takeStateless();
-  queue.markBlocked();
-  for (let n = 0; n < 60; n++) queue.push(read);
-  expect([0, 1, 2, 3].map(() => queue.take().length)).toEqual([10, 10, 50, 10]);
+  const pushReadsAndTick = (): void => {
+    for (let n = 0; n < 15; n++) queue.push(read);
+    queue.push(tick);
+  };
+  pushReadsAndTick();
+  expect([queue.take().indexOf(tick), queue.take().indexOf(tick)]).toEqual([-1, 5]);
+  pushReadsAndTick();
+  expect(queue.takeStateless()).toEqual([tick]);
+  queue.push(tick);
+  expect(queue.take().indexOf(tick)).toBe(0);
 });
 
 test('forwarded commands count like a member’s own', () => {

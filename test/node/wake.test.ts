@@ -10,13 +10,6 @@ function delaysAfter(harness: NodeHarness, ms: number): number[] {
   return harness.turn().wakeDelays;
 }
 
-test('L4: turns are frequent until the expiry clock has caught up after a stall', () => {
-  const harness = new NodeHarness();
-  expect(delaysAfter(harness, 400)).toEqual([20]);
-  expect(delaysAfter(harness, 20)).toEqual([20]);
-  expect(delaysAfter(harness, 20)).toEqual([]);
-});
-
 test('deferred hashing continues between ticks until it is complete', () => {
   const harness = new NodeHarness();
   const hashMoreKeys = vi.spyOn(harness.node.machine, 'hashMoreKeys').mockReturnValueOnce(true);

@@ -88,7 +88,7 @@ export class ClearBatcher {
     for (const slot of this.#requested) {
       if (leases.length === 0 && this.#inFlight - this.#committed >= limits.clearCommandsInFlightMax) break;
       this.#requested.delete(slot);
-      if (!this.#decisions.mayClear(slot) || !isBlocked(slot)) continue;
+      if (!this.#decisions.mayClearOrExpire(slot) || !isBlocked(slot)) continue;
       const stamp = this.#table.stampAt(slot);
       this.#decisions.add(slot, 'clear', stamp);
       leases.push({ id: this.#table.idAt(slot), stamp });

@@ -3,18 +3,25 @@
  * a stall of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`:
  *
  * - `leaseMs` follows the host's clock. It timestamps grants and renewals, so no deadline is ever early.
- * - `dueMs` decides which deadlines have passed. It pauses in a stall, so that renewals waiting in sockets are read first (L12).
+ * - `dueMs` decides which deadlines have passed. It counts a stall only later, so that renewals waiting in sockets are read first (L12).
  * - `nowMs` excludes stalls, and is used for timeouts.
  *
- * After a stall, `dueMs` runs `catchUpFactor` times as fast until it reaches `leaseMs`, which it never exceeds (L4). A freeze, in which an
- * operator suspends expiry, stops `leaseMs` and `dueMs`, so every lease keeps its remaining TTL. That is equivalent to a slow clock, which
- * cannot expire a lease early (L1).
+ * `dueMs` is `leaseMs` less the stalls that do not count yet. Each counts after at most `stallGraceMsMax` on the `nowMs` clock, so the lag
+ * does not accumulate, however often the process stalls (L4). A freeze, in which an operator suspends expiry, stops `leaseMs` and `dueMs`,
+ * so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease early (L1).
  * Invariants (docs/internals/invariants.md): L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
  */
 import { lessorClockStepMsMax } from '../../base/limits.ts';
 
-/** With this factor, `dueMs` keeps up with `leaseMs` even if the process is stalled three quarters of the time. */
-const catchUpFactor = 5;
+/** A stall counts towards expiry after this fraction of the gap between the readings, but after `stallGraceMsMax` at the latest. */
+const stallGraceRatio = 1 / 4;
+const stallGraceMsMax = 1_000;
+
+interface Stall {
+  readonly ms: number;
+  /** The `nowMs` from which it counts towards expiry. */
+  readonly graceEndMs: number;
+}
 
 /** One per node; advanced once at the beginning of every turn, before any input is handled. */
 export class LessorClock {
@@ -23,6 +30,8 @@ export class LessorClock {
   #nowMs = 0;
   #leaseMs = 0;
   #dueMs = 0;
+  /** The stalls that `dueMs` does not include yet. There are at most four, because each advances `nowMs` by `lessorClockStepMsMax`. */
+  #stalls: Stall[] = [];
   /** The remaining duration of the freeze in the replicated state, and when this member first saw that value. */
   #freezeRemainingMs = 0;
   #freezeUpdatedAtMs = 0;
@@ -30,22 +39,33 @@ export class LessorClock {
   #frozenAtMs = 0;
 
   /**
-   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `holdExpiry` pauses `dueMs` while
-   * renewals wait for a command that takes several turns to apply. `frozenMs` is the replicated remaining duration of a freeze.
+   * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `frozenMs` is the replicated remaining
+   * duration of a freeze.
    */
-  advance(monoMs: number, holdExpiry = false, frozenMs = 0): number {
+  advance(monoMs: number, frozenMs = 0): number {
     // A clock that goes back (it must not) only delays deadlines.
     const elapsedMs = this.#lastMonoMs === undefined ? 0 : Math.max(0, monoMs - this.#lastMonoMs);
     this.#lastMonoMs = monoMs;
     this.#hostMs += elapsedMs;
-    const stalled = elapsedMs > lessorClockStepMsMax;
-    this.#nowMs += stalled ? lessorClockStepMsMax : elapsedMs;
+    this.#nowMs += Math.min(elapsedMs, lessorClockStepMsMax);
     if (frozenMs !== this.#freezeRemainingMs) this.#updateFreeze(frozenMs);
     if (frozenMs > 0) return this.#nowMs;
     this.#leaseMs += elapsedMs;
-    if (holdExpiry) return this.#nowMs;
-    this.#dueMs = Math.min(this.#leaseMs, this.#dueMs + (stalled ? lessorClockStepMsMax : elapsedMs * catchUpFactor));
+    if (elapsedMs > lessorClockStepMsMax) this.#recordStall(elapsedMs);
+    this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());
     return this.#nowMs;
+  }
+
+  #recordStall(gapMs: number): void {
+    const graceMs = Math.min(gapMs * stallGraceRatio, stallGraceMsMax);
+    this.#stalls.push({ ms: gapMs - lessorClockStepMsMax, graceEndMs: this.#nowMs + graceMs });
+  }
+
+  /** Forgets the stalls whose grace period has ended, and returns the total duration of the others. */
+  #uncountedStallsMs(): number {
+    if (this.#stalls.length === 0) return 0;
+    this.#stalls = this.#stalls.filter(({ graceEndMs }) => graceEndMs > this.#nowMs);
+    return this.#stalls.reduce((sum, { ms }) => sum + ms, 0);
   }
 
   #updateFreeze(frozenMs: number): void {

@@ -1,7 +1,7 @@
 /**
  * Tracks the commands in flight for each lease. A *decision* is the primary's choice to expire, checkpoint or clear a lease. It is pending
  * from the moment it is made, before it is proposed, until it is applied or dropped, and it concerns one stamp. A lease has at most one
- * (L7), except that a clear may follow a checkpoint.
+ * (L7), except that a clear or an expire may follow a checkpoint.
  *
  * A clear removes a checkpoint. A slot is a lease's row in the table, and a stamp is the lease's version number, which changes when the id
  * is granted or its checkpoint is cleared (see `../lessor.ts`).
@@ -28,8 +28,8 @@ export class PendingDecisions {
     return this.#codes.get(slot) !== NONE;
   }
 
-  /** Whether a clear may be decided: nothing is pending, or only a checkpoint. */
-  mayClear(slot: number): boolean {
+  /** Whether a clear or an expire may be decided: nothing is pending, or only a checkpoint. */
+  mayClearOrExpire(slot: number): boolean {
     return (this.#codes.get(slot) & ~CODES.checkpoint) === NONE;
   }
 
@@ -40,7 +40,7 @@ export class PendingDecisions {
 
   add(slot: number, decision: Decision, stamp: number): void {
     assert(
-      decision === 'clear' ? this.mayClear(slot) : !this.has(slot),
+      decision === 'checkpoint' ? !this.has(slot) : this.mayClearOrExpire(slot),
       'L7: decisions about a lease must not overlap',
     );
     this.#codes.set(slot, this.#codes.get(slot) | CODES[decision]);
@@ -69,7 +69,7 @@ export class PendingDecisions {
   /** Discards the decisions about a revoked lease. Returns true if its expiry was pending. */
   onRevoked(slot: number): boolean {
     if (!this.has(slot)) return false;
-    const wasExpiring = this.#codes.get(slot) === CODES.expire;
+    const wasExpiring = (this.#codes.get(slot) & CODES.expire) !== 0;
     this.#codes.set(slot, NONE);
     return wasExpiring;
   }

@@ -1,7 +1,8 @@
 /**
  * The expiry loop: keeps lease deadlines in a timer wheel and turns those that have passed into `expire` commands. Deadlines are created at
  * a promotion or grant, only ever extended, and discarded at demotion (L3).
- * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L14 (deadline order, bounded batches).
+ * Invariants (docs/internals/invariants.md): L1 (no lease expires early), L4 (timely expiry), L12 (a waiting renewal keeps its lease),
+ * L14 (deadline order, bounded batches).
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  * A *decision* is a command for a lease that the primary has issued but not yet applied.
@@ -17,21 +18,42 @@ import type { PrimaryLimits } from './limits.ts';
 
 /** A renewed lease keeps its old position in the wheel. If `nextDueMs` has to skip too many of them, its result may be this late. */
 const lateMsMax = 20;
+/**
+ * The limit on commands in flight lets clients' writes proceed during a mass expiry. It doubles at this interval for as long as it delays a
+ * lease, because clients could otherwise create leases faster than they expire (L4).
+ */
+const limitDoublingMs = 1_000;
+
+interface CommandInFlight {
+  readonly leaseCount: number;
+  /** Its size relative to a full command, at most 1. The limit on commands in flight applies to the sum of these. */
+  readonly weight: number;
+}
 
 /** The deadlines of one term. */
 export class Expiry {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
+  readonly #hasWaitingRenewal: (slot: number) => boolean;
   readonly #wheel: TimingWheel;
-  /** The number of leases in each command in flight, oldest first. */
-  readonly #inFlight: number[] = [];
+  /** Oldest first. */
+  readonly #inFlight: CommandInFlight[] = [];
   #isBehind = false;
+  /** Since when every `findExpiredLeases` has left due leases for a later call, or undefined if the last one left none. */
+  #throttledSinceMs: number | undefined;
   /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */
   #requeued: number[] = [];
 
-  constructor(table: LeaseTable, decisions: PendingDecisions, nowMs: number) {
+  /** A lease for which `hasWaitingRenewal` holds does not expire. The caller must `track` it again when it acknowledges the renewal. */
+  constructor(
+    table: LeaseTable,
+    decisions: PendingDecisions,
+    hasWaitingRenewal: (slot: number) => boolean,
+    nowMs: number,
+  ) {
     this.#table = table;
     this.#decisions = decisions;
+    this.#hasWaitingRenewal = hasWaitingRenewal;
     this.#wheel = new TimingWheel(nowMs);
   }
 
@@ -57,7 +79,10 @@ export class Expiry {
 
   /** The number of leases that are due but not yet revoked, including those in flight. */
   get backlog(): number {
-    return this.#inFlight.reduce((sum, leaseCount) => sum + leaseCount, this.#wheel.dueCount + this.#requeued.length);
+    return this.#inFlight.reduce(
+      (sum, { leaseCount }) => sum + leaseCount,
+      this.#wheel.dueCount + this.#requeued.length,
+    );
   }
 
   /** Schedules the lease for expiry. Never shortens an existing deadline. */
@@ -75,22 +100,37 @@ export class Expiry {
     this.#wheel.remove(slot);
   }
 
+  /** Examines a bounded number of leases, and collects those that are due at `nowMs` for `findExpiredLeases`. */
+  advance(nowMs: number): void {
+    this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
+  }
+
   /**
    * Runs one iteration of the expiry loop. Returns commands for the leases that are due at `nowMs`, in deadline order and within `limits`.
    * From now on, renewals of those leases are blocked until the command is applied or dropped.
    */
   findExpiredLeases(term: Term, nowMs: number, limits: PrimaryLimits): Expire[] {
     this.#restoreRequeued();
-    this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
+    this.advance(nowMs);
+    const commandsMax = limits.expireCommandsInFlightMax;
+    const doublings = Math.floor((nowMs - (this.#throttledSinceMs ?? nowMs)) / limitDoublingMs);
     const commands: Expire[] = [];
-    while (this.#inFlight.length < limits.expireCommandsInFlightMax) {
+    while (commands.length < commandsMax && this.#wheel.dueCount > 0) {
+      if (this.#inFlight.reduce((sum, { weight }) => sum + weight, 0) >= commandsMax * 2 ** doublings) break;
       const slots = this.#takeBatch(nowMs, limits);
       if (slots.length === 0) break;
-      this.#inFlight.push(slots.length);
+      this.#inFlight.push({ leaseCount: slots.length, weight: this.#weigh(slots, limits) });
       const leases = slots.map((slot) => ({ id: this.#table.idAt(slot), stamp: this.#table.stampAt(slot) }));
       commands.push({ type: 'expire', term, leases });
     }
+    const isThrottled = commandsMax > 0 && this.#wheel.dueCount > 0;
+    this.#throttledSinceMs = isThrottled ? (this.#throttledSinceMs ?? nowMs) : undefined;
     return commands;
+  }
+
+  #weigh(slots: readonly number[], limits: PrimaryLimits): number {
+    const keyCount = slots.reduce((sum, slot) => sum + this.#table.keyCountAt(slot), 0);
+    return Math.min(1, Math.max(slots.length / limits.leasesPerCommandMax, keyCount / limits.expireKeysPerCommandMax));
   }
 
   /** Records that the oldest command in flight was applied. */
@@ -126,8 +166,8 @@ export class Expiry {
     while (slots.length < limits.leasesPerCommandMax) {
       const slot = this.#wheel.peekDue(nowMs);
       if (slot < 0) break;
-      if (this.#decisions.has(slot)) {
-        // A checkpoint or clear is pending: `requeue` puts the slot back when that is applied.
+      if (!this.#decisions.mayClearOrExpire(slot) || this.#hasWaitingRenewal(slot)) {
+        // `requeue` puts the slot back when the pending command is applied, and `track` when the renewal is acknowledged.
         this.#wheel.take(slot);
         continue;
       }

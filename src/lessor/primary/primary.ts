@@ -5,8 +5,8 @@
  * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
  * `decide` returns. A parameter named `nowMs` is a reading of `LessorClock.leaseMs` (`clock.ts`), not of `LessorClock.nowMs`.
  *
- * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L13 (it decides only while promoted, in its own term), L14 (a waiting query
- * delays no other lease), L19.
+ * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting
+ * query delays no other lease), L19.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *clear* is a command that removes a lease's checkpoint. A *turn*
  * is one iteration of the Raft loop. A *query* is a renewal or a time-to-live request. A *slot* is a lease's row in the table, and a
@@ -120,7 +120,7 @@ export class Primary<Key> {
     assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
     this.remainingTtls.validateTransfer(before);
     const decisions = new PendingDecisions();
-    const expiry = new Expiry(this.#table, decisions, dueMs);
+    const expiry = new Expiry(this.#table, decisions, this.#hasWaitingRenewal, dueMs);
     this.#leaderState = {
       term,
       decisions,
@@ -182,7 +182,7 @@ export class Primary<Key> {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, nowMs);
   }
 
-  /** Counts the lease's full TTL from `receiptMs`, the time of its grant or of a renewal's arrival. */
+  /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */
   #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: number): void {
     expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
     checkpoints.onRenewed(slot, receiptMs);
@@ -354,7 +354,8 @@ export class Primary<Key> {
       this.#queries.block(slot, query);
       return undefined;
     }
-    return this.#acknowledge(leaderState, slot, receiptMs, grantedMs);
+    // The wait for an entry may have used up the TTL, and the client may not renew again before it has this response (L12).
+    return this.#acknowledge(leaderState, slot, query.hasWaited === true ? nowMs : receiptMs, grantedMs);
   }
 
   /**
@@ -382,7 +383,7 @@ export class Primary<Key> {
   #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {
     if (this.#revokes.precedes(id, ticket)) return false;
     if (leaderState.decisions.hasCommittedClear(slot)) return true;
-    if (!leaderState.decisions.mayClear(slot)) return false;
+    if (!leaderState.decisions.mayClearOrExpire(slot)) return false;
     if (!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0) return true;
     leaderState.clears.request(slot);
     return false;
@@ -425,6 +426,14 @@ export class Primary<Key> {
     return clears.concat(checkpoints.decide(term, dueMs, limits), expiry.findExpiredLeases(term, dueMs, expiryLimits));
   }
 
+  /**
+   * Keeps the search for due leases up to date. Call it in the turns without a `decide`: each call does a bounded amount of work, and a
+   * member that applies one long command after another decides too rarely to keep up with many leases (L4).
+   */
+  findDueLeases(dueMs: number): void {
+    if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);
+  }
+
   /** Like `decide`, but only clears, for which renewals wait. May be called while an entry is applied in part. */
   decideClears(limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     const leaderState = this.#leaderState;
@@ -454,6 +463,10 @@ export class Primary<Key> {
   }
 
   readonly #isBlocked = (slot: number): boolean => this.#queries.isBlocked(slot);
+
+  /** The first blocked query of a lease is always a renewal. */
+  readonly #hasWaitingRenewal = (slot: number): boolean =>
+    this.#queries.isBlocked(slot) || this.#queries.hasDeferredRenewal(this.#table.idAt(slot));
 
   readonly #unblock = (slot: number): void => this.#queries.unblock(slot);
 

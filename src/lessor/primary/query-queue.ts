@@ -20,6 +20,8 @@ export interface LeaseQuery<Key> {
   readonly receiptMs: number;
   /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
   readIndex?: Index;
+  /** Set by the queue once the query has been deferred or blocked. */
+  hasWaited?: boolean;
 }
 
 /** Whether everything that was committed at the start of the query's round is applied. */
@@ -102,6 +104,7 @@ export class QueryQueue<Key> {
 
   /** Holds a query until its read index is applied. */
   defer(query: LeaseQuery<Key>): void {
+    query.hasWaited = true;
     this.#deferred.push(query);
     if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
   }
@@ -117,6 +120,7 @@ export class QueryQueue<Key> {
   }
 
   block(slot: number, query: LeaseQuery<Key>): void {
+    query.hasWaited = true;
     const queue = this.#blocked.get(slot);
     if (queue === undefined) this.#blocked.set(slot, [query]);
     else queue.push(query);

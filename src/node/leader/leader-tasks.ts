@@ -63,11 +63,6 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 
 /** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
 const repeatIntervalMs = 1_000;
-/**
- * The interval between turns while the expiry clock (`LessorClock.dueMs`), which pauses in a process stall, catches up. A stall is measured
- * from the last turn before it, so if turns were rare, that clock would never catch up on a host that stalls often (L4).
- */
-const catchUpIntervalMs = 20;
 /** With more leases, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
 /** How often the remaining duration of a freeze is logged. A restarted member may end the freeze late by up to this much. */
@@ -152,15 +147,14 @@ export class LeaderTasks {
     return this.#ttlsSentAt !== undefined && this.#raft.commit <= this.#ttlsSentAt;
   }
 
-  /** Schedules a turn before the next tick if the primary, the expiry clock or a compaction sweep needs one. */
+  /** Schedules a turn before the next tick if the primary or a compaction sweep needs one. */
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
-    const { nowMs, dueMs, leaseMs } = this.#clock;
+    const { nowMs, dueMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
     const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(dueMs + this.#options.tickMs);
     if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
     const sweepMs = this.#sweepScheduler.dueInMs(nowMs);
     if (sweepMs !== undefined) ports.wakeIn(sweepMs);
-    if (dueMs < leaseMs && !this.#isFrozen()) ports.wakeIn(catchUpIntervalMs);
   }
 
   /**

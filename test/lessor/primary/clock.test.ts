@@ -30,20 +30,29 @@ test('a clock that goes back adds nothing, then or later', () => {
   expect(clock.nowMs).toBe(10);
 });
 
-test('L12, L4: the expiry clock pauses in a stall and catches up within a quarter of its length', () => {
+test.each([
+  { pauseMs: 2_000, graceMs: 500 },
+  { pauseMs: 60_000, graceMs: 1_000 },
+])('L12, L4: a pause of $pauseMs ms counts towards expiry $graceMs ms after its end', ({ pauseMs, graceMs }) => {
   const clock = new LessorClock();
   clock.advance(0);
-  clock.advance(10_000);
-  expect([clock.leaseMs, clock.dueMs]).toEqual([10_000, lessorClockStepMsMax]);
-  let turns = 0;
-  while (clock.dueMs < clock.leaseMs) {
-    const before = clock.dueMs;
-    clock.advance(10_000 + ++turns * 10);
-    expect(clock.dueMs - before).toBeLessThanOrEqual(50);
+  for (let ms = 0; ms < graceMs; ms += 10) {
+    clock.advance(pauseMs + ms);
+    expect([clock.leaseMs, clock.dueMs]).toEqual([pauseMs + ms, lessorClockStepMsMax + ms]);
   }
-  expect(turns * 10).toBeLessThanOrEqual(10_000 / 4);
-  clock.advance(20_000);
-  expect(clock.dueMs).toBeLessThan(clock.leaseMs);
+  clock.advance(pauseMs + graceMs);
+  expect(clock.dueMs).toBe(pauseMs + graceMs);
+});
+
+test.each([
+  { pauseMs: 900, pauses: 1 },
+  { pauseMs: 60_000, pauses: 4 },
+])('L4: if every turn takes $pauseMs ms, the expiry clock lags by $pauses of them', ({ pauseMs, pauses }) => {
+  const clock = new LessorClock();
+  for (let turn = 0; turn < 100; turn++) {
+    clock.advance(turn * pauseMs);
+    expect(clock.leaseMs - clock.dueMs).toBe(Math.min(turn, pauses) * (pauseMs - lessorClockStepMsMax));
+  }
 });
 
 test('a host that stalls for 0.9 s of every 1.2 s keeps up', () => {

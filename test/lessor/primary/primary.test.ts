@@ -342,6 +342,56 @@ test('leases expire in deadline order, with a bounded number of batches in fligh
   expect(Math.min(...harness.lagsMs)).toBeGreaterThan(3_000);
 });
 
+test('L4: small expires in flight do not delay the next', () => {
+  const harness = new PrimaryHarness().lead();
+  for (let i = 1n; i <= 30n; i++) harness.grant(i, 2_000 + 10 * Number(i));
+  harness.nowMs += 2_005;
+  for (let i = 1n; i <= 30n; i++) {
+    harness.nowMs += 10;
+    expect(expiredIds(harness.decide())).toEqual([i]);
+  }
+});
+
+test('L4: expiry keeps up with clients that create more leases per commit than its limit allows', () => {
+  const harness = new PrimaryHarness({ leasesPerCommandMax: 2, expireCommandsInFlightMax: 2 }).lead();
+  let id = 0n;
+  // Each commit takes half a second, in which clients are granted 30 leases.
+  for (let commits = 0; commits < 100; commits++) {
+    for (let turn = 0; turn < 10; turn++) {
+      harness.nowMs += 50;
+      for (let n = 0; n < 3; n++) harness.grant(++id, 1_000);
+      expect(harness.decide().filter(({ type }) => type === 'expire').length).toBeLessThanOrEqual(2);
+    }
+    harness.commit();
+  }
+  expect(harness.lagsMs.length).toBeGreaterThan(2_500);
+  expect(Math.max(...harness.lagsMs)).toBeLessThan(5_000);
+});
+
+test('L4: an expire does not wait for a pending checkpoint', () => {
+  const harness = new PrimaryHarness().lead().grant(7n, 4_000);
+  harness.nowMs += 2_000;
+  expect(harness.decide()).toMatchObject([{ type: 'checkpoint' }]);
+  harness.nowMs += 2_008;
+  expect(expiredIds(harness.decide())).toEqual([7n]);
+  expect(harness.query('a', 7n).confirm().takeResults()).toEqual([]);
+  expect([harness.commit().takeResults(), harness.lagsMs]).toEqual([['a=gone'], [0]]);
+});
+
+test('L12: a renewal that waits for a pending command keeps its lease, and gets a full TTL from the response', () => {
+  const harness = new PrimaryHarness().lead().grant(7n, 4_000);
+  // The revoke will be rejected, for example because its user lacks permission.
+  harness.primary.onRevokeProposed(7n);
+  expect(harness.query('a', 7n).confirm().takeResults()).toEqual([]);
+  harness.nowMs += 10_000;
+  expect(harness.decide()).toEqual([]);
+  harness.primary.onRevokeApplied(7n);
+  expect(harness.takeResults()).toEqual(['a=4000']);
+  const respondedMs = harness.nowMs;
+  harness.advance(5_000, 1);
+  expect(harness.revokedAtMs - respondedMs).toBe(4_009);
+});
+
 test('an expire deletes a bounded number of keys, and a larger lease gets its own command', () => {
   const harness = new PrimaryHarness({ expireKeysPerCommandMax: 10 }).lead();
   const keys = [4, 6, 1, 50, 0, 9];

@@ -5,6 +5,7 @@ import { acceptAllForwards, noTermCheck, promotedLate, unstampedExpire } from '.
 
 const primary = 'src/lessor/primary/primary.ts';
 const expiry = 'src/lessor/primary/expiry.ts';
+const clock = 'src/lessor/primary/clock.ts';
 const deadlines = 'src/lessor/primary/deadlines.ts';
 const leaderTasks = 'src/node/leader/leader-tasks.ts';
 const proposer = 'src/node/proposer.ts';
@@ -110,13 +111,7 @@ export const expiryMutants: readonly Mutant[] = [
   {
     id: 'M32',
     what: 'the expiry clock jumps ahead after a stall',
-    edits: [
-      edit(
-        'src/lessor/primary/clock.ts',
-        'this.#dueMs + (stalled ? lessorClockStepMsMax : elapsedMs * catchUpFactor)',
-        'this.#dueMs + elapsedMs * catchUpFactor',
-      ),
-    ],
+    edits: [edit(clock, 'this.#leaseMs - this.#uncountedStallsMs()', 'this.#leaseMs')],
     caughtBy: ['L12', 'L4', 'L11', 'L3'],
     searches: ['scenario:stalled-leader', 'sim:leases', 'sim:usual'],
   },
@@ -211,5 +206,63 @@ export const expiryMutants: readonly Mutant[] = [
     ],
     caughtBy: ['L16'],
     searches: ['sim:leases', 'sim:usual'],
+  },
+  {
+    id: 'E1',
+    what: 'the expiry clock stops while a long command is applied, and then catches up gradually',
+    edits: [
+      edit(clock, '  #dueMs = 0;\n', '  #dueMs = 0;\n  isHeld = false;\n'),
+      edit(
+        clock,
+        'this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());',
+        'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs());',
+      ),
+      edit(
+        'src/node/node.ts',
+        '    const { busy } = this.#applier;\n',
+        '    const { busy } = this.#applier;\n    this.#clock.isHeld = busy;\n',
+      ),
+    ],
+    caughtBy: ['L4'],
+    searches: ['sim:backlog', 'scenario:abandoned-under-load'],
+  },
+  {
+    id: 'E2',
+    what: 'the commands that waited for a long command are proposed before an expiry that fell due meanwhile',
+    edits: [
+      edit(
+        proposer,
+        '    if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;\n',
+        '',
+      ),
+      edit(
+        proposer,
+        'leaderTasks), leaderTerm);\n    }\n',
+        'leaderTasks), leaderTerm);\n    }\n    this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks);\n',
+      ),
+    ],
+    caughtBy: ['L4'],
+    searches: ['sim:backlog', 'scenario:abandoned-under-load'],
+  },
+  {
+    id: 'E3',
+    what: 'an expiry waits until the checkpoint before it is applied',
+    edits: [edit(expiry, '!this.#decisions.mayClearOrExpire(slot)', 'this.#decisions.has(slot)')],
+    caughtBy: ['L4'],
+    searches: ['sim:backlog'],
+  },
+  {
+    id: 'E4',
+    what: 'a lease expires while its renewal waits for an entry',
+    edits: [edit(expiry, ' || this.#hasWaitingRenewal(slot)', '')],
+    caughtBy: ['L12'],
+    searches: ['scenario:renewal-outwaits-ttl'],
+  },
+  {
+    id: 'E5',
+    what: 'the TTL of a renewal that waited for an entry counts from its arrival',
+    edits: [edit(primary, 'query.hasWaited === true ? nowMs : receiptMs', 'receiptMs')],
+    caughtBy: ['L12'],
+    searches: ['scenario:renewal-outwaits-ttl'],
   },
 ];

@@ -165,8 +165,8 @@ export const leaseStateMutants: readonly Mutant[] = [
     edits: [
       edit(
         'src/node/node.ts',
-        "this.#clock.advance(monoMs, renewalsWait, this.#machine.scalars.get('frozenMs'))",
-        "this.#clock.advance(monoMs, renewalsWait, this.raft.role === 'leader' ? this.#machine.scalars.get('frozenMs') : 0)",
+        "this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'))",
+        "this.#clock.advance(monoMs, this.raft.role === 'leader' ? this.#machine.scalars.get('frozenMs') : 0)",
       ),
     ],
     caughtBy: ['L17'],

@@ -26,8 +26,8 @@ export const modelMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        'if (!leaderState.decisions.mayClear(slot)) return false;',
-        'if (!leaderState.decisions.mayClear(slot)) return leaderState.decisions.expires(slot);',
+        'if (!leaderState.decisions.mayClearOrExpire(slot)) return false;',
+        'if (!leaderState.decisions.mayClearOrExpire(slot)) return leaderState.decisions.expires(slot);',
       ),
     ],
     caughtBy: ['L1', 'L2'],

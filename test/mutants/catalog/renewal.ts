@@ -128,8 +128,8 @@ export const renewalMutants: readonly Mutant[] = [
       edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
       edit(
         primary,
-        'if (!leaderState.decisions.mayClear(slot)) return false;',
-        'if (!leaderState.decisions.mayClear(slot)) return this.waiting.has(id);',
+        'if (!leaderState.decisions.mayClearOrExpire(slot)) return false;',
+        'if (!leaderState.decisions.mayClearOrExpire(slot)) return this.waiting.has(id);',
       ),
     ],
     caughtBy: ['L1', 'L2', 'L11'],

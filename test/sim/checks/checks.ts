@@ -224,7 +224,10 @@ export class Checks implements Observer {
     this.#expiry.applied(record, events);
     const wasFrozen = this.#freeze.isFrozen;
     this.#freeze.applied(record);
-    if (wasFrozen || this.#freeze.isFrozen) this.#tenures.frozenAt(entry.index, entry.term);
+    if (wasFrozen || this.#freeze.isFrozen) {
+      this.#tenures.frozenAt(entry.index, entry.term);
+      this.#expiry.frozenAt(entry.index);
+    }
     this.#checkLeaseResponses();
   }
 

@@ -1,10 +1,21 @@
 /**
- * Renewals while members apply slowly. Each script fails with its planted bugs (`test/mutants/catalog/backlog.ts`).
+ * Renewals and expiry while members apply slowly. Each script fails with its planted bugs (`backlog.ts` and `expiry.ts` in
+ * `test/mutants/catalog`).
  * @module-tag slow
  */
 import { test } from 'vitest';
-import { followerAppliesFirst, renewedBehindCheckpoint, renewedDuringLongCommand } from './renewal.ts';
+import {
+  abandonedUnderLoad,
+  followerAppliesFirst,
+  renewalOutwaitsTtl,
+  renewedBehindCheckpoint,
+  renewedDuringLongCommand,
+} from './renewal.ts';
 
 test.each([renewedDuringLongCommand, renewedBehindCheckpoint, followerAppliesFirst])('L19: %o', (script) => {
   for (let seed = 1; seed <= 4; seed++) script(seed);
+});
+
+test.each([abandonedUnderLoad, renewalOutwaitsTtl])('L4, L12: %o', (script) => {
+  for (let seed = 1; seed <= 2; seed++) script(seed);
 });

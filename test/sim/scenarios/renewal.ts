@@ -1,4 +1,5 @@
-/** Scripted runs in which members apply slowly while clients renew leases: L19, without a breach of L1 or L2. */
+/** Scripted runs in which members apply slowly while clients renew or abandon leases: L4, L12 and L19, without a breach of L1 or L2. */
+import { NO_SLOT } from '../../../src/base/collections/id-table.ts';
 import { withLeases } from '../../../src/state/commands/command.ts';
 import { del, put, txn } from '../../state/support/commands.ts';
 import type { SimMember } from '../cluster/member.ts';
@@ -44,8 +45,8 @@ class Cluster {
     this.write(withLeases(txn([], [put(key, 'v', { lease: id })]), [{ id, ttlMs }]));
   }
 
-  slowDown(target: 'all' | { readonly role: 'leader' }, forMs: number): void {
-    this.sim.faults.inject({ atMs: this.sim.nowMs, kind: 'slowApply', target, forMs, params: { stepMs: 500 } });
+  slowDown(target: 'all' | { readonly role: 'leader' }, forMs: number, stepMs = 500): void {
+    this.sim.faults.inject({ atMs: this.sim.nowMs, kind: 'slowApply', target, forMs, params: { stepMs } });
   }
 
   /** Renews the leases through every member for longer than their TTL, while the leader applies one entry. */
@@ -60,6 +61,10 @@ class Cluster {
     }
     if (this.leader.node?.machine.isBetweenEntries !== false)
       throw new Error('invalid scenario: the long command has ended');
+  }
+
+  hasLease(id: bigint): boolean {
+    return (this.leader.node?.machine.lessor.slotOf(id) ?? NO_SLOT) !== NO_SLOT;
   }
 
   hasCheckpoint(id: bigint): boolean {
@@ -124,4 +129,56 @@ export function followerAppliesFirst(seed: number): void {
   const renewals = [1n, 2n, 3n, 4n].map((id) => sim.clients.call(0, leader, renewal(id), 7_000));
   if (!sim.runUntil(() => renewals.every(({ result }) => result?.type === 'lease'), 3_000))
     throw new Violation('V3', 'a renewal that waited for an entry gets no response');
+}
+
+/** A client keeps three long transactions in flight. An abandoned lease waits only for those, and a renewed one survives. */
+export function abandonedUnderLoad(seed: number): void {
+  const cluster = new Cluster(seed);
+  const { sim, leader, follower } = cluster;
+  const rewrite = txn(
+    [],
+    Array.from({ length: 60 }, (_, n) => put(`bulk/${n}`, 'w')),
+  );
+  grant(sim, leader, 1n, ttlMs);
+  const deadlineMs = sim.nowMs + ttlMs;
+  grant(sim, leader, 2n, ttlMs);
+  cluster.slowDown('all', 4 * ttlMs, 10);
+  let writes = [0, 1, 2].map(() => cluster.send(rewrite));
+  let slowestMs = 0;
+  for (let step = 0; cluster.hasLease(1n); step++) {
+    if (step % 100 === 0) sim.clients.call(0, follower, renewal(2n), 7_000);
+    sim.run(10);
+    for (const { sentMs } of writes) slowestMs = Math.max(slowestMs, sim.nowMs - sentMs);
+    writes = writes.map((write) => (write.outcome === 'open' ? write : cluster.send(rewrite)));
+    if (sim.nowMs > deadlineMs + slowestMs + 100)
+      throw new Violation('L4', `a lease is ${sim.nowMs - deadlineMs} ms late, but no write took over ${slowestMs} ms`);
+  }
+  if (slowestMs < 500) throw new Error('invalid scenario: the transactions are short');
+  if (!isAlive(callAndWait(sim, follower, renewal(2n))))
+    throw new Violation('L12', 'a renewed lease expires under load');
+}
+
+/**
+ * A long transaction may remove the key of a lease that ends with it, so a renewal waits for longer than the TTL. The holder has time to
+ * renew again after the response.
+ */
+export function renewalOutwaitsTtl(seed: number): void {
+  const cluster = new Cluster(seed);
+  const { sim, leader, follower } = cluster;
+  const member = seed % 2 === 0 ? leader : follower;
+  cluster.putWithTtl('own', 1n);
+  cluster.slowDown('all', 2 * ttlMs);
+  // The second branch is not taken. The next entry delays the renewal further, and gives the leader a turn in which to decide.
+  for (const each of sim.members) each.diskStalledUntilMs = sim.nowMs + 100;
+  cluster.send(txn([], [bulkDelete], [del('own')]));
+  sim.run(20);
+  cluster.send(put('large', 'v'.repeat(20_000)));
+  sim.run(200);
+  const first = sim.clients.call(0, member, renewal(1n), 60_000);
+  sim.runUntil(() => first.outcome !== 'open', 3 * ttlMs);
+  if (sim.nowMs - first.sentMs < 1.5 * ttlMs) throw new Error('invalid scenario: the renewal does not wait');
+  sim.run(ttlMs / 2);
+  if (!isAlive(first) || !isAlive(callAndWait(sim, member, renewal(1n))))
+    throw new Violation('L12', `a lease expires because its renewal through ${member.name} had to wait`);
+  if (!sim.runUntil(() => !cluster.hasLease(1n), ttlMs + 100)) throw new Violation('L4', 'the lease no longer expires');
 }

@@ -177,6 +177,12 @@ export const badExpiryHistories: readonly HistoryCase[] = [
     primary.runTo(6_000);
     primary.grant(9n, 60_000);
   }),
+  historyCase('a client’s command is proposed between a deadline and the expiry', 'L4', (primary) => {
+    primary.grant(7n, 2_000);
+    primary.runTo(3_010);
+    primary.grant(8n, 60_000);
+    primary.expire(7n);
+  }),
   historyCase('every new leader restarts the TTL', 'L7', (primary) => {
     primary.grant(7n, 60_000);
     let nowMs = 1_000;

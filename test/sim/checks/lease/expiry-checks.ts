@@ -3,7 +3,7 @@
  *
  * L3: no lease expires before the TTL that remained at promotion has elapsed.
  * L12: no lease expires before its deadline, and a stall delays deadlines.
- * L4: an unrenewed lease expires soon after its deadline.
+ * L4: an unrenewed lease expires soon after its deadline, and before any client's command that is proposed after the deadline.
  * L7: a leader change extends a lease by a bounded time, and a lease has one decision in flight at a time.
  * L14: commands are bounded in size and in deadline order.
  */
@@ -25,6 +25,8 @@ const leasesPerCommandMax = 1_000;
 const epsilonMs = 0.01;
 /** Allows for checkpoints being proposed at most ten times per second. */
 const checkpointDelayMs = 200;
+/** The primary rounds deadlines up, and its clock down, to whole milliseconds. */
+const roundingMs = 2;
 
 /** A lessor time within a term. */
 interface TermTime {
@@ -64,6 +66,8 @@ export class ExpiryChecks {
   /** The last time at which a keep-alive for each lease may have reached a leader. */
   readonly #lastArrivals = new Map<LeaseId, KeepAliveArrival>();
   #lastOverdueCheckMs = 0;
+  /** The last entry that started a freeze or was applied during one. */
+  #frozenIndex: Index = 0;
 
   constructor(options: ExpiryCheckOptions, times: LessorTimes, incarnations: Incarnations, tenures: Tenures) {
     this.#options = options;
@@ -139,9 +143,17 @@ export class ExpiryChecks {
         if (incarnation !== undefined) this.#checkSingleDecision(incarnation, command.type, record, proposal);
       }
     }
+    // The leader's own commands have sequence number 0.
+    if (tenure !== undefined && proposal?.term === entry.term && commands.some(({ origin }) => origin.seq !== 0))
+      this.#checkExpiryNotOvertaken(tenure, proposal, entry.index);
     if (atMs - this.#lastOverdueCheckMs < 500) return;
     this.#lastOverdueCheckMs = atMs;
     if (tenure !== undefined && tenure === this.#tenures.newest) this.#checkOverdue(tenure, tenure.settledMs);
+  }
+
+  /** Call after `applied` for an entry that starts a freeze or is applied during one. */
+  frozenAt(index: Index): void {
+    this.#frozenIndex = index;
   }
 
   /** Nothing is in flight at the end of a run, so the primary's current time can be used. */
@@ -199,17 +211,34 @@ export class ExpiryChecks {
     return start.nowMs <= tenure.promotedAt.nowMs + 3 * tickMs ? graceMs : 0;
   }
 
-  /** L7: a decision about a lease must be applied before the next is proposed, except that a clear may overlap a checkpoint. */
+  /** L7: a decision about a lease must be applied before the next is proposed, except that a checkpoint delays only another. */
   #checkSingleDecision(incarnation: Incarnation, type: string, { entry, atMs }: EntryRecord, proposal: Proposal): void {
     const timeline = this.#timeline(incarnation);
     const { lastDecision } = timeline;
-    const mayOverlap = lastDecision?.type === 'checkpoint' && type === 'clear';
+    const mayOverlap = lastDecision?.type === 'checkpoint' && type !== 'checkpoint';
     if (!mayOverlap && lastDecision?.term === entry.term && proposal.atMs < lastDecision.atMs)
       fail('L7', `two decisions about lease ${incarnation.id} at once, at ${lastDecision.index} and ${entry.index}`);
     timeline.lastDecision = { type, term: entry.term, index: entry.index, atMs };
   }
 
   // ── L4 and L7 ────────────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /**
+   * L4 under load: no lease that was due when clients' commands were proposed outlives them. An expiry therefore waits only for what was in
+   * the log at the deadline. This check makes no allowance for latency, so it covers the leases whose deadline is known exactly: those that
+   * were granted in this term and not renewed or frozen since.
+   */
+  #checkExpiryNotOvertaken(tenure: Tenure, { time }: Proposal, index: Index): void {
+    for (const incarnation of this.#incarnations.alive.values()) {
+      if (incarnation.grantTerm !== tenure.term || incarnation.grantIndex <= this.#frozenIndex) continue;
+      const lateMs = time.dueMs - (this.#deadline(incarnation, tenure) ?? Number.POSITIVE_INFINITY);
+      if (lateMs > roundingMs)
+        fail(
+          'L4',
+          `lease ${incarnation.id} outlives entry ${index}, which was proposed ${lateMs} ms after its deadline`,
+        );
+    }
+  }
 
   /** Checks that no live lease is overdue at `dueMs`. */
   #checkOverdue(tenure: Tenure, dueMs: number): void {

@@ -1,7 +1,7 @@
 /**
  * An independent model of each member's lessor clock (L12), computed from its monotonic clock and the times of its turns. Grants and
- * renewals are timed by `nowMs`, and deadlines are compared with `dueMs`. After a stall of more than 250 ms, `dueMs` lags and then catches
- * up at five times normal speed.
+ * renewals are timed by `nowMs`, and deadlines are compared with `dueMs`. Of a longer gap between two turns, `dueMs` counts 250 ms at once.
+ * It counts the rest when the member has run for a quarter of the gap, or for 1 s if that is less. Load has no effect on it (L4).
  */
 import type { MemberId } from '../../../../src/storage/format/entry.ts';
 
@@ -17,12 +17,14 @@ interface Clock {
   monoMs: number | undefined;
   nowMs: number;
   dueMs: number;
+  /** The time that `dueMs` has yet to count, each part with the running time that must pass first. */
+  withheld: { readonly ms: number; waitMs: number }[];
   /** Whether leases were frozen at the end of the last turn, which pauses this clock (L17). */
   isFrozen: boolean;
 }
 
 const stallMs = 250;
-const catchUpFactor = 5;
+const waitMsMax = 1_000;
 
 export class LessorTimes {
   readonly #clocks = new Map<MemberId, Clock>();
@@ -30,7 +32,7 @@ export class LessorTimes {
   /** Lessor time continues from the previous boot, so that all times of one member are comparable. */
   booted(id: MemberId, read: () => number): void {
     const { nowMs } = this.of(id);
-    this.#clocks.set(id, { read, monoMs: undefined, nowMs, dueMs: nowMs, isFrozen: false });
+    this.#clocks.set(id, { read, monoMs: undefined, nowMs, dueMs: nowMs, withheld: [], isFrozen: false });
   }
 
   /** Advances the clock for the current turn. */
@@ -40,9 +42,12 @@ export class LessorTimes {
     const monoMs = clock.read();
     const passedMs = monoMs - (clock.monoMs ?? monoMs);
     clock.monoMs = monoMs;
+    for (const part of clock.withheld) part.waitMs -= Math.min(passedMs, stallMs);
     if (clock.isFrozen) return;
     clock.nowMs += passedMs;
-    clock.dueMs = Math.min(clock.nowMs, clock.dueMs + (passedMs > stallMs ? stallMs : catchUpFactor * passedMs));
+    if (passedMs > stallMs) clock.withheld.push({ ms: passedMs - stallMs, waitMs: Math.min(passedMs / 4, waitMsMax) });
+    clock.withheld = clock.withheld.filter(({ waitMs }) => waitMs > 0);
+    clock.dueMs = clock.withheld.reduce((dueMs, { ms }) => dueMs - ms, clock.nowMs);
   }
 
   /** Called at boot and after each turn. */
