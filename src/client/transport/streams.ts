@@ -34,7 +34,9 @@ export class Streams {
     sink: StreamSink,
     { timeoutMs, signal }: WaitLimit,
   ): Promise<OpenStream> {
-    const metadata = await this.#calls.metadata({ withoutLeader: false, timeoutMs, signal });
+    // A snapshot is needed most from a member that has no leader.
+    const withoutLeader = path === table.snapshot[0];
+    const metadata = await this.#calls.metadata({ withoutLeader, timeoutMs, signal });
     const channel = await this.#balancer.choose({ timeoutMs, signal });
     this.#lastMetadata.set(channel, metadata);
     return { call: channel.stream(typeof path === 'string' ? path : path(channel), metadata, sink), channel };
