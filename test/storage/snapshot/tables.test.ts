@@ -45,6 +45,18 @@ async function expectUnreadable(pattern: RegExp): Promise<void> {
   }
 }
 
+test('a fragment of an unknown type in the manifest is damage, but unwritten space at its end is not', async () => {
+  const manifest = join(backend.directory, (await readFile(join(backend.directory, 'CURRENT'), 'latin1')).trim());
+  const bytes = await readFile(manifest);
+  const tables = await tablesInUse(backend.directory);
+  await writeFile(manifest, Buffer.concat([bytes, Buffer.alloc(64)]));
+  expect(await tablesInUse(backend.directory)).toEqual(tables);
+  // The type of the first fragment, which its checksum and length precede.
+  bytes[6] = 9;
+  await writeFile(manifest, bytes);
+  await expectUnreadable(/its list of tables: the fragment at byte 0 has the unknown type 9/);
+});
+
 test('the list of tables matches the files after many compactions', { tags: ['slow'] }, async () => {
   for (let round = 0; round < 60; round++) {
     const ops = Array.from({ length: 200 }, (_, i) => ({

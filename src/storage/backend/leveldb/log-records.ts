@@ -8,7 +8,8 @@ const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
 /**
  * Yields the complete records of a LevelDB log, up to the first fragment that is cut off or has an unknown type. `checksums` throws on a
- * mismatch. `everything` also throws if bytes follow the last complete record, so use it only while LevelDB is not writing the file.
+ * mismatch, and on an unknown type unless only zeros follow, as in space that is allocated but not yet written.
+ * `everything` also throws if bytes follow the last complete record, so use it only while LevelDB is not writing the file.
  */
 export function* readLogRecords(
   file: Buffer,
@@ -19,7 +20,10 @@ export function* readLogRecords(
   for (let offset = 0; offset + fragmentHeaderBytes <= file.length; offset = skipPadding(offset)) {
     const kind = file[offset + 6] as number;
     const end = offset + fragmentHeaderBytes + file.readUInt16LE(offset + 4);
-    if (kind < kinds.full || kind > kinds.last || end > file.length) break;
+    const isKnown = kind >= kinds.full && kind <= kinds.last;
+    if (!isKnown && checks !== 'nothing' && file.subarray(offset).some((byte) => byte !== 0))
+      throw new Error(`the fragment at byte ${offset} has the unknown type ${kind}`);
+    if (!isKnown || end > file.length) break;
     if (checks !== 'nothing' && maskedCrc32c(file, offset + 6, end) !== file.readUInt32LE(offset))
       throw new Error(`the checksum at byte ${offset} does not match`);
     if (kind === kinds.full || kind === kinds.first) fragments = [];
