@@ -71,6 +71,8 @@ export interface MemberStatus {
   readonly alarms: readonly RaisedAlarm[];
   /** Corruption in this member's data directory that is not repaired yet, and the state of the repair. */
   readonly diskDamage?: string | undefined;
+  /** Whether this member has stopped serving because its history conflicts with the leader's (R17). */
+  readonly hasDiverged?: boolean;
 }
 
 /** The fields of a response header. `revision` is the latest applied revision. */

@@ -66,7 +66,7 @@ export const unverifiedSnapshotDelayMs = 2_000;
  */
 export const memoryCheckEveryMs = 600_000;
 export const memoryCheckVersionsMax = 500;
-/** Interval between log messages about a digest mismatch in which no digest has a majority. */
+/** Interval between log messages about a digest mismatch without a majority, and about each kind of invalid peer message. */
 export const mismatchLogEveryMs = 60_000;
 
 /** Default and largest value of --max-request-bytes. */

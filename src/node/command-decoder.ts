@@ -10,7 +10,7 @@ import type { Append } from '../raft/message.ts';
 import { decodeForwarded, decodePayload } from '../state/commands/codec.ts';
 import type { OriginatedCommand } from '../state/commands/command.ts';
 import { largeTxnBytes, precomputeGrowth } from '../state/quota.ts';
-import type { Entry, Index } from '../storage/format/entry.ts';
+import type { Entry, Index, MemberId } from '../storage/format/entry.ts';
 import type { ForwardCommands } from './peer-message.ts';
 
 interface CachedEntry {
@@ -29,13 +29,18 @@ export interface DecodedMessage {
 
 export class CommandDecoder {
   readonly #valueBytes: (key: Uint8Array) => number;
+  readonly #onMalformed: (from: MemberId, reason: string) => void;
   #cache = new Map<Index, CachedEntry>();
   #cachedBytes = 0;
   #waiting: (Append | ForwardCommands)[] = [];
   #steps: Steps<DecodedMessage | undefined> | undefined;
 
-  /** `valueBytes` returns the length of a key's value. */
-  constructor(valueBytes: (key: Uint8Array) => number = () => 0) {
+  /** `valueBytes` returns the length of a key's value. `onMalformed` is called for each message with an invalid command. */
+  constructor(
+    valueBytes: (key: Uint8Array) => number = () => 0,
+    onMalformed: (from: MemberId, reason: string) => void = () => undefined,
+  ) {
+    this.#onMalformed = onMalformed;
     this.#valueBytes = valueBytes;
   }
 
@@ -82,6 +87,7 @@ export class CommandDecoder {
   /** Also computes how much each large transaction adds to the state, so that the quota check need not do that in one step. */
   *#decodeForwarded(message: ForwardCommands): Steps<DecodedMessage> {
     const commands = yield* decodeForwarded(message.commands);
+    if (commands.includes(undefined)) this.#onMalformed(message.from, 'an invalid forwarded command');
     for (let i = 0; i < commands.length; i++) {
       const each = commands[i];
       if (each?.command.type === 'txn' && (message.commands[i] as Uint8Array).length >= largeTxnBytes)
@@ -95,7 +101,10 @@ export class CommandDecoder {
     for (const entry of message.entries) {
       if (entry.kind !== 'commands') continue;
       const commands = yield* decodePayload(entry.payload);
-      if (typeof commands === 'string') return undefined;
+      if (typeof commands === 'string') {
+        this.#onMalformed(message.from, `an invalid command at index ${entry.index}: ${commands}`);
+        return undefined;
+      }
       this.#store(entry, commands);
     }
     return { message };

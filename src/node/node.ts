@@ -103,7 +103,10 @@ export class Node {
   readonly #installer: SnapshotInstaller;
   readonly #proposer: Proposer;
   readonly #leaseResponder: LeaseResponder;
-  readonly #decoder = new CommandDecoder((key) => this.#machine.valueBytes(key));
+  readonly #decoder = new CommandDecoder(
+    (key) => this.#machine.valueBytes(key),
+    (from, reason) => this.raft.reportInvalid('malformed', from, reason),
+  );
   readonly #applier: Applier;
   readonly #pacer: ReplicationPacer;
   readonly corruptionChecker: CorruptionChecker;
@@ -144,6 +147,7 @@ export class Node {
       options.memoryCheck,
     );
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
+    if (restored.hasDiverged === true) this.corruptionChecker.halt();
     this.#leaderTasks = this.#createLeaderTasks();
     this.health = new Health(options, raft, ports, this.#clock);
   }
@@ -195,6 +199,7 @@ export class Node {
     this.leaseHistory.monoMs = monoMs;
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode(), nowMs);
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
+    this.corruptionChecker.handleInvalidMessages(nowMs);
     if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
@@ -230,7 +235,7 @@ export class Node {
     else this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
     this.#proposer.membershipChanges.advance(this.#machine);
     // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.
-    this.#installer.proceed(this.#backendWriter.writing);
+    this.#installer.proceed(this.#machine, this.#backendWriter.writing);
   }
 
   /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
@@ -477,7 +482,7 @@ export class Node {
 
   /** Frees the current state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
   #dropStateForSnapshot(index: Index, nowMs: number): void {
-    if (this.raft.role === 'leader' || index <= this.raft.commit) return;
+    if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
     this.corruptionChecker.suspend('noLeader');
     this.#replaceMachine(new StateMachine(), nowMs);
   }

@@ -58,6 +58,8 @@ export interface StepSizes {
 export interface NodeInitialState {
   readonly raft: RaftInitialState;
   readonly machine: StateMachine;
+  /** Whether an earlier run found that this member's history has diverged (R17). */
+  readonly hasDiverged?: boolean;
 }
 
 /** Bounds how stale the node's clock is between turns. Shorter ticks cost CPU time on an idle member. */

@@ -5,6 +5,7 @@
  */
 
 import type { SnapshotHeader } from '../raft/message.ts';
+import type { InvalidMessage } from '../raft/types.ts';
 import type { BackendBatch } from '../storage/format/backend.ts';
 import type { Index, MemberId, WriteGroup } from '../storage/format/entry.ts';
 import type { MemberDescriptor } from '../storage/format/membership.ts';
@@ -29,7 +30,7 @@ export interface Ports {
   turnIsLong?(): boolean;
 }
 
-/** An event concerning state corruption (D6) or this member's latency. */
+/** An event concerning state corruption (D6), diverged history (R17), an invalid message or this member's latency. */
 export type Diagnostic =
   /** The state checksum (digest) of `member` differs from the majority's. `peerMismatch` is reported by the leader. */
   | ({ readonly type: 'peerMismatch' | 'localMismatch' } & Mismatch)
@@ -37,6 +38,10 @@ export type Diagnostic =
   | { readonly type: 'memoryCorrupt'; readonly stateDiscarded: boolean }
   /** A snapshot replaced the corrupt state, and this member serves again. */
   | { readonly type: 'repaired' }
+  /** The log of `leader` contradicts this member's history. The host must record that durably (see `NodeInitialState.hasDiverged`). */
+  | { readonly type: 'historyDiverged'; readonly leader: MemberId; readonly reason: string }
+  /** A peer's message was dropped. A `conflict` is reported in this way only if its sender is not authenticated. */
+  | ({ readonly type: 'invalidMessage' } & InvalidMessage)
   /** This member gives up leadership because of its latency: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** Digests differ and none has a majority, so the corrupt member is unknown. */
@@ -62,6 +67,8 @@ export interface PeersPort {
   supportedFormat?(member: MemberId): number | undefined;
   /** Whether a member has been connected long enough to count towards the quorum when another is removed. Defaults to true. */
   isSteady?(member: MemberId): boolean;
+  /** Whether a member has proved its identity with its secret (S9). Defaults to true. */
+  isAuthenticated?(member: MemberId): boolean;
   /** False for a member whose release exchanges no health reports. Without this method, no member does. */
   reportsHealth?(member: MemberId): boolean;
 }

@@ -1,7 +1,8 @@
 /**
  * Installs a received snapshot. It is first loaded into a new state machine, over several iterations (turns) of the Raft loop. Once no
  * write is outstanding, it replaces the backend and the log on disk, and then the node's state. A newer snapshot supersedes one whose
- * installation has not begun. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation).
+ * installation has not begun. Invariants (docs/internals/invariants.md): R11 (atomic snapshot installation), R17
+ * (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
 import { snapshotStepsPerTurnMax } from '../base/limits.ts';
@@ -11,6 +12,7 @@ import { loadStateInSteps } from '../state/load/state-loader.ts';
 import type { BackendCorruption } from '../state/schema/verifier.ts';
 import { StateMachine } from '../state/state-machine.ts';
 import type { RecordStream } from '../storage/format/backend.ts';
+import { findSnapshotConflict } from './corruption/snapshot-conflict.ts';
 import type { Ports } from './ports.ts';
 
 /** The minimum work per turn, so that loading finishes even on a busy member. */
@@ -61,12 +63,14 @@ export class SnapshotInstaller {
     this.#loading = { header, steps: loadStateInSteps(records, this.#seed), isWaiting: false };
   }
 
-  /** Call once per turn. The installation begins only when neither the backend nor the WAL has a write in flight. */
-  proceed(backendWriting: boolean): void {
+  /** Call once per turn, with the current state. The installation waits until neither the backend nor the WAL has a write in flight. */
+  proceed(current: StateMachine, backendWriting: boolean): void {
     this.#loadSlice();
     if (backendWriting || this.#loaded === undefined || this.#raft.writeOutstanding) return;
-    const { header } = this.#loaded;
-    const log = this.#raft.beginInstall(header);
+    const { header, machine } = this.#loaded;
+    const conflict = this.#raft.needsSnapshot ? undefined : findSnapshotConflict(current, machine);
+    if (conflict !== undefined) this.#raft.reportInvalid('conflict', header.from, conflict);
+    const log = conflict === undefined ? this.#raft.beginInstall(header) : undefined;
     if (log === undefined) this.#ports.snapshots.discard();
     else {
       this.#installing = this.#loaded;

@@ -28,7 +28,7 @@ import { RaftLog } from './log.ts';
 import type { Message, RoundRequest, SnapshotHeader } from './message.ts';
 import type { Progress } from './progress.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
-import type { RaftInitialState, RaftOptions, ReadState, Role } from './types.ts';
+import type { InvalidKind, InvalidMessage, RaftInitialState, RaftOptions, ReadState, Role } from './types.ts';
 
 /** A follower's request for a read index: its boot number, which counts its starts, and the number of the request within that boot. */
 type ReadIndexRequest = Pick<RoundRequest, 'boot' | 'context'>;
@@ -86,6 +86,8 @@ export class ReadTickets {
    */
   context = 0;
   firstContext = 0;
+  /** This follower's commit index when it first sent the request in flight. The read index cannot be lower. */
+  commitAtRequest: Index = 0;
   /** Ticks since this follower last sent its request. */
   requestElapsed = 0;
 }
@@ -132,6 +134,8 @@ export class Core {
   /** Set while the applied state is lost or corrupt. Invariant: such a member neither leads nor applies entries (R10). */
   needsSnapshot: boolean;
   installing: PendingInstall | undefined = undefined;
+  /** Set once this member's history has diverged. Invariant: it then takes no part in Raft, and its log does not change (R17). */
+  isHalted = false;
 
   electionElapsed = 0;
   randomizedElectionTimeout = 0;
@@ -155,6 +159,8 @@ export class Core {
   #outbox: PendingMessage[] = [];
   invalidMessages = 0;
   lastInvalidReason = '';
+  /** The dropped messages that the node has yet to take, at most one per kind and sender. */
+  readonly invalid: InvalidMessage[] = [];
 
   constructor(options: RaftOptions, restored: RaftInitialState) {
     assert(
@@ -207,6 +213,7 @@ export class Core {
   }
   /** Whether this member may stand for election. */
   get promotable(): boolean {
+    if (this.isHalted) return false;
     return (
       isVoter(this.configuration, this.id) && !this.needsSnapshot && this.installing === undefined && !this.diskStuck
     );
@@ -231,10 +238,12 @@ export class Core {
     return [...voters, ...learners].filter((member) => member !== this.id);
   }
 
-  /** Counts a message that no correct peer could have sent. Changes no other state. */
-  dropInvalid(reason: string): void {
+  /** Counts a message that no correct peer could have sent, and keeps it for the node to report. Changes no other state. */
+  dropInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
     this.invalidMessages++;
     this.lastInvalidReason = reason;
+    if (!this.invalid.some((each) => each.kind === kind && each.from === from))
+      this.invalid.push({ kind, from, reason });
   }
 
   /** Queues a message. It is released once the current hard state and the log up to `requiredIndex` are durable (R6). */

@@ -40,7 +40,7 @@ export function hasActiveLeader(core: Core): boolean {
 
 export function handlePreVote(core: Core, message: PreVote): void {
   if (message.term > core.term && hasActiveLeader(core)) return;
-  const granted = message.term > core.term && core.log.isUpToDate(message.lastIndex, message.lastTerm);
+  const granted = message.term > core.term && isElectable(core, message);
   if (granted && shouldYieldTo(core, message)) yieldCampaign(core);
   const term = granted ? message.term : core.term;
   core.send({ type: 'preVoteReply', from: core.id, to: message.from, term, granted });
@@ -60,7 +60,7 @@ export function handlePreVoteReply(core: Core, message: PreVoteReply): void {
 /** Handles a vote request. `Raft.step` (`raft.ts`) has already adopted its term. */
 export function handleVote(core: Core, message: Vote): void {
   const canVote = core.vote === NO_MEMBER && core.leader === NO_MEMBER;
-  const granted = (core.vote === message.from || canVote) && core.log.isUpToDate(message.lastIndex, message.lastTerm);
+  const granted = (core.vote === message.from || canVote) && isElectable(core, message);
   if (granted) {
     if (core.vote === NO_MEMBER) core.setTermAndVote(core.term, message.from);
     core.resetElectionTimer();
@@ -73,7 +73,7 @@ export function handleVoteReply(core: Core, message: VoteReply): void {
   if (core.role !== 'candidate' || votes === undefined) return;
   // Vote requests are sent only once our own vote is durable. A rejection that arrives earlier responds to a request of an older term.
   if (!core.hardStateDurable) {
-    if (message.granted) core.dropInvalid('an unsolicited vote');
+    if (message.granted) core.dropInvalid('malformed', message.from, 'an unsolicited vote');
     return;
   }
   const isDuplicate = votes.has(message.from);
@@ -95,6 +95,14 @@ export function maybeCountOwnVote(core: Core): void {
   if (core.votes.has(core.id)) return;
   core.votes.set(core.id, true);
   tallyVotes(core);
+}
+
+/**
+ * Whether a candidate's log is up to date. A log that ends before our commit index lacks committed entries, whatever its last term. Such a
+ * candidate could win only if its history had diverged from ours (R17).
+ */
+function isElectable({ log, commit }: Core, { lastIndex, lastTerm }: PreVote | Vote): boolean {
+  return lastIndex >= commit && log.isUpToDate(lastIndex, lastTerm);
 }
 
 function becomePreCandidate(core: Core): void {

@@ -1,11 +1,12 @@
 /**
  * Handles appends and heartbeats on a follower (Raft thesis §3.5). The log is truncated only at a conflict, and an acknowledgement is held
- * back until its entries are durable. A message that conflicts with committed entries is counted and dropped.
+ * back until its entries are durable. An append that conflicts with this member's history is dropped and reported (`conflict.ts`).
  *
  * The log's *base* is its last compacted entry. Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
- * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9.
+ * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9, R17.
  */
 import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { findAppendConflict } from './conflict.ts';
 import type { Core } from './core.ts';
 import type { Append, Heartbeat, Message } from './message.ts';
 
@@ -13,27 +14,21 @@ export function handleAppendEntries(core: Core, message: Append): void {
   if (!acceptLeader(core, message.from)) return;
   // Drop the append while a snapshot is being installed. The leader retries.
   if (core.installing !== undefined) return;
-  const { log } = core;
-  const aboveBase = message.entries.filter((entry) => entry.index > log.base.index);
-  const lastCompacted = message.entries.at(-aboveBase.length - 1);
-  if (lastCompacted !== undefined && lastCompacted.index === log.base.index && lastCompacted.term !== log.base.term) {
-    core.dropInvalid('an append that conflicts with the log base');
+  const conflict = findAppendConflict(core, message);
+  if (conflict !== undefined) {
+    core.dropInvalid('conflict', message.from, conflict);
     return;
   }
+  const { log } = core;
+  const aboveBase = message.entries.filter((entry) => entry.index > log.base.index);
   const prevIndex = Math.max(message.prevIndex, log.base.index);
   if (message.prevIndex >= log.base.index && log.term(message.prevIndex) !== message.prevTerm) {
-    if (message.prevIndex <= core.commit)
-      core.dropInvalid('an append whose previous entry conflicts with a committed entry');
-    else rejectAppend(core, message);
+    rejectAppend(core, message);
     return;
   }
   const firstNew = aboveBase.findIndex((entry) => log.term(entry.index) !== entry.term);
   if (firstNew >= 0) {
     const { index } = aboveBase[firstNew] as Entry;
-    if (index <= core.commit) {
-      core.dropInvalid('an append that conflicts with a committed entry');
-      return;
-    }
     // Treat the message as lost. The leader keeps probing at this index until a snapshot has been installed.
     if (index > log.lastIndex && core.logFull) return;
     core.append(aboveBase.slice(firstNew));
@@ -49,10 +44,11 @@ export function handleHeartbeat(core: Core, message: Heartbeat): void {
   const { id: from, term } = core;
   if (core.installing === undefined) {
     if (message.commit > core.log.lastIndex) {
-      core.dropInvalid('a heartbeat that commits beyond our log');
-      // The leader sends only a commit index that we acknowledged in its term, so crash recovery must have discarded the end of our log as
-      // a torn write. The leader never lowers our match index within a term and would not resend those entries, so request a snapshot
-      // instead.
+      const reason = `this member acknowledged index ${message.commit}, but its log ends at ${core.log.lastIndex}`;
+      core.dropInvalid('lostEntries', message.from, reason);
+      // The leader sends only a commit index that we acknowledged in its term, so crash recovery has discarded the end of our log as a torn
+      // write, or our directory was reverted. The leader never lowers our match index within a term and would not resend those entries, so
+      // request a snapshot instead.
       core.send({ type: 'heartbeatReply', from, to: message.from, term, round: 0, needsSnapshot: true });
       return;
     }
@@ -82,7 +78,7 @@ export function respondToStaleTerm(core: Core, { type, from: to }: Message): voi
 /** Follows `from` as the leader of our term. Returns false if we lead, or follow another leader in this term. */
 function acceptLeader(core: Core, from: MemberId): boolean {
   if (hasOtherLeader(core, from)) {
-    core.dropInvalid('a second leader in one term');
+    core.dropInvalid('contradiction', from, 'a second leader in one term');
     return false;
   }
   if (core.role !== 'follower' || core.leader === NO_MEMBER) core.becomeFollower(core.term, from);

@@ -7,7 +7,7 @@
  * *spare* follower, which the last quorum did not need and which has forwarded no client request recently (docs/decisions/0039).
  *
  * A *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`).
- * Invariants (docs/internals/invariants.md): R2, R7, R8, R9, R10, R12, R14, R15, V2.
+ * Invariants (docs/internals/invariants.md): R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';
@@ -114,14 +114,15 @@ export function handleAppendReply(core: Core, leadership: Leadership, message: A
   const progress = leadership.followers.get(message.from);
   if (progress === undefined) return;
   if (message.match > core.log.lastIndex) {
-    core.dropInvalid('an append reply beyond our log');
+    core.dropInvalid('contradiction', message.from, 'an append reply beyond the log of this leader');
     return;
   }
   markActive(progress, message.needsSnapshot);
   receiveAck(core, message.from, message.round);
   if (!message.accepted) {
     const probeIndex = core.log.findConflictByTerm(message.hintIndex, message.hintTerm);
-    progress.maybeDecrTo(message.match, probeIndex + 1);
+    // Resend the last entry that seems to match, unless it is compacted, so that the follower can compare its contents (R17).
+    progress.maybeDecrTo(message.match, probeIndex > core.log.base.index ? probeIndex : probeIndex + 1);
     return;
   }
   const advanced = progress.maybeUpdate(message.match);
@@ -151,10 +152,14 @@ export function handleHeartbeatReply(core: Core, leadership: Leadership, message
   else if (core.log.term(progress.next - 1) !== undefined) sendAppend(core, leadership, message.from, progress, []);
 }
 
-/** Returns a follower to probing, because the messages in flight were lost with the connection. */
+/**
+ * Returns a follower to probing, because the messages in flight were lost with the connection. A probe is repeated at the same index. The
+ * match index may still be 0, and starting there would replace the follower's log with a snapshot without ever comparing it (R17).
+ */
 export function handleFollowerUnreachable(leadership: Leadership, member: MemberId): void {
   const progress = leadership.followers.get(member);
-  if (progress !== undefined && progress.state !== 'snapshot') progress.becomeProbe(progress.match + 1);
+  if (progress === undefined || progress.state === 'snapshot') return;
+  progress.becomeProbe(progress.state === 'probe' ? progress.next : progress.match + 1);
 }
 
 /** Returns the members that need a snapshot, and marks their snapshots as in flight. */

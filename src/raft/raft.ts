@@ -12,6 +12,7 @@
  * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
  * - `leader.ts`, `progress.ts`: proposals, flow control and the commit index.
  * - `follower.ts`, `snapshot.ts`: appends, heartbeats and snapshots from the leader.
+ * - `conflict.ts`: the detection of a leader whose log contradicts this member's history.
  * - `read-index.ts`: quorum rounds, which confirm leadership for reads and lease renewals.
  * - `confchange/`: membership changes, one voter at a time.
  *
@@ -22,7 +23,7 @@
  * - PreVote and CheckQuorum are always enabled, and a broken connection to the leader starts a pre-vote immediately.
  * - A configuration takes effect when it is appended, not when it is applied. There is no joint consensus.
  * - Followers do not forward proposals here. The node does that.
- * - An invalid message from a peer is counted and dropped. Assertions are reserved for local bugs.
+ * - An invalid message from a peer is dropped and reported to the node. Assertions are reserved for local bugs.
  *
  * Ids such as R7 refer to docs/internals/invariants.md, and "Raft thesis" to Diego Ongaro's dissertation.
  */
@@ -79,7 +80,15 @@ import {
 import { beginInstall, discardState, finishInstall, peerHasState } from './snapshot.ts';
 import { getStatus, type RaftStatus } from './status.ts';
 import { beginTransfer } from './transfer.ts';
-import type { ProposeResult, RaftInitialState, RaftOptions, Ready, Role } from './types.ts';
+import type {
+  InvalidKind,
+  InvalidMessage,
+  ProposeResult,
+  RaftInitialState,
+  RaftOptions,
+  Ready,
+  Role,
+} from './types.ts';
 import { validateMessage } from './validate.ts';
 
 export class Raft {
@@ -131,6 +140,10 @@ export class Raft {
   get configuration(): Configuration {
     return this.#core.configuration;
   }
+  /** Whether the applied state is lost or invalid. */
+  get needsSnapshot(): boolean {
+    return this.#core.needsSnapshot;
+  }
   /** Whether a WAL write or a snapshot installation is in flight. */
   get writeOutstanding(): boolean {
     return this.#core.writeOutstanding;
@@ -158,12 +171,34 @@ export class Raft {
     }
   }
 
-  /** Handles a peer's message. Messages that no correct peer can send are counted and change nothing. */
+  /** Handles a peer's message. Messages that no correct peer can send are dropped (see `takeInvalid`). */
   step(message: Message): void {
     const core = this.#core;
+    if (core.isHalted) return;
     const rejection = validateMessage(message, core.id);
-    if (rejection !== undefined) core.dropInvalid(rejection);
+    if (rejection !== undefined) core.dropInvalid('malformed', message.from, rejection);
     else if (this.#handleTerm(message)) this.#dispatch(message);
+  }
+
+  /** Counts a message that the node has dropped because of its contents, which are opaque to Raft. */
+  reportInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
+    this.#core.dropInvalid(kind, from, reason);
+  }
+
+  /** Takes the next report of a dropped message, if there is one. */
+  takeInvalid(): InvalidMessage | undefined {
+    return this.#core.invalid.shift();
+  }
+
+  /** Leaves the protocol for good, because our history has diverged (R17). Entries that are already committed are still applied. */
+  halt(): void {
+    const core = this.#core;
+    core.becomeFollower(core.term, NO_MEMBER);
+    core.isHalted = true;
+  }
+
+  get isHalted(): boolean {
+    return this.#core.isHalted;
   }
 
   /** Reports that the connection to `member` broke. This is only a hint: an election still requires a pre-vote. */

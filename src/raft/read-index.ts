@@ -9,10 +9,11 @@
  *
  * A follower sends a `roundRequest` with its boot number, which counts its starts, and a unique context, so it can discard responses meant
  * for an earlier boot. If it forms a quorum with the leader, as in a cluster of three, the request replaces the round.
- * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads).
+ * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { findTermConflict } from './conflict.ts';
 import type { Core, ReadTickets, RoundInFlight } from './core.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
 import { hasQuorum, isVoter } from './quorum.ts';
@@ -44,6 +45,7 @@ export function beginRound(core: Core): void {
       tickets.inFlight = tickets.waiting;
       tickets.waiting = 0;
       tickets.firstContext = tickets.context + 1;
+      tickets.commitAtRequest = core.commit;
       sendRoundRequest(core);
     }
     return;
@@ -94,11 +96,22 @@ export function handleRoundRequest(core: Core, { from, boot, context }: RoundReq
   } else leadership?.pendingRequests.set(from, { boot, context });
 }
 
-/** Handles the leader's response, ignoring it if it is stale. */
+/**
+ * Handles the leader's response, ignoring it if it is stale. If we have already applied the read index, no append needs to arrive before
+ * the read is served, so our history is checked here. The read index is a commit index of the leader, whose entry has the leader's term.
+ */
 export function handleRoundReply(core: Core, message: RoundReply): void {
   const { tickets } = core;
   if (message.from !== core.leader || message.boot !== core.boot || tickets.inFlight === 0) return;
   if (message.context < tickets.firstContext || message.context > tickets.context) return;
+  const conflict =
+    message.index < tickets.commitAtRequest
+      ? `the leader has committed up to index ${message.index}, but this member up to ${tickets.commitAtRequest}`
+      : findTermConflict(core, message.index, message.term);
+  if (conflict !== undefined) {
+    core.dropInvalid('conflict', message.from, conflict);
+    return;
+  }
   tickets.confirmed = { upTo: tickets.inFlight, index: message.index };
   tickets.inFlight = 0;
 }

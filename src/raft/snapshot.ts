@@ -6,36 +6,39 @@
 import { assert } from '../base/assert.ts';
 import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';
 import { Configurations } from './confchange/configurations.ts';
+import { findTermConflict } from './conflict.ts';
 import type { Core } from './core.ts';
 import { acceptAppend, hasOtherLeader } from './follower.ts';
 import type { SnapshotHeader } from './message.ts';
 import { pickTransferee } from './transfer.ts';
 import { validateSnapshotHeader } from './validate.ts';
 
-/** Returns the log to store with the snapshot, or undefined if the snapshot is malformed, of an old term or not new enough. */
+/** Returns the log to store with the snapshot, or undefined if the snapshot is invalid, of an old term or not new enough. */
 export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | undefined {
+  if (core.isHalted) return undefined;
   const rejection = validateSnapshotHeader(header, core.id);
   if (rejection !== undefined) {
-    core.dropInvalid(rejection);
+    core.dropInvalid('malformed', header.from, rejection);
     return undefined;
   }
   if (core.writeOutstanding || header.term < core.term) return undefined;
   if (header.term === core.term && hasOtherLeader(core, header.from)) {
-    core.dropInvalid('a snapshot of a second leader in one term');
+    core.dropInvalid('contradiction', header.from, 'a snapshot of a second leader in one term');
     return undefined;
   }
   core.becomeFollower(header.term, header.from);
   const { log, commit } = core;
   const { index, term } = header.meta;
+  const conflict = findTermConflict(core, index, term);
+  if (conflict !== undefined) {
+    core.dropInvalid('conflict', header.from, conflict);
+    return undefined;
+  }
   // A member that has lost its state also accepts a snapshot below its commit index, provided that it leaves no gap before the log.
   if (core.needsSnapshot ? index < log.base.index : index <= commit) return undefined;
   // The snapshot must still cover every applied entry, so that none is applied twice by this process.
   if (core.needsSnapshot && index < core.applying) return undefined;
   const matchesLog = log.term(index) === term;
-  if (!matchesLog && index <= commit) {
-    core.dropInvalid('a snapshot that contradicts a committed entry');
-    return undefined;
-  }
   const entries = matchesLog ? log.slice(index + 1) : [];
   return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
 }

@@ -33,6 +33,23 @@ export interface RaftInitialState extends LoadedLog {
   readonly needsSnapshot: boolean;
 }
 
+/**
+ * Why a message was dropped:
+ *
+ * - `malformed`: no member sends it, whatever its state.
+ * - `contradiction`: some member has forgotten a vote or an entry, but our own history may be intact.
+ * - `lostEntries`: our log lacks entries that we acknowledged. The leader repairs that with a snapshot.
+ * - `conflict`: the leader's log contradicts our history (`conflict.ts`).
+ */
+export type InvalidKind = 'malformed' | 'contradiction' | 'lostEntries' | 'conflict';
+
+/** A dropped message, which cannot occur while all members are correct and keep their data. */
+export interface InvalidMessage {
+  readonly kind: InvalidKind;
+  readonly from: MemberId;
+  readonly reason: string;
+}
+
 /** The result of `propose`. An accepted entry is committed only when its term and index appear in `Ready.committed`. */
 export type ProposeResult =
   | { readonly type: 'accepted'; readonly term: Term; readonly index: Index }

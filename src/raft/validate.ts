@@ -1,6 +1,6 @@
 /**
  * Validates messages from peers, so that later code never asserts on peer input. Conflicts with committed entries depend on the local log
- * and are detected in `follower.ts` and `snapshot.ts`.
+ * and are detected in `conflict.ts`.
  * Invariants (docs/internals/invariants.md): R1 (one leader per term), R3 (log matching), R5 (members apply identical entries).
  */
 import { peerReassembledBytesMax } from '../base/limits.ts';

@@ -33,6 +33,8 @@ export interface HostPortsOptions {
   enqueue(input: Input): void;
   /** Called after each backend write, to measure free disk space. */
   measureSpace(): void;
+  /** Durably records that this member's history has diverged. */
+  recordDivergence(reason: string): void;
   /** Called when a disk fails. Must exit without acknowledging anything more. */
   fatal(error: Error): void;
 }
@@ -79,7 +81,10 @@ export function createHostPorts(options: HostPortsOptions): Ports {
         storage.stage.discard().catch(fatal);
       },
     },
-    report: (diagnostic) => logDiagnostic(options.log, diagnostic),
+    report: (diagnostic) => {
+      if (diagnostic.type === 'historyDiverged') options.recordDivergence(diagnostic.reason);
+      logDiagnostic(options.log, diagnostic);
+    },
   };
 }
 
@@ -111,6 +116,7 @@ export function createSnapshotReceiver(
   getStorage: () => MemberStorage | undefined,
   log: Logger,
   enqueue: (input: Input) => void,
+  hasDiverged: () => boolean = () => false,
 ): SnapshotReceiver {
   const stage = (): MemberStorage['stage'] => {
     const storage = getStorage();
@@ -119,6 +125,7 @@ export function createSnapshotReceiver(
   };
   return {
     begin: async (header, dataFormat) => {
+      if (hasDiverged()) throw new SnapshotRejectedError('the history of the receiver has diverged; see its log');
       await stage().begin(header, dataFormat);
       log.info('receiving a snapshot', { from: header.from, index: header.meta.index });
     },

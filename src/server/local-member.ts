@@ -251,6 +251,7 @@ export class LocalMember implements Member {
       quotaBytes: reportedQuota(this.#node.options.quotaBytes),
       alarms: this.#alarms(),
       diskDamage: this.#config.diskDamage?.(),
+      hasDiverged: raft.isHalted,
     };
   }
 
@@ -293,7 +294,8 @@ export class LocalMember implements Member {
   }
 
   async snapshot(context: RequestContext): Promise<MemberSnapshot> {
-    if (this.suspendReason !== undefined) throw new UnavailableError(this.suspendReason);
+    // A member whose history has diverged is suspended too, but its state is valid and must be saved.
+    if (this.#node.raft.needsSnapshot) throw new UnavailableError(this.suspendReason ?? 'noLeader');
     return this.#config.maintenance.snapshot(this.#timeoutMs(context));
   }
 

@@ -24,6 +24,8 @@ import { effectiveQuota } from '../ops/memory.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
+import { disownMember } from '../storage/datadir/member.ts';
+import { dataPaths } from '../storage/datadir/paths.ts';
 import { type Entry, NO_MEMBER } from '../storage/format/entry.ts';
 import { decodeMembership, membershipVersion } from '../storage/format/membership.ts';
 import { waitUntilAdded } from './bootstrap/join.ts';
@@ -37,6 +39,7 @@ import { createAutoCompactor } from './maintenance/auto-compaction.ts';
 import { BackendMaintenance } from './maintenance/backend.ts';
 import { DiskIntegrity } from './maintenance/disk-integrity.ts';
 import { MembershipTracker } from './membership-tracker.ts';
+import { logDivergedHistory } from './monitoring/diagnostics.ts';
 import { HealthLog } from './monitoring/health-log.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
 import { createLostLeaseLog } from './monitoring/lost-lease-log.ts';
@@ -106,12 +109,17 @@ export class RunningMember {
       readScheduler.priority.afterTurn();
       return catchUp.recordTurn(node, startMs);
     });
-    const { storage, hardState, base, needsSnapshot } = booted;
+    const { storage, hardState, base, needsSnapshot, divergence } = booted;
+    if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
     const { configuration } = booted.membership;
     this.#membershipTracker = new MembershipTracker(booted.membership, storage, log);
     this.#node = new Node(
       { ...options, observe: createApplyObserver(metrics, this.#membershipTracker, log) },
-      { machine, raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot } },
+      {
+        machine,
+        raft: { hardState, base, entries, configuration, applied: machine.appliedIndex, needsSnapshot },
+        hasDiverged: divergence !== undefined,
+      },
       createHostPorts({
         self: memberId,
         storage,
@@ -119,6 +127,7 @@ export class RunningMember {
         metrics,
         log: log.child('peer'),
         enqueue: (input) => this.#node.enqueue(input),
+        recordDivergence: (reason) => this.#recordDivergence(reason),
         fatal: this.#fatal,
         repair: booted.repair,
         loop: this.#loop,
@@ -183,6 +192,7 @@ export class RunningMember {
         ),
       report: () =>
         encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.statusErrors),
+      hasDiverged: () => this.#node.raft.isHalted,
       onRemoved: () => {
         if (!this.#isStopping)
           log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
@@ -195,6 +205,16 @@ export class RunningMember {
       },
       fatal: this.#fatal,
     };
+  }
+
+  /** A failure does not end the process, because the next one would not know that it must keep its data. */
+  #recordDivergence(reason: string): void {
+    const { config, booted, log } = this.#deps;
+    try {
+      disownMember(dataPaths(config.dataDir), reason, booted.storage.identity, 'diverged');
+    } catch (error) {
+      log.error('cannot record that the history has diverged; save the data before you restart this member', { error });
+    }
   }
 
   /** Serves until `signal` is aborted. Resolves with the exit code. */

@@ -77,6 +77,8 @@ export interface BootResult extends LoadedLog {
   readonly repair: DiskRepair;
   /** This start found the backend unusable. */
   readonly foundDamage: boolean;
+  /** How this member's history conflicts with its cluster's, if an earlier run found that it does. */
+  readonly divergence: string | undefined;
 }
 
 /** The large parts of the result. Only the node may retain them, so that they are freed when it trims the log or installs a snapshot. */
@@ -197,6 +199,7 @@ async function openMember(paths: DataPaths, options: BootOptions, opened: OpenRe
     storage,
     repair,
     foundDamage: found.type === 'lost',
+    divergence: existing.divergence,
   };
 }
 

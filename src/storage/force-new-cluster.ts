@@ -65,6 +65,11 @@ async function leaveCluster(booted: BootResult, root: string): Promise<NewCluste
   const { identity, hardState, entries, storage } = booted;
   const cannotForce = (kind: DataDirErrorKind, reason: string): DataDirError =>
     new DataDirError(kind, root, `--force-new-cluster cannot use this member: ${reason}`);
+  if (booted.divergence !== undefined)
+    throw cannotForce(
+      'foreign',
+      'its history has diverged; to keep that history, run leasehold restore on this directory',
+    );
   const self = identity.memberId;
   const latest = latestMembership(booted);
   if (latest.members.length === 1 && latest.members[0]?.id === self) return undefined;

@@ -38,6 +38,8 @@ export class NodeHarness {
   readonly formats = new Map<MemberId, number>();
   /** The members that have only just connected. */
   readonly unsteady = new Set<MemberId>();
+  /** The members that have not proved their identity. */
+  readonly unauthenticated = new Set<MemberId>();
   autoSync = true;
   nowMs = 0;
   /** Turns taken so far. */
@@ -63,6 +65,7 @@ export class NodeHarness {
           send: (_to, message) => this.sent.push(message),
           configure: (members) => (this.peers = members.map(({ id }) => id)),
           supportedFormat: (member) => this.formats.get(member),
+          isAuthenticated: (member) => !this.unauthenticated.has(member),
           isSteady: (member) => !this.unsteady.has(member),
         },
         snapshots: {

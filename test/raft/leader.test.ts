@@ -118,7 +118,7 @@ describe('leader', () => {
     expect(appendsTo(member, 2n).at(-1)?.entries.at(-1)?.index).toBe(last + 5);
   });
 
-  test('a rejection backs up by term to where the logs match', () => {
+  test('a rejection backs up by term, and resends the last entry that may match', () => {
     const member = new RaftHarness(initialState(3, [entry(2, 1), entry(3, 4), entry(4, 4), entry(5, 6)]));
     const term = member.lead([2n, 3n]);
     const reject = (match: number, hintIndex: number, hintTerm: number) =>
@@ -134,9 +134,9 @@ describe('leader', () => {
         needsSnapshot: false,
         round: 0,
       });
-    expect(reject(5, 5, 3)).toMatchObject([{ type: 'append', prevIndex: 2, prevTerm: 1 }]);
+    expect(reject(5, 4, 4)).toMatchObject([{ type: 'append', prevIndex: 3, prevTerm: 4 }]);
     expect(reject(5, 1, 1)).toEqual([]);
-    expect(reject(2, 1, 1)).toMatchObject([{ type: 'append', prevIndex: 1, prevTerm: 1 }]);
+    expect(reject(3, 3, 3)).toMatchObject([{ type: 'append', prevIndex: 1, prevTerm: 1 }]);
   });
 
   test('an acknowledgement beyond the log is dropped', () => {

@@ -4,6 +4,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { matchesConfiguredId } from '../../src/raft/confchange/bootstrap.ts';
+import { disownMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../src/storage/datadir/paths.ts';
 import { convertToNewCluster, recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
 import { encodeMembership, type Membership } from '../../src/storage/format/membership.ts';
@@ -112,6 +113,17 @@ test('an uncommitted membership change is superseded by a higher version', async
   const again = await boot(paths);
   expect(again.membership).toMatchObject({ configuration: soleMembership.configuration, change: { number: 6 } });
   await again.storage.close();
+});
+
+test('a member whose history has diverged still boots, but is rejected', async () => {
+  const paths = await freshMember();
+  const first = await boot(paths);
+  disownMember(paths, 'a conflict at index 7', first.identity, 'diverged');
+  await first.storage.close();
+  await expect(convertToNewCluster(paths, { walProvider })).rejects.toThrow('run leasehold restore on this directory');
+  const again = await boot(paths);
+  await again.storage.close();
+  expect(again.divergence).toBe('a conflict at index 7');
 });
 
 test('a member that lost its state or was removed is rejected', async () => {

@@ -60,6 +60,8 @@ export async function runChecks(member: Member, names: readonly CheckName[]): Pr
 /** etcd's /health: returns why the member is unhealthy, or an empty string. `exclude` names alarms to ignore. */
 export async function checkHealth(member: Member, serializable: boolean, exclude: readonly string[]): Promise<string> {
   const status = member.status();
+  // Liveness probes use `serializable`. A restart does not repair a diverged history, and would interrupt the saving of its data.
+  if (serializable && status.hasDiverged === true) return '';
   const alarm = status.alarms.map(({ kind }) => alarmNames[kind]).find((name) => !exclude.includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
   if (serializable) return '';

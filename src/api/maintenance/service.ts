@@ -106,5 +106,6 @@ export function statusErrors(status: MemberStatus, { suspendReason }: Member): r
   const awaitingSnapshot =
     suspendReason === 'noLeader' ? ['leasehold: this member waits for the state of another'] : [];
   const damaged = status.diskDamage === undefined ? [] : [`leasehold: ${status.diskDamage}`];
-  return [...leaderless, ...awaitingSnapshot, ...damaged, ...status.alarms.map(alarmText)];
+  const diverged = status.hasDiverged === true ? ['leasehold: the history of this member has diverged'] : [];
+  return [...leaderless, ...awaitingSnapshot, ...damaged, ...diverged, ...status.alarms.map(alarmText)];
 }

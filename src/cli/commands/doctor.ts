@@ -25,9 +25,7 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
       Promise.all(endpoints.map(({ endpoint }) => fetchReport(context, endpoint))),
     ]);
     const unreachable = results.filter((each) => 'error' in each);
-    const members = results.flatMap((each, i) =>
-      'metrics' in each ? [{ ...each, release: reports[i]?.release }] : [],
-    );
+    const members = results.flatMap((each, i) => ('error' in each ? [] : [{ ...each, release: reports[i]?.release }]));
     const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] }));
     const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(health)];
     context.output.rows({
@@ -58,16 +56,20 @@ async function examineMember(
   endpoints: readonly MemberEndpoint[],
 ): Promise<MemberStatus | UnreachableMember> {
   if (endpoint === '') return { name, error: 'it has not started yet' };
+  const fetchMetrics = async (): ReturnType<typeof fetchPage> =>
+    fetchPage(endpoint, '/metrics', loadTlsOptions(context.values), context.values.ms('command-timeout'));
   try {
     const status = await context.readFrom(endpoint, 'status', {});
-    const timeoutMs = context.values.ms('command-timeout');
-    const { text, clockAheadMs } = await fetchPage(endpoint, '/metrics', loadTlsOptions(context.values), timeoutMs);
+    const { text, clockAheadMs } = await fetchMetrics();
     const { version, leader, errors } = status;
     const isLeader = leader === getHeader(status).memberId;
     const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
     return { name, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
   } catch (error) {
-    return { name, error: (error as Error).message };
+    const { message } = error as Error;
+    // A member whose history has diverged rejects logins with this error. Only its metrics tell it from one with a corrupt state.
+    const page = message.includes('corrupt cluster') ? await fetchMetrics().catch(() => undefined) : undefined;
+    return { name, error: message, metrics: page === undefined ? undefined : new ParsedMetrics(page.text) };
   }
 }
 

@@ -22,6 +22,8 @@ export interface MemberStatus {
 export interface UnreachableMember {
   readonly name: string;
   readonly error: string;
+  /** Its metrics, which need no login, if only its status is unavailable. */
+  readonly metrics?: ParsedMetrics | undefined;
 }
 
 export type Finding = {
@@ -50,6 +52,7 @@ export function diagnose(
 ): readonly Finding[] {
   const findings = [
     checkMembers(members, unreachable),
+    checkHistory([...members, ...unreachable]),
     checkSnapshots(members),
     checkDiskDamage(members),
     ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
@@ -157,6 +160,23 @@ function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: 
   return [...(hasError('no leader') ? [noLeader] : []), start, ...(isLeaderless ? [lostQuorum] : [])].join('; ');
 }
 
+function hasDiverged({ metrics }: MemberStatus | UnreachableMember): boolean {
+  return metrics?.value('leasehold_history_diverged') === 1;
+}
+
+function checkHistory(members: readonly (MemberStatus | UnreachableMember)[]): Finding | undefined {
+  const diverged = members.filter(hasDiverged);
+  if (diverged.length === 0) return undefined;
+  return {
+    check: 'history',
+    ok: false,
+    says: diverged
+      .map(({ name }) => `the history of ${name} has diverged: it has writes that the leader lacks`)
+      .join('; '),
+    fix: `save its data (leasectl snapshot save, or stop it and copy its directory), then replace the member: ${guide}#diverged-history`,
+  };
+}
+
 /** A member that waits for a snapshot may respond and know the leader, so no other check detects it. */
 function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
   const waiting = members.filter(({ metrics }) => metrics.value('etcd_server_snapshot_apply_in_progress_total') === 1);
@@ -181,7 +201,8 @@ function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined 
 }
 
 function checkAlarms(members: readonly MemberStatus[]): Finding {
-  const raised = [...new Set(members.flatMap((member) => member.alarms))];
+  // The alarms of a diverged member are not those of the cluster, and cannot be disarmed.
+  const raised = [...new Set(members.flatMap((member) => (hasDiverged(member) ? [] : member.alarms)))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
   const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
   const fix = `see that member's log and ${page}; then run leasectl alarm disarm`;

@@ -3,10 +3,14 @@
  * the leader, where `DigestComparison` compares them. A member that is notified of a mismatch first verifies it against its own report. If
  * it is confirmed, or if the member finds its own memory corrupt, it stops serving and leading, invalidates its backend and waits for a
  * snapshot. A mismatch also raises the member's CORRUPT alarm, which an operator must disarm.
- * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
+ *
+ * A member whose *history* conflicts with the leader's log stops serving too, but is not repaired: its state is valid, and may be the only
+ * copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
+ * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
 import type { Raft } from '../../raft/raft.ts';
+import type { InvalidKind } from '../../raft/types.ts';
 import { internalCaller } from '../../state/auth/caller.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { MemberId, Term } from '../../storage/format/entry.ts';
@@ -19,8 +23,8 @@ import { DigestComparison, type DigestReport, type Mismatch } from './digest-com
 import { type MemoryCheckOptions, MemoryCheckScheduler } from './memory-check-scheduler.ts';
 
 /**
- * The error that clients get while service is suspended: `corrupt` if the state is wrong, `noLeader` if it was lost or freed for a
- * snapshot.
+ * The error that clients get while service is suspended: `corrupt` if the state is wrong or the history has diverged, `noLeader` if the
+ * state was lost or freed for a snapshot.
  */
 export type SuspendReason = 'corrupt' | 'noLeader';
 
@@ -43,6 +47,7 @@ export class CorruptionChecker {
   /** The members whose CORRUPT alarm has yet to be raised. */
   readonly #alarms = new Map<MemberId, 'wanted' | 'inFlight'>();
   #disputeLoggedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #invalidLoggedAtMs = new Map<InvalidKind, number>();
 
   constructor(
     raft: Raft,
@@ -94,6 +99,31 @@ export class CorruptionChecker {
     } else this.#verifyOwnMismatch(message);
   }
 
+  /**
+   * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an authenticated member can
+   * prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot installed.
+   */
+  handleInvalidMessages(nowMs: number): void {
+    for (let invalid = this.#raft.takeInvalid(); invalid !== undefined; invalid = this.#raft.takeInvalid()) {
+      const { kind, from, reason } = invalid;
+      if (this.#raft.isHalted) continue;
+      if (kind === 'conflict' && (this.#ports.peers.isAuthenticated?.(from) ?? true)) {
+        this.halt();
+        this.#ports.report({ type: 'historyDiverged', leader: from, reason });
+      } else if (nowMs - (this.#invalidLoggedAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) >= mismatchLogEveryMs) {
+        this.#invalidLoggedAtMs.set(kind, nowMs);
+        this.#ports.report({ type: 'invalidMessage', ...invalid });
+      }
+    }
+  }
+
+  /** Stops serving and replicating for good, and keeps the state and the log. */
+  halt(): void {
+    this.#raft.halt();
+    // `noLeader` must remain, because it tells the API that the state, including its users, is missing.
+    this.#stopServing(this.#suspendReason ?? 'corrupt');
+  }
+
   /** Whether this member's state is trusted enough to be sent as a snapshot. */
   maySendSnapshot(nowMs: number): boolean {
     return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
@@ -118,7 +148,7 @@ export class CorruptionChecker {
     this.#ownReport = undefined;
     this.#isMemoryCorrupt = false;
     this.#memoryCheck.cancel();
-    if (this.#suspendReason === undefined) return;
+    if (this.#suspendReason === undefined || this.#raft.isHalted) return;
     if (this.#suspendReason === 'corrupt') this.#ports.report({ type: 'repaired' });
     this.#suspendReason = undefined;
     this.#clients.resume();
@@ -181,8 +211,12 @@ export class CorruptionChecker {
 
   /** Stops serving, leading and applying until a snapshot is installed. */
   suspend(reason: SuspendReason): void {
-    this.#suspendReason = reason;
     this.#raft.discardState();
+    this.#stopServing(reason);
+  }
+
+  #stopServing(reason: SuspendReason): void {
+    this.#suspendReason = reason;
     this.#clients.rejectAll(reason);
     this.onSuspended();
   }

@@ -68,7 +68,7 @@ export class BackendMaintenance {
       if (performance.now() >= deadlineMs) throw rpcError('catchingUp');
       await sleep(pollIntervalMs);
     }
-    this.#caughtUp ||= this.#node.machine.appliedIndex >= this.#lastAtStart;
+    this.#caughtUp ||= this.#node.machine.appliedIndex >= this.#lastAtStart || this.#node.raft.isHalted;
     const leaderDeadlineMs = performance.now() + (deadlineMs - performance.now()) / 2;
     while (!this.#caughtUp && performance.now() < leaderDeadlineMs) {
       const response = await new Promise<BarrierResponse>((reply) => {

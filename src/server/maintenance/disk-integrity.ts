@@ -46,7 +46,7 @@ export class DiskIntegrity {
       isDiskSpaceLow: () => !storage.hasSpareSpace,
     });
     diskRepair.callbacks = {
-      state: () => (node.corruptionChecker.suspendReason === undefined ? node.machine : undefined),
+      state: () => (node.raft.needsSnapshot ? undefined : node.machine),
       onDamage: (damage) => {
         this.selfRepair.onDamage(damage);
         this.scrubber.request();
@@ -85,8 +85,11 @@ export class DiskIntegrity {
     while (this.scrubber.hasPendingRequest) await sleep(pollMs);
     let reported: Promise<void> | undefined;
     await this.selfRepair.waitUntilSafe(async () => {
-      // The cluster does not need the state of a removed member, and cannot trust that of a suspended one.
-      if (member.isRemoved || member.suspendReason !== undefined) return true;
+      // The cluster does not need the state of a removed member, and cannot trust one that waits for a snapshot.
+      const { needsSnapshot, isHalted } = this.#options.node.raft;
+      if (member.isRemoved || needsSnapshot) return true;
+      // No peer has the writes of a diverged history.
+      if (isHalted) return false;
       // A peer may have undetected damage too. This makes each peer scrub its files, and report an error until it has finished.
       reported ??= this.#options.peers.reportDiskDamage();
       await reported;

@@ -5,6 +5,24 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Diagnostic } from '../../node/ports.ts';
 import type { Logger } from '../../ops/log/logger.ts';
+import type { InvalidKind } from '../../raft/types.ts';
+import type { MemberId } from '../../storage/format/entry.ts';
+
+const historyGuide = 'docs/operate/troubleshooting.md#diverged-history';
+
+const invalidMessageTexts: Readonly<Record<InvalidKind, string>> = {
+  malformed: 'dropped an invalid message from a peer; check the release and the memory of that member',
+  contradiction: `dropped a message which shows that a member has forgotten a vote or a write; see ${historyGuide}`,
+  lostEntries: `this member has lost entries that it acknowledged: it was reverted, or its disk is faulty; see ${historyGuide}`,
+  conflict: `dropped a message that conflicts with the history of this member, from a peer that is not authenticated; see ${historyGuide}`,
+};
+
+/** Logged when the conflict is found, and at every later start. */
+export function logDivergedHistory(log: Pick<Logger, 'error'>, fields: { reason: string; leader?: MemberId }): void {
+  const problem = "the history of this member has diverged from the leader's";
+  const action = 'it stops serving and keeps its data, which may be the only copy of acknowledged writes';
+  log.error(`${problem}: ${action}; save a snapshot from it, and then replace it: ${historyGuide}`, fields);
+}
 
 export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diagnostic: Diagnostic): void {
   switch (diagnostic.type) {
@@ -37,6 +55,17 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       const digests = [...diagnostic.digests].map(([member, digest]) => `${member.toString(16)}: ${digest}`);
       const problem = 'members have diverged, and no majority agrees on a state';
       log.error(`${problem}: see docs/operate/troubleshooting.md#diverged-state`, { index: diagnostic.index, digests });
+      return;
+    }
+    case 'historyDiverged':
+      logDivergedHistory(log, { reason: diagnostic.reason, leader: diagnostic.leader });
+      return;
+    case 'invalidMessage': {
+      const { kind, from, reason } = diagnostic;
+      log[kind === 'malformed' || kind === 'lostEntries' ? 'warn' : 'error'](invalidMessageTexts[kind], {
+        from,
+        reason,
+      });
       return;
     }
     case 'slowLeader':

@@ -25,6 +25,8 @@ export class LeaderLog {
   /** Call periodically. An election may begin and end between two calls. */
   poll(): void {
     const { raft, log } = this.#deps;
+    // A member whose history has diverged waits for neither a leader nor a snapshot.
+    if (raft.isHalted) return;
     const hasLeader = raft.leader !== NO_MEMBER;
     const snapshotWarning = this.#snapshotWait.check(performance.now(), raft.status().needsSnapshot, hasLeader);
     if (snapshotWarning !== undefined) log.error(snapshotWarning);

@@ -52,6 +52,10 @@ export class NodeMetrics {
     counter('etcd_server_heartbeat_send_failures_total', late, () => turns.lateHeartbeats);
     const snapshot = '1 while this member needs a snapshot from another member.';
     gauge('etcd_server_snapshot_apply_in_progress_total', snapshot, () => node.status().raft.needsSnapshot);
+    const diverged = "1 if this member has stopped serving because its history conflicts with the leader's.";
+    gauge('leasehold_history_diverged', diverged, () => raft.isHalted);
+    const invalid = 'Messages from peers that were dropped because they are malformed or contradict the log.';
+    counter('leasehold_peer_invalid_messages_total', invalid, () => raft.status().invalidMessages);
     gauge('raft_term', 'Current Raft term.', () => raft.term);
     gauge('raft_log_first_index', 'First index in the Raft log.', () => raft.base.index + 1);
     gauge('raft_log_last_index', 'Last index in the Raft log.', () => raft.lastIndex);

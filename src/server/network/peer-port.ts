@@ -29,6 +29,8 @@ export interface PeerPortHost {
   readonly listNumber: () => number;
   /** This member's encoded status, for a peer that requests it. */
   readonly report: () => Promise<Uint8Array>;
+  /** Whether this member's history has diverged, so that it accepts no snapshot. */
+  hasDiverged(): boolean;
   enqueue(input: Input): void;
   /** Called when this member was removed from its cluster. */
   onRemoved(): void;
@@ -82,7 +84,12 @@ export async function openPeerPort(
     },
     secrets: () => booted?.secrets,
     fresh: () => (host === undefined ? self.fresh : host.fresh()),
-    snapshots: createSnapshotReceiver(() => booted?.storage, log, enqueue),
+    snapshots: createSnapshotReceiver(
+      () => booted?.storage,
+      log,
+      enqueue,
+      () => host?.hasDiverged() === true,
+    ),
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),
       onLinkLost: (member) => enqueue({ type: 'linkLost', member }),
@@ -137,7 +144,7 @@ function onDataRejected(
   const isRemoved = reason === 'removed';
   let isTakenOver = false;
   try {
-    isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved);
+    isTakenOver = !disownMember(dataPaths(dataDir), text, booted?.storage.identity, isRemoved ? 'removed' : 'stale');
   } finally {
     const takeoverMessage = `--data-dir: another process has taken ${dataDir} over, and the peers have accepted it; exiting`;
     if (isTakenOver) host?.fatal(new StartupError(takeoverMessage));

@@ -46,7 +46,9 @@ export async function readMember(source: DataPaths, scratch: string): Promise<Me
   // The DISOWNED file keeps a removed or stale member from starting, so it is left out of the copy.
   const { disowned } = memberPaths(source.member);
   if (await pathExists(disowned))
-    notes.push(`${disowned}: peers have rejected this member, so its directory may lack acknowledged writes`);
+    notes.push(
+      `${disowned}: peers have rejected this member, or its history has diverged, so its directory may lack acknowledged writes`,
+    );
   const filter = (path: string): boolean => basename(path) !== basename(disowned);
   await cp(source.member, copy.member, { recursive: true, filter });
   const notice = (line: string): void => {

@@ -11,10 +11,11 @@ import { readMembers } from './members-file.ts';
 import { type DataPaths, memberPaths } from './paths.ts';
 
 /**
- * A DISOWNED file prevents any further start from this directory. Its first line is the reason. Its second line is this marker if the
- * member was removed from its cluster. Without the marker, peers found the directory to be a stale copy.
+ * A DISOWNED file keeps this directory from ever rejoining its cluster. Its first line is the reason, and its second line the cause unless
+ * that is `stale`. Only a member whose history has `diverged` still starts, so that its data can be saved. Older releases, which would
+ * overwrite that data, refuse to start whatever the cause.
  */
-export const removedMarker = 'removed';
+export type DisownCause = 'stale' | 'removed' | 'diverged';
 const removedRemedy =
   'to rejoin, add it as a new member, with an empty --data-dir (in Kubernetes, delete its volume claim)';
 
@@ -23,6 +24,8 @@ export interface ExistingMember {
   readonly identity: Identity;
   /** From the file MEMBERS; undefined without one, as in directories of release 0.1.0. */
   readonly membership: Membership | undefined;
+  /** How this member's history conflicts with its cluster's, if it does (R17). */
+  readonly divergence?: string | undefined;
 }
 
 /** The member in the data directory, or undefined if there is none. Throws a `DataDirError` if it must not be started. */
@@ -37,13 +40,14 @@ export async function inspectDataDir(paths: DataPaths): Promise<ExistingMember |
 async function inspectMember(directory: string): Promise<ExistingMember> {
   const files = memberPaths(directory);
   const disowned = await readIfExists(files.disowned);
-  if (disowned !== undefined) {
-    const [reason = '', marker] = disowned.toString('utf8').split('\n');
-    if (marker === removedMarker) throw new DataDirError('foreign', files.disowned, `${reason}; ${removedRemedy}`);
+  const [reason = '', cause] = disowned?.toString('utf8').split('\n') ?? [];
+  if (disowned !== undefined && cause !== 'diverged') {
+    if (cause === 'removed') throw new DataDirError('foreign', files.disowned, `${reason}; ${removedRemedy}`);
     const problem = `this directory is stale: peers have seen a newer boot of this member${reason === '' ? '' : ` (${reason})`}`;
     throw new DataDirError('damaged', files.disowned, `${problem}; ${rejoinRemedy}`);
   }
-  return { identity: await readMemberIdentity(directory), membership: await readMembers(files.members) };
+  const divergence = disowned === undefined ? undefined : reason;
+  return { identity: await readMemberIdentity(directory), membership: await readMembers(files.members), divergence };
 }
 
 /** The identity in a member's directory. Throws if it is unreadable, or if the directory is etcd's. */

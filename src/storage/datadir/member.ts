@@ -17,7 +17,7 @@ import { type Guard, makeDirectory, noHook, pathExists, removeTree, type StepHoo
 import { FsWal, type WalProvider } from '../wal/fs-wal.ts';
 import { DataDirError, fileSystemError, isSyscallError } from './error.ts';
 import { type BootId, type MemberKey, parseIdentity, writeIdentity } from './identity.ts';
-import { removedMarker } from './inspect.ts';
+import type { DisownCause } from './inspect.ts';
 import { KnownBoots } from './known-boots.ts';
 import { writeMembers } from './members-file.ts';
 import { type DataPaths, generationPaths, memberPaths, parseGenerationName } from './paths.ts';
@@ -90,24 +90,24 @@ export async function createMember(paths: DataPaths, options: CreateMemberOption
 }
 
 /**
- * Writes the DISOWNED file, so that this directory never starts again after peers have found it to be a stale or emptied copy. Otherwise,
- * restarts by a supervisor would raise the boot counter above any that the peers have seen (S6). It is synchronous, because the process is
- * about to exit.
+ * Writes the DISOWNED file, so that this directory never rejoins its cluster. Otherwise, restarts by a supervisor would raise the boot
+ * counter of a stale copy above any that the peers have seen (S6), and a snapshot could replace a diverged history (R17). It is
+ * synchronous, because the process may be about to exit.
  *
  * `bootId` is undefined before this process has booted. Returns false without writing unless IDENTITY records that boot: where locks are
- * unreliable, another process may have taken over. `wasRemoved` means that the member was removed from the cluster, and is not stale.
+ * unreliable, another process may have taken over.
  */
 export function disownMember(
   paths: DataPaths,
   reason: string,
   bootId: BootId | undefined,
-  wasRemoved = false,
+  cause: DisownCause = 'stale',
 ): boolean {
   const files = memberPaths(paths.member);
   if (bootId === undefined) return false;
   const found = parseIdentity(files.identity, readFileSync(files.identity));
   if (found.boot !== bootId.boot || found.bootToken !== bootId.bootToken) return false;
-  const text = wasRemoved ? `${reason}\n${removedMarker}\n` : `${reason}\n`;
+  const text = cause === 'stale' ? `${reason}\n` : `${reason}\n${cause}\n`;
   writeFileSync(files.disowned, text, { mode: 0o600, flush: true });
   syncDirectoryBlocking(paths.member);
   return true;

@@ -7,7 +7,7 @@
  *     <root>/member/MEMBERS      member addresses, in case the backend and the WAL have none
  *     <root>/member/PEERS        the latest known boot of each peer
  *     <root>/member/MARKS        the secrets with which peers authenticate
- *     <root>/member/DISOWNED     only if the member was removed or found stale; it never starts again
+ *     <root>/member/DISOWNED     only if the member was removed, is stale or has diverged; it never rejoins
  *     <root>/member/FORCED       only if the last start had --force-new-cluster
  *     <root>/member/gen-<g>/log/, image/     WAL and backend of generation g; other generations are leftovers
  *

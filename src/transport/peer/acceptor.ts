@@ -75,6 +75,8 @@ export interface AcceptorEvents {
 
 interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
+  /** Whether the dialer presented its secret, which the handshake has verified or stored. */
+  readonly hasSecret: boolean;
 }
 
 /** Totals for one member since the start. */
@@ -130,6 +132,11 @@ export class Acceptor {
     const incoming = this.#incoming.get(member);
     if (incoming === undefined || incoming.channel.idleMs > 2 * this.#context.timings.pingMs) return undefined;
     return { boot: incoming.boot, token: incoming.token, address: incoming.channel.address };
+  }
+
+  /** Whether a member is connected and has presented its secret. */
+  hasPresentedSecret(member: MemberId): boolean {
+    return this.#incoming.get(member)?.hasSecret === true && this.#context.secrets()?.known.has(member) === true;
   }
 
   /** Closes the connections of a removed member. */
@@ -261,7 +268,7 @@ export class Acceptor {
   #receiveMessages(channel: Channel, hello: Hello): void {
     const { member, boot, token, url, listNumber } = hello;
     const previous = this.#incoming.get(member);
-    this.#incoming.set(member, { boot, token, channel });
+    this.#incoming.set(member, { boot, token, channel, hasSecret: hello.challenge !== undefined });
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, listNumber);

@@ -183,6 +183,14 @@ export class Peers implements PeersPort {
     return this.#links.get(member)?.reportsHealth ?? false;
   }
 
+  /**
+   * Both directions must use a secret. Anyone can present one in the name of a member that has none, such as one of release 0.1, but the
+   * process at that member's address then sends no proof.
+   */
+  isAuthenticated(member: MemberId): boolean {
+    return this.#acceptor.hasPresentedSecret(member) && this.#links.get(member)?.remoteHello?.proof !== undefined;
+  }
+
   isSteady(member: MemberId): boolean {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }

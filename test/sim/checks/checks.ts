@@ -100,6 +100,7 @@ export class Checks implements Observer {
   diagnosticReported(finding: Diagnostic, { id, isMemoryCorrupt }: ObservedMember): void {
     if (finding.type === 'memoryCorrupt' && !isMemoryCorrupt)
       fail('D6', `member ${id} falsely reports memory corruption`);
+    if (finding.type === 'historyDiverged') fail('R17', `member ${id} reports a diverged history: ${finding.reason}`);
     this.state.found(finding);
   }
 

@@ -197,6 +197,22 @@ test('a member downgraded to a release without secrets is accepted once its own 
   expect(member.boots.recorded).toEqual([[1n, 4]]);
 });
 
+test.each([
+  ['a secret in both directions', true, true, true],
+  ['no secret in either direction', false, false, false],
+  ['a secret that the process at its address lacks', true, false, false],
+  ['no secret, although the process at its address has one', false, true, false],
+])('a new member with %s is connected, and authenticated only by both', async (_, presents, proves, expected) => {
+  const acceptor = await startFakeAcceptor(acceptWith({ boot: 1 }, proves ? testSecret(4n) : undefined));
+  const { member } = await startMember2({ 4: acceptor.url });
+  await until('the link', () => member.outgoing(4n).up);
+  const hello = encodeHello({ member: 4n, challenge: presents ? 1n : undefined });
+  const secrets = presents ? [secretsFrame(secretsFor(4n))] : [];
+  new RawPeer(member.port).send(Buffer.concat([hello, ...secrets, messageFrame(4n)]));
+  await until('the message', () => member.messages.length === 1);
+  expect(member.peers.isAuthenticated(4n)).toBe(expected);
+});
+
 test('secrets round-trip, and a long list is trimmed to the own and the newest', () => {
   const many = secretsFor(...Array.from({ length: 100 }, (_, i) => BigInt(i + 1)));
   const frame = secretsFrame(many);
