@@ -7,10 +7,10 @@ import { availableParallelism } from 'node:os';
 import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { kinds } from '../test/client/faults/plan.ts';
 import { runReal } from '../test/client/faults/real/rounds.ts';
-import { Totals } from '../test/client/faults/results.ts';
-import { runRounds } from './holders/simulated.ts';
+import { type RoundFailed, type RoundPassed, Totals } from '../test/client/faults/results.ts';
 import { parseCount, parseSeed } from './sim/numbers.ts';
 import { currentCommit } from './sim/progress.ts';
+import { runWorkers } from './sim/workers.ts';
 
 const help = `Usage: npm run holders [-- flags]
 
@@ -63,7 +63,9 @@ async function runSimulated(): Promise<number> {
   const startMs = performance.now();
   const from = `0x${first.toString(16)}`;
   printLine(`${count} rounds from ${from}`);
-  const failed = await runRounds({ first, count, jobs: countFlag('jobs', 1), kind, naive }, (passed) => {
+  const script = 'test/client/faults/rounds-process.ts';
+  const range = { first, count, jobs: countFlag('jobs', 1) };
+  const failed = await runWorkers<RoundPassed, RoundFailed>(script, range, [kind, naive ? 'naive' : ''], (passed) => {
     totals.add(passed);
     if (json) return;
     if (process.stdout.isTTY) process.stdout.write(`\r\x1b[K${totals.rounds}/${count} rounds`);

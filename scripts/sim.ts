@@ -9,10 +9,11 @@ import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { generateSchedule } from '../test/sim/schedule/generate.ts';
 import { profiles } from '../test/sim/schedule/profiles.ts';
 import { decodeSchedule, type Schedule } from '../test/sim/schedule/schedule.ts';
+import type { SeedFailed, SeedPassed } from '../test/sim/seed-result.ts';
 import { reportFailure, tryOnce } from './sim/failure.ts';
 import { parseCount, parseSeed } from './sim/numbers.ts';
 import { Progress } from './sim/progress.ts';
-import { runSeeds } from './sim/seeds.ts';
+import { runWorkers } from './sim/workers.ts';
 
 const help = `Usage: npm run sim [-- flags]
 
@@ -89,7 +90,8 @@ function runOne(schedule: Schedule): number {
 async function runMany(first: bigint, count: number): Promise<number> {
   const progress = new Progress(count, json);
   if (!json) process.stdout.write(`${count} seeds from 0x${first.toString(16)}, profile ${profile}\n`);
-  const failed = await runSeeds({ profile, first, count, jobs: countFlag('jobs', 1) }, (passed) =>
+  const range = { first, count, jobs: countFlag('jobs', 1) };
+  const failed = await runWorkers<SeedPassed, SeedFailed>('test/sim/seeds-process.ts', range, [profile], (passed) =>
     progress.add(passed),
   );
   progress.finish(`0x${first.toString(16)}`, profile, flags.has('coverage'), failed === undefined);

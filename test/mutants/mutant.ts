@@ -12,9 +12,10 @@ export interface Edit {
 
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes), three primaries over
- * one log (`primary`), the client library (`holders`), or a scripted scenario (`scenario:cut-at-every-stage`).
+ * one log (`primary`), the client library (`holders`), clients of the API layer (`api`), or a scripted scenario
+ * (`scenario:cut-at-every-stage`).
  */
-export type SearchName = 'raft' | 'changes' | 'primary' | 'holders' | `sim:${string}` | `scenario:${string}`;
+export type SearchName = 'raft' | 'changes' | 'primary' | 'holders' | 'api' | `sim:${string}` | `scenario:${string}`;
 
 export interface Mutant {
   /**

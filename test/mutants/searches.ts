@@ -5,6 +5,7 @@
 import { generatePlan } from '../client/faults/plan.ts';
 import { runRound } from '../client/faults/round.ts';
 import { PrimarySimulation } from '../lessor/primary/simulation.ts';
+import { runApiSimulation } from '../sim/api/run.ts';
 import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
 import { generateSchedule } from '../sim/schedule/generate.ts';
@@ -18,6 +19,7 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     runRaftSimulation({ seed, members, faultsMs: 6_000, changes: name === 'changes' });
   else if (name === 'primary') for (let part = 0; part < 20; part++) new PrimarySimulation(seed * 20 + part).run(250);
   else if (name === 'holders') await runRound(generatePlan(BigInt(seed)));
+  else if (name === 'api') await runApiSimulation(BigInt(seed));
   else if (name.startsWith('scenario:')) {
     const scenario = scenarios[name.slice('scenario:'.length)];
     if (scenario === undefined) throw new Error(`no scenario is called ${name}`);

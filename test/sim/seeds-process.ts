@@ -1,6 +1,6 @@
 /**
- * A worker process that runs seeds and prints one JSON line for each. It stops at the first failure. Arguments: profile, first seed, number
- * of seeds, stride.
+ * A worker process that runs seeds and prints one JSON line for each. It stops at the first failure. Arguments: first seed, number of
+ * seeds, stride, profile.
  */
 import { Coverage } from './coverage.ts';
 import { Failure } from './report.ts';
@@ -8,7 +8,7 @@ import { runSchedule } from './run.ts';
 import { generateSchedule } from './schedule/generate.ts';
 import type { SeedResult } from './seed-result.ts';
 
-const [profile, first, count, stride] = process.argv.slice(2);
+const [first, count, stride, profile] = process.argv.slice(2);
 const print = (line: SeedResult): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 
 for (let i = 0; i < Number(count); i++) {

@@ -2,6 +2,7 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const queue = 'src/state/lock/queue.ts';
+const acquireCall = 'src/api/lock/acquire-call.ts';
 const lockInvariants = ['F3', 'F1', 'F2', 'F4'];
 
 export const lockMutants: readonly Mutant[] = [
@@ -70,5 +71,48 @@ export const lockMutants: readonly Mutant[] = [
     edits: [edit(queue, 'this.#watch(older.key);', '')],
     caughtBy: ['V3'],
     searches: ['sim:usual'],
+  },
+  {
+    id: 'Y6',
+    what: 'the cleanup of a failed Lock call deletes the key whoever wrote it last',
+    edits: [
+      edit(
+        queue,
+        "{ ...createdAt(key, writeRevision), target: 'mod' }",
+        "{ ...createdAt(key, writeRevision + 1), result: 'less' }",
+      ),
+    ],
+    caughtBy: ['F3', 'F10'],
+    searches: ['api'],
+  },
+  {
+    id: 'Y7',
+    what: 'a Lock call whose join fails deletes any key that was created after the call began',
+    edits: [
+      edit(
+        queue,
+        "{ ...createdAt(key, writeRevision), target: 'mod' }",
+        "writeRevision > 2 ** 40 ? { ...createdAt(key, writeRevision - 2 ** 40), result: 'greater' } : { ...createdAt(key, writeRevision), target: 'mod' }",
+      ),
+      edit(
+        acquireCall,
+        '    for (;;) {\n',
+        '    for (;;) {\n      this.#writeRevision = 2 ** 40 + this.#member.state.revision;\n',
+      ),
+      edit(
+        acquireCall,
+        '      this.#joinRevision = revision;\n',
+        '      this.#joinRevision = revision;\n      this.#writeRevision = 0;\n',
+      ),
+    ],
+    caughtBy: ['F3', 'F10'],
+    searches: ['api'],
+  },
+  {
+    id: 'Y8',
+    what: 'a Lock call that reaches the front succeeds although another call wrote its key last',
+    edits: [edit(acquireCall, '!== this.#writeRevision)', '=== undefined)')],
+    caughtBy: ['F3', 'F10'],
+    searches: ['api'],
   },
 ];

@@ -1,0 +1,88 @@
+/** `npm run sim:api`: runs seeds of the API simulation. On failure, the last line is the command that replays the seed. */
+import { randomBytes } from 'node:crypto';
+import { availableParallelism } from 'node:os';
+import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
+import { type ApiSeedFailed, type ApiSeedPassed, runApiSeed } from '../test/sim/api/seed-result.ts';
+import { parseCount, parseSeed } from './sim/numbers.ts';
+import { currentCommit } from './sim/progress.ts';
+import { runWorkers } from './sim/workers.ts';
+
+const help = `Usage: npm run sim:api [-- flags]
+
+Simulated clients use etcd's lease, lock and election RPCs on members with the real API layer. They set short deadlines, cancel
+calls, and retry with the same lease on any member, under faults that include limited bandwidth and expensive requests. What they
+saw is checked for mutual exclusion, rising tokens and the lease guarantees. See docs/internals/testing.md.
+
+  --seeds=N     number of seeds (default 50)
+  --seed=0x…    run this seed and print its faults; with --seeds, the first seed (default: random)
+  --jobs=N      parallel processes (default 1; this machine has ${availableParallelism()} cores)
+  --help
+
+Exits with 1 if a guarantee is violated.
+`;
+
+const specs: readonly FlagSpec[] = [
+  ...['seeds', 'seed', 'jobs'].map((name) => ({ name, kind: 'value' as const })),
+  { name: 'help', kind: 'switch' },
+];
+
+const parsed = parseArgv(process.argv.slice(2), specs);
+if (parsed.type !== 'parsed')
+  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
+const { flags, args } = parsed;
+if (flags.has('help')) {
+  process.stdout.write(help);
+  process.exit(0);
+}
+if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
+process.exitCode = await main();
+
+async function main(): Promise<number> {
+  const first = parseSeed(flags.get('seed') ?? `0x${randomBytes(6).toString('hex')}`, usageError);
+  const count = parseCount('seeds', flags.get('seeds') ?? (flags.has('seed') ? 1 : 50), 1, usageError);
+  const jobs = parseCount('jobs', flags.get('jobs') ?? 1, 1, usageError);
+  const commit = currentCommit();
+  const startMs = performance.now();
+  const totals = new Map<string, number>();
+  let [passed, simulatedMs] = [0, 0];
+  const onPassed = (result: ApiSeedPassed): undefined => {
+    simulatedMs += result.simulatedMs;
+    for (const [name, number] of Object.entries(result.counts)) totals.set(name, (totals.get(name) ?? 0) + number);
+    if (++passed % 25 === 0) printLine(`${passed}/${count} seeds`);
+  };
+  printLine(`${count} ${count === 1 ? 'seed' : 'seeds'} from 0x${first.toString(16)}`);
+  const failed =
+    count === 1
+      ? await runApiSeed(first, printLine).then((result) => (result.type === 'failed' ? result : onPassed(result)))
+      : await runWorkers<ApiSeedPassed, ApiSeedFailed>(
+          'test/sim/api/seeds-process.ts',
+          { first, count, jobs },
+          [],
+          onPassed,
+        );
+  if (failed !== undefined) {
+    printLine(`FAILED in seed ${failed.seed}, after ${passed} that passed: ${failed.message}`);
+    printLine(`commit ${commit}; replay: npm run sim:api -- --seed=${failed.seed}`);
+    return 1;
+  }
+  printLine(
+    [...totals]
+      .map(([name, number]) => `${name} ${number}`)
+      .sort()
+      .join(', '),
+  );
+  const seconds = (performance.now() - startMs) / 1_000;
+  printLine(
+    `${passed} passed: ${(simulatedMs / 1_000).toFixed(0)} s simulated in ${seconds.toFixed(0)} s; commit ${commit}`,
+  );
+  return 0;
+}
+
+function printLine(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+function usageError(message: string): never {
+  process.stderr.write(`sim:api: ${message}; --help lists all flags\n`);
+  process.exit(2);
+}

@@ -1,0 +1,22 @@
+/** Runs a few seeds of `npm run sim:api`. */
+import { expect, test } from 'vitest';
+import { faults } from './faults.ts';
+import { runApiSimulation } from './run.ts';
+
+test('a seed passes, and gives the same run again', { timeout: 60_000 }, async () => {
+  const first = await runApiSimulation(4n);
+  expect(first.counts['holds']).toBeGreaterThan(0);
+  expect(await runApiSimulation(4n)).toEqual(first);
+});
+
+test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', {
+  tags: ['slow'],
+  timeout: 300_000,
+}, async () => {
+  const seen = new Set<string>();
+  for (let seed = 0x100n; seed < 0x120n; seed++) {
+    const { counts } = await runApiSimulation(seed);
+    for (const [name, count] of Object.entries(counts)) if (count > 0) seen.add(name);
+  }
+  expect([...seen].sort()).toEqual([...Object.keys(faults), 'holds', 'retried holds', 'abandoned leases'].sort());
+});

@@ -1,0 +1,22 @@
+/** The result of one seed, as `npm run sim:api` receives it from its workers. */
+import { Violation } from '../violation.ts';
+import { type RunReport, runApiSimulation, type Trace } from './run.ts';
+
+export interface ApiSeedPassed extends RunReport {
+  readonly type: 'passed';
+}
+
+export interface ApiSeedFailed {
+  readonly type: 'failed';
+  readonly seed: string;
+  readonly message: string;
+}
+
+export async function runApiSeed(seed: bigint, trace?: Trace): Promise<ApiSeedPassed | ApiSeedFailed> {
+  try {
+    return { type: 'passed', ...(await runApiSimulation(seed, trace)) };
+  } catch (error) {
+    const message = error instanceof Violation ? error.message : `${error instanceof Error ? error.stack : error}`;
+    return { type: 'failed', seed: `0x${seed.toString(16)}`, message };
+  }
+}
