@@ -4,7 +4,7 @@
  * support the format rejects the directory without modifying it.
  */
 
-export const release = '0.3.0';
+export const release = '0.4.0';
 
 /** A data format: what it adds, and the first release that reads and writes it. */
 export interface DataFormat {

@@ -1,5 +1,5 @@
 # Built from cluster/containers/Dockerfile and pushed to a registry that the nodes can reach.
-image: leasehold:0.3.0
+image: leasehold:0.4.0
 
 # 1, 3 or 5 at installation. A later change also needs `leasectl member add` or `remove`.
 members: 3
