@@ -16,13 +16,14 @@ import { missingRequirement, runRow } from './matrix/run.ts';
 const help = `Usage: npm run chaos:matrix -- [flags] [ROW...]
 
 For each row, starts three members and ${sessionCount} Go clientv3 sessions (TTL 5 s, all endpoints, default settings) beside ten puts
-per second, then injects a fault or a flood. Prints a Markdown table. Exits with 1 if leasehold loses a session, if its
-leader changes in the row "healthy", or if a row has no effect. Needs Linux, root, Go, iproute2 and nftables.
+per second, then injects a fault or a flood. Prints a Markdown table. Exits with 1 if leasehold loses a session, expires
+an abandoned lease late or changes its leader in the row "healthy", or if a row has no effect.
+Needs Linux, root, Go, iproute2 and nftables.
 
   ROW               runs the rows whose names contain it, such as "disk" or "flood"
   --product=NAME    leasehold or etcd (default: both)
-  --minutes=N       duration of each row (default: 15 s for a fault, 8 s for a flood, 30 minutes for "healthy")
-  --parallel=N      fault rows that run at a time (default 4); a flood always runs alone
+  --minutes=N       duration of each row (default: 8 to 30 s, and 30 minutes for "healthy")
+  --parallel=N      fault rows that run at a time (default 4); a row with a load always runs alone
   --program=PATH    the leasehold.js to run (default: this build)
   --require-leader  gives the sessions a context made by clientv3.WithRequireLeader
   --keep-logs       keeps the logs of all rows in .cache/matrix, not only those of failing rows

@@ -53,8 +53,37 @@ export function connections(dialer: Member, listener: Member): readonly Packets[
 }
 
 function nft(member: Member, command: string): string {
-  const [program = '', ...args] = inNamespace(member.name, ['nft', command]);
+  return run(inNamespace(member.name, ['nft', command]));
+}
+
+function run([program = '', ...args]: readonly string[]): string {
   return execFileSync(program, args, { encoding: 'utf8' });
+}
+
+/** Limits all of a member's peer traffic in each direction, behind a buffer of 100 ms. Its clients' traffic is not limited. */
+export function limitBandwidth(megabits: number): Fault {
+  const members = `${memberAddress('n0')}/30`;
+  return ({ name }) => {
+    const ends = [
+      { tc: ['tc'], device: name },
+      { tc: inNamespace(name, ['tc']), device: 'eth0' },
+    ];
+    for (const { tc, device } of ends) {
+      const commands = [
+        `qdisc add dev ${device} root handle 1: htb`,
+        `class add dev ${device} parent 1: classid 1:1 htb rate ${megabits}mbit quantum 1514`,
+        `qdisc add dev ${device} parent 1:1 tbf rate ${megabits}mbit burst 16kb latency 100ms`,
+        `filter add dev ${device} parent 1: protocol ip u32 match ip src ${members} match ip dst ${members} flowid 1:1`,
+      ];
+      for (const command of commands) run([...tc, ...command.split(' ')]);
+    }
+    return () => {
+      const delays = ends.map(({ tc, device }) =>
+        Number(/overlimits (\d+)/.exec(run([...tc, '-s', 'class', 'show', 'dev', device, 'classid', '1:1']))?.[1]),
+      );
+      return { count: delays.reduce((sum, count) => sum + count), unit: 'packets delayed' };
+    };
+  };
 }
 
 export const kill: Fault = ({ pid }) => {

@@ -2,11 +2,22 @@
 import type { Effect } from './faults.ts';
 import type { Row } from './rows.ts';
 
+/** A lease that was granted when the load started, and never renewed. */
+export interface AbandonedLease {
+  readonly ttlMs: number;
+  readonly hasExpired: boolean;
+  /** The time from the grant's response until a watcher saw the expiry, or else until the row ended. */
+  readonly lifetimeMs: number;
+  /** The longest call of the load, which measures the work that is admitted at a time. */
+  readonly slowestCallMs: number;
+}
+
 export interface Measurement {
   readonly lost: number;
   readonly renewalP99Ms: number;
   readonly leaderChanges: number;
-  readonly effect: Effect;
+  readonly effects: readonly Effect[];
+  readonly abandoned: AbandonedLease | undefined;
   /** The longest event loop delay of the process that ran the row. */
   readonly hostPauseMs: number;
 }
@@ -19,19 +30,35 @@ export interface Result {
   readonly outcome: Outcome;
 }
 
-/** A run that measured nothing fails for either product. Sessions that etcd loses are only reported. */
+/** The part of the bound on expiry that does not depend on the load. */
+const expirySlackMs = 2_000;
+
+/** The admitted work counts twice: the leader may be applying it when the lease is due, and the expiry is applied after what followed. */
+function lifetimeMsMax({ ttlMs, slowestCallMs }: AbandonedLease): number {
+  return ttlMs + expirySlackMs + 2 * slowestCallMs;
+}
+
+/** A run that measured nothing fails for either product. Sessions that etcd loses, and its late expiries, are only reported. */
 export function isFailure({ row, product, outcome }: Result): boolean {
   if ('error' in outcome) return true;
-  return product === 'leasehold' && (outcome.lost > 0 || (row.stableLeader === true && outcome.leaderChanges > 0));
+  const { lost, leaderChanges, abandoned } = outcome;
+  const isLate = abandoned !== undefined && (!abandoned.hasExpired || abandoned.lifetimeMs > lifetimeMsMax(abandoned));
+  return product === 'leasehold' && (lost > 0 || isLate || (row.stableLeader === true && leaderChanges > 0));
 }
 
 export function formatSummary({ row, product, outcome }: Result): string {
   if ('error' in outcome) return `${row.name}, ${product}: ${outcome.error}`;
   const [lost, p99, changes] = formatCells(outcome);
-  const { count, unit } = outcome.effect;
+  const effects = outcome.effects.map(({ count, unit }) => `${count} ${unit}`).join('; ');
+  const expiry = outcome.abandoned === undefined ? '' : `; ${formatExpiry(outcome.abandoned)}`;
   const warning =
     outcome.hostPauseMs > 500 ? `; the host is overloaded: it paused the run for ${outcome.hostPauseMs} ms` : '';
-  return `${row.name}, ${product}: ${lost} lost, p99 ${p99}, ${changes} leader changes (${count} ${unit})${warning}`;
+  return `${row.name}, ${product}: ${lost} lost, p99 ${p99}, ${changes} leader changes (${effects})${expiry}${warning}`;
+}
+
+function formatExpiry(lease: AbandonedLease): string {
+  const verb = lease.hasExpired ? 'expired' : 'was still alive';
+  return `the abandoned lease ${verb} after ${lease.lifetimeMs} ms (at most ${lifetimeMsMax(lease)} ms)`;
 }
 
 export function formatTable(rows: readonly Row[], products: readonly string[], results: readonly Result[]): string {

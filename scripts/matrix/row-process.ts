@@ -8,9 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { clientTarget } from '../../cluster/launcher/layout.ts';
 import { quantile } from '../../src/base/quantile.ts';
 import { Cluster, type Server } from '../compat/cluster.ts';
-import type { Effect, Fault, Member } from './faults.ts';
+import type { Effect, Member } from './faults.ts';
 import { GoProgram } from './go-program.ts';
-import type { Measurement, Outcome } from './results.ts';
+import type { AbandonedLease, Measurement, Outcome } from './results.ts';
 import { type Row, rows, sessionCount } from './rows.ts';
 
 export interface Job {
@@ -19,6 +19,12 @@ export interface Job {
   readonly seconds: number;
   readonly requireLeader: boolean;
   readonly goProgram: string;
+}
+
+interface LoadReport {
+  readonly succeeded: number;
+  readonly failed: number;
+  readonly abandoned: AbandonedLease | null;
 }
 
 /** Sessions are observed for this long after a load, while members work off its requests and clean up after its connections. */
@@ -41,8 +47,7 @@ async function measure(): Promise<Measurement> {
   const delays = monitorEventLoopDelay({ resolution: 50 });
   delays.enable();
   sessions.start();
-  const effect = await (load === undefined ? runFault(members, row.fault as Fault) : runLoad(load));
-  if (effect.count === 0) throw new Error(`the row had no effect: 0 ${effect.unit}`);
+  const observed = await runFaultAndLoad(members, load);
   const { latenciesMs, ...counts } = await sessions.finish<{
     lost: number;
     leaderChanges: number;
@@ -51,7 +56,7 @@ async function measure(): Promise<Measurement> {
   return {
     ...counts,
     renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99),
-    effect,
+    ...observed,
     hostPauseMs: Math.round(delays.max / 1e6),
   };
 }
@@ -72,25 +77,31 @@ async function prepareSessions({ endpoints, folder }: Cluster): Promise<GoProgra
 
 async function prepareLoad(cluster: Cluster, kind: string): Promise<GoProgram> {
   const endpoints =
-    row.target === undefined ? cluster.endpoints.join() : clientTarget((await targetAndPeers(cluster))[0]);
+    row.target === undefined || row.fault !== undefined
+      ? cluster.endpoints.join()
+      : clientTarget((await targetAndPeers(cluster))[0]);
   const load = new GoProgram(goProgram, 'load', [endpoints, kind], cluster.folder);
   await load.read();
   return load;
 }
 
-async function runLoad(load: GoProgram): Promise<Effect> {
-  load.start();
+async function runFaultAndLoad(
+  [target, ...peers]: [Member, ...Member[]],
+  load: GoProgram | undefined,
+): Promise<Pick<Measurement, 'effects' | 'abandoned'>> {
+  const measureFault = row.fault?.(target, peers);
+  load?.start();
   await sleep(seconds * 1_000);
-  const { succeeded, failed } = await load.finish<{ succeeded: number; failed: number }>();
-  await sleep(afterLoadMs);
-  return { count: succeeded, unit: `calls served, ${failed} failed` };
-}
-
-async function runFault([target, ...peers]: [Member, ...Member[]], fault: Fault): Promise<Effect> {
-  const measureEffect = fault(target, peers);
-  await sleep(seconds * 1_000);
-  const { count, unit } = measureEffect();
-  return { count, unit: `${unit}, fault at ${target.name}` };
+  const effects: Effect[] = [];
+  const fault = measureFault?.();
+  if (fault !== undefined) effects.push({ count: fault.count, unit: `${fault.unit}, fault at ${target.name}` });
+  const report = await load?.finish<LoadReport>();
+  if (report !== undefined) {
+    effects.push({ count: report.succeeded, unit: `calls served, ${report.failed} failed` });
+    await sleep(afterLoadMs);
+  }
+  for (const { count, unit } of effects) if (count === 0) throw new Error(`the row had no effect: 0 ${unit}`);
+  return { effects, abandoned: report?.abandoned ?? undefined };
 }
 
 async function targetAndPeers(cluster: Cluster): Promise<[Member, ...Member[]]> {

@@ -1,5 +1,15 @@
 /** The rows of the matrix, and their selection by name. */
-import { between, connections, delaySyncs, drop, type Fault, freeze, kill, throttle } from './faults.ts';
+import {
+  between,
+  connections,
+  delaySyncs,
+  drop,
+  type Fault,
+  freeze,
+  kill,
+  limitBandwidth,
+  throttle,
+} from './faults.ts';
 
 export const sessionCount = 30;
 
@@ -8,7 +18,7 @@ export interface Row {
   readonly description: string;
   /** How long the fault or load lasts by default. */
   readonly seconds: number;
-  /** The member that has the fault or receives the load. Without it, the load goes to all members. */
+  /** The member that has the fault or, if there is no fault, receives the load. Otherwise the load goes to all members. */
   readonly target?: 'leader' | 'follower';
   readonly fault?: Fault;
   readonly syncDelayMs?: number;
@@ -65,8 +75,17 @@ export const rows: readonly Row[] = [
   ...faultRows('slow-disk', 'each sync takes 0.9 s', delaySyncs, { syncDelayMs: 900 }),
   ...faultRows('hung-disk', 'no sync finishes', delaySyncs, { syncDelayMs: 7 * 86_400_000 }),
   ...faultRows('cpu', 'a tenth of a core', throttle),
+  ...[1, 10, 50].flatMap((megabits) =>
+    faultRows(
+      `bandwidth-${megabits}mbit`,
+      `peer links of ${megabits} Mbit/s; 8 puts of 100 kB at each member`,
+      limitBandwidth(megabits),
+      { load: 'replicate', seconds: 20 },
+    ),
+  ),
   flood('txn', '3,000 transactions of 128 puts, at the leader', { name: 'flood-txn-leader', target: 'leader' }),
   flood('txn', '3,000 transactions of 128 puts, at a follower', { name: 'flood-txn-follower', target: 'follower' }),
+  flood('compare', '16 transactions that compare 200,000 keys; one lease is abandoned', { seconds: 30 }),
   flood('put', '3,000 puts of 8 kB'),
   flood('large-put', '200 puts of 1 MB'),
   flood('range', '3,000 reads of one key and 200 of 10,000 keys'),

@@ -4,7 +4,8 @@ import { formatTable, isFailure } from '../../scripts/matrix/results.ts';
 import { selectRows } from '../../scripts/matrix/rows.ts';
 
 const names = (...words) => selectRows(words).map(({ name }) => name);
-const [killed, healthy] = selectRows(['leader-killed', 'healthy']);
+const [killed, compare, healthy] = selectRows(['leader-killed', 'flood-compare', 'healthy']);
+const abandoned = (lifetimeMs, hasExpired = true) => ({ ttlMs: 5_000, slowestCallMs: 1_000, lifetimeMs, hasExpired });
 
 test('words select rows, and opt-in rows need their full name', () => {
   expect(names('hung', 'healthy')).toEqual(['leader-hung-disk', 'follower-hung-disk', 'healthy']);
@@ -17,6 +18,9 @@ test.each([
   ['leasehold', { lost: 1, leaderChanges: 0 }, true, killed],
   ['leasehold', { lost: 0, leaderChanges: 1 }, false, killed],
   ['leasehold', { lost: 0, leaderChanges: 1 }, true, healthy],
+  ['leasehold', { lost: 0, abandoned: abandoned(9_000) }, false, compare],
+  ['leasehold', { lost: 0, abandoned: abandoned(9_001) }, true, compare],
+  ['leasehold', { lost: 0, abandoned: abandoned(6_000, false) }, true, compare],
   ['etcd 3.7.5', { lost: 9, leaderChanges: 1 }, false, killed],
   ['etcd 3.7.5', { error: 'no effect' }, true, killed],
 ])('%s with %o fails: %s', (product, outcome, fails, row) => {

@@ -22,20 +22,65 @@ type load struct {
 	started           chan struct{}
 	succeeded, failed atomic.Int64
 	loggedErrors      sync.Map
+	// The mutex guards the fields below.
+	mutex       sync.Mutex
+	slowestCall time.Duration
+	// When the abandoned lease was granted and when it expired; zero if that has not happened.
+	abandonedAt, expiredAt time.Time
 }
+
+const abandonedTTLSeconds = 5
 
 func runLoad(endpoints []string, kind string) {
 	l := &load{Client: connect(clientv3.Config{Endpoints: endpoints}), started: make(chan struct{})}
 	loads[kind](l)
 	report(map[string]any{})
 	awaitLine()
+	if kind == "compare" {
+		l.abandonLease()
+	}
 	close(l.started)
 	awaitLine()
 	// A single large call may still be running.
 	for end := time.Now().Add(time.Minute); l.succeeded.Load()+l.failed.Load() == 0 && time.Now().Before(end); {
 		time.Sleep(100 * time.Millisecond)
 	}
-	report(map[string]any{"succeeded": l.succeeded.Load(), "failed": l.failed.Load()})
+	report(map[string]any{"succeeded": l.succeeded.Load(), "failed": l.failed.Load(), "abandoned": l.abandonedReport()})
+}
+
+// Grants a lease that nobody renews, and watches its key.
+func (l *load) abandonLease() {
+	lease := must(l.Grant(ctx, abandonedTTLSeconds)).ID
+	l.abandonedAt = time.Now()
+	put := must(l.Put(ctx, "abandoned", "", clientv3.WithLease(lease)))
+	events := l.Watch(ctx, "abandoned", clientv3.WithRev(put.Header.Revision+1))
+	go func() {
+		for response := range events {
+			if len(response.Events) > 0 {
+				l.mutex.Lock()
+				l.expiredAt = time.Now()
+				l.mutex.Unlock()
+			}
+		}
+	}()
+}
+
+func (l *load) abandonedReport() map[string]any {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	if l.abandonedAt.IsZero() {
+		return nil
+	}
+	end := l.expiredAt
+	if end.IsZero() {
+		end = time.Now()
+	}
+	return map[string]any{
+		"ttlMs":         abandonedTTLSeconds * 1000,
+		"hasExpired":    !l.expiredAt.IsZero(),
+		"lifetimeMs":    end.Sub(l.abandonedAt).Milliseconds(),
+		"slowestCallMs": l.slowestCall.Milliseconds(),
+	}
 }
 
 // Each function prepares its data and schedules its calls.
@@ -45,6 +90,19 @@ var loads = map[string]func(l *load){
 	"txn": func(l *load) {
 		ops := puts(0, 128)
 		l.repeat(3000, func() error { return errorOf(l.Txn(ctx).Then(ops...).Commit()) })
+	},
+	"compare": func(l *load) {
+		l.fill(200_000)
+		unchanged := clientv3.Compare(clientv3.ModRevision("load/"), "<", 1_000_000_000).WithPrefix()
+		l.repeat(16, func() error { return errorOf(l.Txn(ctx).If(unchanged).Then(clientv3.OpPut("compared", "")).Commit()) })
+	},
+	// Each member has its own writers, so that a slow member does not slow down the others' load. Each gets up to 32 Mbit/s.
+	"replicate": func(l *load) {
+		value := strings.Repeat("x", 100_000)
+		for _, endpoint := range l.Endpoints() {
+			client := connect(clientv3.Config{Endpoints: []string{endpoint}})
+			l.repeat(8, paced(200*time.Millisecond, func() error { return errorOf(client.Put(ctx, "load/0", value)) }))
+		}
 	},
 	"range": func(l *load) {
 		l.fill(10_000)
@@ -115,12 +173,21 @@ func (l *load) repeat(inFlight int, call func() error) {
 		go func() {
 			<-l.started
 			for {
-				if !l.count(call()) {
+				if !l.count(l.timed(call)) {
 					time.Sleep(100 * time.Millisecond)
 				}
 			}
 		}()
 	}
+}
+
+func (l *load) timed(call func() error) error {
+	start := time.Now()
+	err := call()
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.slowestCall = max(l.slowestCall, time.Since(start))
+	return err
 }
 
 // Counts a result and returns whether it is a success.
