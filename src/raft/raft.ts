@@ -294,6 +294,17 @@ export class Raft {
     return beginTransfer(this.#core, target);
   }
 
+  /** Gives up leadership without naming a successor. */
+  stepDown(): void {
+    const core = this.#core;
+    if (core.leadership !== undefined) core.becomeFollower(core.term, NO_MEMBER);
+  }
+
+  /** The payload bytes of the leader's uncommitted entries; 0 on other members. */
+  get uncommittedBytes(): number {
+    return this.#core.leadership?.uncommittedBytes ?? 0;
+  }
+
   /** Records, on the leader, whether a follower is too slow to be a good transferee. */
   markSlow(member: MemberId, isSlow: boolean): void {
     const progress = this.#core.leadership?.followers.get(member);

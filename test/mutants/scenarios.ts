@@ -4,7 +4,13 @@ import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/r
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
-import { leaderStaysIfAllAreSlow, slowLeaderTransfers, slownessFollowsTheLeader } from '../sim/scenarios/health.ts';
+import {
+  congestedLeaderStepsDown,
+  lateRenewalBesideBacklog,
+  leaderStaysIfAllAreSlow,
+  slowLeaderTransfers,
+  slownessFollowsTheLeader,
+} from '../sim/scenarios/health.ts';
 import {
   checkpointInFlight,
   cutAtEveryStage,
@@ -67,6 +73,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'leader-dies': leaderDies,
   'slow-leader': slowLeaderTransfers,
   'all-slow': leaderStaysIfAllAreSlow,
+  'congested-leader': congestedLeaderStepsDown,
+  'late-renewal-beside-backlog': lateRenewalBesideBacklog,
   'slowness-follows-the-leader': slownessFollowsTheLeader,
   'link-flaps': linkFlaps,
   'requests-from-two-boots': requestsFromTwoBoots,

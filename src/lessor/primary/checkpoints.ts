@@ -116,7 +116,7 @@ export class CheckpointScheduler {
       const grantedMs = this.#table.grantedMsAt(slot);
       this.#wheel.set(slot, nowMs + checkpointIntervalMs(grantedMs));
       const deadlineMs = this.#expiry.deadlineMsOf(slot);
-      if (deadlineMs <= nowMs || this.#decisions.has(slot)) continue;
+      if (deadlineMs <= nowMs + limits.checkpointRemainingMsMin || this.#decisions.has(slot)) continue;
       const remainingMs = checkpointRemainingMs(deadlineMs, nowMs, grantedMs);
       // A checkpoint is useful only if it shortens the TTL at the next promotion, and it must not increase between renewals (L6).
       const knownMs = this.#table.remainingMsAt(slot) || grantedMs;

@@ -14,6 +14,8 @@ export const defaultPrimaryLimits = {
   expireCommandsInFlightMax,
   clearCommandsInFlightMax,
   checkpointLeasesPerSecondMax,
+  /** A lease with no more than this time left gets no checkpoint. */
+  checkpointRemainingMsMin: 0,
 } as const;
 
 export type PrimaryLimits = Readonly<Record<keyof typeof defaultPrimaryLimits, number>>;

@@ -99,7 +99,7 @@ export class Health {
     const { isIdle } = this.wal;
     this.#latency = { diskMs: Math.round(this.wal.takeSample(this.#clock.nowMs)), linkMs: this.#majorityRoundTripMs() };
     this.#diskSlowness.add(this.#latency.diskMs);
-    if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers);
+    if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers, this.#clock.nowMs);
     this.#leaderMonitor.check(this.#peers);
     this.#updateCutOff();
     for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });

@@ -1,11 +1,12 @@
 /**
  * Makes a leader give up leadership when it stays much slower than a majority of the members. A member's latency is that of its disk plus
- * its round trip to a majority, which together bound how fast it could commit as the leader.
+ * its round trip to a majority, which together bound how fast it could commit as the leader. A long backlog on a full link counts too.
  * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
+import { CommitDelay } from '../leader/commit-delay.ts';
 import type { Ports } from '../ports.ts';
 import { type PeerHealth, reportsPerTimeout, slownessRatio } from './peer-health.ts';
 import { SlownessDetector, slowThresholdMs } from './slowness.ts';
@@ -16,6 +17,13 @@ import { SlownessDetector, slowThresholdMs } from './slowness.ts';
  */
 const cooldownIntervals = 600 * reportsPerTimeout;
 const cooldownThresholdFactor = 2.5;
+/**
+ * A transfer fails if the successor cannot catch up within an election timeout, as behind a congested link. A leader that is still too slow
+ * within this many intervals of starting it steps down instead, and its followers elect one of themselves.
+ */
+const stepDownIntervals = 3 * reportsPerTimeout;
+/** A bulk import saturates any link, so a backlog counts only if it delays commits by more than this many election timeouts. */
+const backlogTimeouts = 2;
 
 export interface Latency {
   /** The duration of a WAL write, including its fsync. */
@@ -29,6 +37,7 @@ export class SlowLeaderDetector {
   readonly #ports: Pick<Ports, 'report'>;
   readonly #timeoutMs: number;
   readonly #slowness: SlownessDetector;
+  readonly #commitDelay = new CommitDelay();
   /** The remaining calls of `check` for which the higher threshold applies. */
   #cooldown = 0;
   /** How often this member began to give up leadership because it was slow. */
@@ -46,30 +55,38 @@ export class SlowLeaderDetector {
   }
 
   /** Call whenever this member sends its periodic health reports. */
-  check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>): void {
+  check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>, nowMs: number): void {
     const raft = this.#raft;
+    const commitDelayMs = this.#commitDelay.measureMs(raft, nowMs);
     if (this.#cooldown > 0) this.#cooldown--;
     if (raft.role !== 'leader') {
       this.#slowness.reset();
       return;
     }
-    const latencyMs = own.diskMs + own.linkMs;
+    const isCoolingDown = this.isCoolingDown || [...peers.values()].some(({ report }) => report?.isCoolingDown);
+    const hasJustTransferred = cooldownIntervals - this.#cooldown <= stepDownIntervals;
+    // If all links are equally slow, each successor gets the same backlog. It is therefore ignored during the cooldown.
+    const backlogMs = isCoolingDown && !hasJustTransferred ? 0 : this.#linkBacklogMs(own, commitDelayMs);
+    const latencyMs = own.diskMs + own.linkMs + backlogMs;
     const acceptableMs = Math.max(latencyMs / slownessRatio, slowThresholdMs(this.#timeoutMs));
     for (const [member, peer] of peers) raft.markSlow(member, peer.peakLatencyMs > acceptableMs);
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
       return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * slownessRatio < latencyMs;
     });
-    const thresholdMs = this.#thresholdMs(peers);
+    const thresholdMs = slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);
     // A disk that was slow and is now idle may have recovered, so wait for its next write.
     if (isDiskIdle && own.diskMs > thresholdMs && own.linkMs <= thresholdMs) return;
     this.#slowness.add(isOutperformed ? latencyMs : 0, thresholdMs);
-    if (this.#slowness.isSlow && raft.leadTransferee === NO_MEMBER) this.#transferLeadership(own);
+    if (raft.leadTransferee !== NO_MEMBER) return;
+    if (hasJustTransferred && isOutperformed && latencyMs > thresholdMs) raft.stepDown();
+    else if (this.#slowness.isSlow) this.#transferLeadership(own);
   }
 
-  #thresholdMs(peers: ReadonlyMap<MemberId, PeerHealth>): number {
-    const isCoolingDown = this.isCoolingDown || [...peers.values()].some(({ report }) => report?.isCoolingDown);
-    return slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);
+  /** Returns the commit delay if it is long and the links are its likely cause, and otherwise 0. */
+  #linkBacklogMs({ linkMs }: Latency, commitDelayMs: number): number {
+    const isSaturated = linkMs > slowThresholdMs(this.#timeoutMs);
+    return isSaturated && commitDelayMs > backlogTimeouts * this.#timeoutMs ? commitDelayMs : 0;
   }
 
   #transferLeadership(own: Latency): void {

@@ -15,7 +15,7 @@ import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Revocation } from '../../lessor/apply.ts';
 import { isFrozen } from '../../lessor/freeze.ts';
 import type { LessorClock } from '../../lessor/primary/clock.ts';
-import { defaultPrimaryLimits } from '../../lessor/primary/limits.ts';
+import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -27,6 +27,7 @@ import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
 import type { ForwardQueries, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
+import { CommitDelay } from './commit-delay.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
 
@@ -63,6 +64,11 @@ type LeaseClock = Omit<LessorClock, 'advance'>;
 
 /** All lease checkpoints are repeated when a follower rejoins, but at most once in this interval. */
 const repeatIntervalMs = 1_000;
+/**
+ * A renewal of a checkpointed lease waits for two commits, those of the checkpoint and of its clear. Behind a backlog, a lease is therefore
+ * checkpointed only if it has this many commit delays left (V13). The margin allows for a backlog that is still growing.
+ */
+const checkpointCommitDelays = 10;
 /** With more leases, transferring TTLs costs more time than it saves. Leases without a checkpoint then restart their TTL. */
 const transferredLeasesMax = 100_000;
 /** How often the remaining duration of a freeze is logged. A restarted member may end the freeze late by up to this much. */
@@ -76,6 +82,7 @@ export class LeaderTasks {
   readonly #options: NodeOptions;
   readonly #machine: StateMachine;
   readonly #sweepScheduler: SweepScheduler;
+  readonly #commitDelay = new CommitDelay();
   #nextFormatCheckMs = Number.NEGATIVE_INFINITY;
   #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
   /** Queries that have no round yet, because they arrived before promotion or since the last turn. */
@@ -257,7 +264,7 @@ export class LeaderTasks {
     this.#mayDecide = false;
     if (term === undefined || term !== this.leaderTerm) return [];
     const mayExpire = !this.#machine.alarms.has('corrupt') && !this.#isFrozen();
-    const limits = mayExpire ? defaultPrimaryLimits : { ...defaultPrimaryLimits, expireCommandsInFlightMax: 0 };
+    const limits = mayExpire ? this.#limits() : { ...this.#limits(), expireCommandsInFlightMax: 0 };
     const { dueMs, nowMs } = this.#clock;
     if (this.#raft.rejoinCount !== this.#rejoinCount && dueMs >= this.#nextRepeatMs) {
       this.primary.repeatCheckpoints(dueMs);
@@ -268,6 +275,12 @@ export class LeaderTasks {
       this.#checkpointFreeze() ?? this.#upgradeFormat(peers, nowMs) ?? this.#sweepScheduler.decide(term, nowMs);
     const commands = this.primary.decide(dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
+  }
+
+  #limits(): PrimaryLimits {
+    const delayMs = this.#commitDelay.measureMs(this.#raft, this.#clock.nowMs);
+    if (delayMs === 0) return defaultPrimaryLimits;
+    return { ...defaultPrimaryLimits, checkpointRemainingMsMin: checkpointCommitDelays * delayMs };
   }
 
   /** Returns the command, if due, that lowers the stored duration of a freeze from `beforeMs` to `leftMs`. At 0, the freeze ends. */

@@ -5,8 +5,12 @@
  */
 import { peerPartBytesMin } from '../../base/limits.ts';
 
-/** How long an urgent message should wait behind bulk data. If half a round trip is longer, that applies, so that the window can grow. */
-const queueDelayMs = 100;
+/**
+ * How long an urgent message waits behind bulk data on a saturated link. If half a round trip is longer, that applies, so that the window
+ * can grow. With the default election timeout, it lies between the two thresholds of `node/health/slow-leader.ts`: a leader can
+ * tell that its link is saturated, and that alone does not make it step down.
+ */
+const queueDelayMs = 150;
 const windowBytesMin = 2 * peerPartBytesMin;
 /** A ping follows this many bytes, or half the window if that is less. A ping after every small append would cost too much CPU. */
 const bytesPerPingMax = 32 * 1024;

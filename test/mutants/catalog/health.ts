@@ -70,4 +70,20 @@ export const healthMutants: readonly Mutant[] = [
     'this.#cooldown = cooldownIntervals;',
     '',
   ),
+  mutant(
+    'P9',
+    'a slow leader stays after its transfer has failed',
+    'scenario:congested-leader',
+    'src/node/health/slow-leader.ts',
+    'hasJustTransferred && isOutperformed',
+    'false',
+  ),
+  mutant(
+    'P10',
+    'leases are checkpointed behind a backlog of appends',
+    'scenario:late-renewal-beside-backlog',
+    'src/node/leader/leader-tasks.ts',
+    'checkpointCommitDelays * delayMs',
+    '0',
+  ),
 ];

@@ -3,8 +3,10 @@ import { expect, test } from 'vitest';
 import { runSchedule } from '../run.ts';
 import { generateSchedule } from '../schedule/generate.ts';
 import {
+  congestedLeaderStepsDown,
   expectElections,
   inject,
+  lateRenewalBesideBacklog,
   leaderStaysIfAllAreSlow,
   slowDisk,
   slowLeaderTransfers,
@@ -18,6 +20,8 @@ const problemsAt = (member) => member.node.health.problems().map(({ member: id, 
 test('a leader with a slow disk transfers leadership once', () => slowLeaderTransfers(1));
 test('the leader stays if all disks are slow', () => leaderStaysIfAllAreSlow(2));
 test('leadership does not flap when the slowness follows it', () => slownessFollowsTheLeader(3));
+test.each([1, 2, 3])('a congested leader steps down, and its successor stays (seed %i)', congestedLeaderStepsDown);
+test('a late renewal does not wait for a backlog of appends', () => lateRenewalBesideBacklog(1));
 
 test('a few slow writes followed by none cause no election, but rare writes that stay slow do', () => {
   const { sim, leader } = startWithLeader(11);

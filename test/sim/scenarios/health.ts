@@ -1,10 +1,11 @@
 /** Scenarios with one faulty member, or with all of them slow (V13). Each throws a `Violation` if the cluster reacts wrongly. */
 
+import type { Node } from '../../../src/node/node.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { FaultKind } from '../faults/kinds.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
-import { put, startWithLeader } from './steps.ts';
+import { callAndWait, grant, isAlive, put, renewal, startWithLeader } from './steps.ts';
 
 /** A cluster in which a client writes four times a second. */
 export function startWithWriter(seed: number): { sim: Simulation; leader: SimMember; followers: SimMember[] } {
@@ -60,4 +61,48 @@ export function slownessFollowsTheLeader(seed: number): void {
       sim.run(1_000);
     }
   });
+}
+
+/** Delays the leader's messages as a congested link does: appends by `appendMs`, and the messages that overtake them by `urgentMs`. */
+function congest(sim: Simulation, leader: SimMember, appendMs: number, urgentMs: number): void {
+  const leaderId = (leader.node as Node).raft.id;
+  for (const node of sim.members.map((member) => member.node as Node)) {
+    const enqueue = node.enqueue.bind(node);
+    node.enqueue = (input) => {
+      if (input.type !== 'message' || input.message.from !== leaderId) enqueue(input);
+      else sim.timeline.after(input.message.type === 'append' ? appendMs : urgentMs, () => enqueue(input));
+    };
+  }
+}
+
+/** A renewal after half of the TTL would wait for a checkpoint and its clear, each behind the backlog. */
+export function lateRenewalBesideBacklog(seed: number): void {
+  const { sim, leader } = startWithLeader(seed, 3, { inOrder: true });
+  grant(sim, leader, 1n, 5_000);
+  congest(sim, leader, 2_000, 20);
+  for (let n = 0; n < 3; n++) {
+    sim.clients.call(0, leader, put(String(n).repeat(20_000)), 7_000);
+    sim.run(1_000);
+  }
+  const startMs = sim.nowMs;
+  if (!isAlive(callAndWait(sim, leader, renewal(1n))) || sim.nowMs - startMs > 500)
+    throw new Violation('V13', `a renewal waited ${Math.round(sim.nowMs - startMs)} ms for replication`);
+}
+
+/**
+ * Whichever member leads has a saturated link, as when all links are slow. No follower can catch up for a transfer, and the round trips are
+ * too short for the followers to replace the leader.
+ */
+export function congestedLeaderStepsDown(seed: number): void {
+  const { sim, leader } = startWithLeader(seed, 3, { inOrder: true });
+  const congestAndWrite = (member: SimMember, seconds: number): void => {
+    congest(sim, member, 4_000, 150);
+    for (let n = 0; n < seconds; n++) {
+      sim.clients.call(0, member, put(String(n % 10).repeat(20_000)), 7_000);
+      sim.run(1_000);
+    }
+  };
+  expectElections(sim, 1, () => congestAndWrite(leader, 6));
+  if (sim.leader === leader) throw new Violation('V13', 'the congested leader was elected again');
+  expectElections(sim, 0, () => congestAndWrite(sim.leader as SimMember, 12));
 }

@@ -40,10 +40,10 @@ class SimulatedLink {
   }
 }
 
-test.each([1, 2, 5, 12, 50, 1_000])('a link of %i Mbit/s stays busy, and queues for less than 250 ms', (megabits) => {
+test.each([1, 2, 5, 12, 50, 1_000])('a link of %i Mbit/s stays busy, and queues for less than 300 ms', (megabits) => {
   const { usage, waitMs } = new SimulatedLink().saturate(20_000, megabits, 1);
   expect(usage).toBeGreaterThan(0.95);
-  expect(waitMs).toBeLessThan(250);
+  expect(waitMs).toBeLessThan(300);
 });
 
 test.each([50, 300, 600])('a link stays busy after its round trip has risen to %i ms', (roundTripMs) => {
@@ -57,9 +57,9 @@ test('the queue becomes short again after the rate or the latency has fallen', (
   const link = new SimulatedLink();
   link.saturate(20_000, 50, 600);
   link.saturate(15_000, 50, 1);
-  expect(link.saturate(3_000, 50, 1).waitMs).toBeLessThan(250);
+  expect(link.saturate(3_000, 50, 1).waitMs).toBeLessThan(300);
   link.saturate(10_000, 1, 1);
-  expect(link.saturate(10_000, 1, 1).waitMs).toBeLessThan(250);
+  expect(link.saturate(10_000, 1, 1).waitMs).toBeLessThan(300);
 });
 
 test('a later pong acknowledges pings whose pong was skipped', () => {
