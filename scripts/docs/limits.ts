@@ -41,6 +41,16 @@ export function limitSections(): Sections {
       error('tooManyRequests'),
     ],
     ['Queued requests per connection', size(limits.connectionBacklogBytesMax), 'HTTP/2 flow control pauses the client'],
+    [
+      `Requests above ${size(limits.smallMessageBytesMax)} that are arriving or queued`,
+      `${size(limits.uploadBytesMax)}, and ${size(limits.uploadBytesPerConnectionMax)} per connection`,
+      'Further uploads wait',
+    ],
+    [
+      'Received parts of requests that wait or have stalled',
+      size(limits.unreservedUploadBytesMax),
+      `${error('tooManyRequests')} for the one that has been silent the longest`,
+    ],
     ['Concurrent backups', count(limits.snapshotStreamsMax), error('tooManyRequests')],
     ['Client connections (shared)', count(limits.connectionsMax), 'A new connection is refused'],
     ['HTTP/2 streams (shared)', count(limits.streamsMax), 'A stream is rejected'],
@@ -62,7 +72,6 @@ export function limitSections(): Sections {
     ],
     ['Unread responses in total', size(limits.unreadBytesMax), 'The connection with the most is closed'],
     ['Time without reading a response', `${limits.responseStallMsMax / 1000} s`, error('responseStalled')],
-    ['Incomplete JSON request bodies (shared)', size(limits.jsonBodiesBytesMax), 'HTTP status 429'],
   ];
   return { limits: table(['Limit', 'Value', 'When exceeded'], rows) };
 }

@@ -142,6 +142,13 @@ export const peerReassembledBytesMax = 2 * requestBytesLargest + receiveSlackByt
 export const pendingRequestBytesMax = 320 * 1024 * 1024;
 /** Received bytes that may wait on one HTTP/2 connection, for admission or on paused streams, before flow control stops the client. */
 export const connectionBacklogBytesMax = 32 * 1024 * 1024;
+/** A request message of at most this size never waits for a reservation (`UploadBudget`). */
+export const smallMessageBytesMax = 16 * 1024;
+/** Bytes reserved for larger messages that are arriving or wait for admission, per connection and per client port. */
+export const uploadBytesPerConnectionMax = 8 * 1024 * 1024;
+export const uploadBytesMax = 64 * 1024 * 1024;
+/** Bytes of incomplete messages without a reservation, per client port. Beyond it, the one that has been silent the longest fails. */
+export const unreservedUploadBytesMax = 256 * 1024 * 1024;
 /** Shared limit on waiting Lock and Campaign requests on one member. A request is charged 1, plus 1 per 16 KiB of its size. */
 export const lockWaitersMax = 12_500;
 /**
@@ -235,8 +242,13 @@ export const httpHalfClosedMsMax = 5_000;
 /** Idle timeout of an HTTP/2 connection without streams, and the time its client has to react to GOAWAY. */
 export const grpcIdleMsMax = 300_000;
 export const grpcGoawayMsMax = 2_000;
-/** HTTP/2 receive windows. */
-export const streamWindowBytes = 256 * 1024;
+/**
+ * HTTP/2 receive windows: the initial window of a stream, that window while uploads of its connection wait, the window of a stream whose
+ * message has a reservation, and the window of a connection.
+ */
+export const streamWindowBytes = 128 * 1024;
+export const throttledStreamWindowBytes = 1024;
+export const reservedStreamWindowBytes = 1024 * 1024;
 export const connectionWindowBytes = 4 * 1024 * 1024;
 /** Decoded size of a request's headers as HPACK counts it, encoded size of a header block, and frames per header block. */
 export const headerListBytesMax = 64 * 1024;
@@ -258,8 +270,8 @@ export const statusTextBytesMax = 4_096;
 /** Encoded size of a gRPC status message to a client that has reached its limit of unread responses. */
 export const statusTextCongestedBytesMax = 256;
 /**
- * Bytes of unread responses and incomplete requests, per connection (a single response may exceed it) and in total. When the total is
- * exceeded, one connection is closed.
+ * Bytes of unread responses and of input on paused streams, per connection (a single response may exceed it) and in total. When the total
+ * is exceeded, one connection is closed.
  */
 export const unreadBytesPerConnectionMax = 64 * 1024 * 1024;
 export const unreadBytesMax = 256 * 1024 * 1024;
@@ -318,8 +330,6 @@ export const grpcPingAckMsMax = 10_000;
 
 /** Length of a JSON body relative to its binary message: base64, names and white space make it longer. */
 export const jsonBytesPerMessageByteMax = 2;
-/** Shared limit on the bytes of incomplete JSON bodies per client port. */
-export const jsonBodiesBytesMax = 80 * 1024 * 1024;
 /** Nested braces and brackets of a JSON body, as in Go's encoding/json. */
 export const jsonDepthMax = 10_000;
 /** Active alarms. etcd has no limit, and accepts an alarm for any member id. */

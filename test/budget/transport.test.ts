@@ -6,6 +6,7 @@ import { Connection } from '../../scripts/bench/load/connection.ts';
 import type { Outgoing, ServiceTable, Unary } from '../../src/api/wire/transport.ts';
 import { GrpcServer } from '../../src/transport/grpc/server.ts';
 import { DirectSocket } from '../../src/transport/socket/direct-socket.ts';
+import { createUploadAccount } from '../support/upload-account.ts';
 
 const response = Buffer.alloc(40, 'a');
 const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, 40]), response]);
@@ -48,6 +49,7 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
       trackBufferedBytes: () => undefined,
       tryReserve: () => true,
       full: false,
+      uploads: createUploadAccount(),
     });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

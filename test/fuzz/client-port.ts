@@ -5,6 +5,7 @@ import { Logins } from '../../src/api/auth/logins.ts';
 import { createProtocolServers } from '../../src/api/gateway/client-port.ts';
 import { Metrics } from '../../src/ops/metrics/metrics.ts';
 import { FakeMember } from '../api/fake-member.ts';
+import { createUploadAccount } from '../support/upload-account.ts';
 import { MemorySocket } from './memory-socket.ts';
 import { failOnUncaught } from './uncaught.ts';
 
@@ -21,7 +22,7 @@ function currentServers() {
   servers?.http2.close();
   member = new FakeMember();
   const logins = new Logins(member, { tokenTtlMs: 1_000, bcryptCost: 4 });
-  const limits = { streamsPerConnection: 8, streamBufferBytes: 512, keepAlivesPerStream: 2, jsonBodiesBytes: 4_096 };
+  const limits = { streamsPerConnection: 8, streamBufferBytes: 512, keepAlivesPerStream: 2 };
   servers = createProtocolServers({ member, metrics, logins, onBug: (error) => bugs.push(error), ...limits });
   return servers;
 }
@@ -32,6 +33,7 @@ export async function runConnection(protocol: 'http1' | 'http2', chunks: readonl
   const socket = new MemorySocket();
   socket.on('error', () => socket.destroy());
   let bufferedBytes = () => 0;
+  const uploads = createUploadAccount(4_096);
   await failOnUncaught(async () => {
     server.serve({
       socket,
@@ -40,6 +42,7 @@ export async function runConnection(protocol: 'http1' | 'http2', chunks: readonl
       trackBufferedBytes: (count) => (bufferedBytes = count),
       tryReserve: (bytes) => bufferedBytes() + bytes < 500_000,
       full: false,
+      uploads,
     });
     for (const chunk of chunks) {
       if (socket.destroyed) break;
@@ -51,6 +54,7 @@ export async function runConnection(protocol: 'http1' | 'http2', chunks: readonl
     await nextTurn();
   });
   if (bugs.length > 0) throw bugs.splice(0)[0];
+  assert.equal(uploads.budget.unreservedBytes, 0, 'a closed connection still holds incomplete requests');
   if (protocol === 'http2')
     assert.deepEqual([server.streamLimit.used, bufferedBytes()], [0, 0], 'a closed connection still holds resources');
   return Buffer.concat(socket.output);

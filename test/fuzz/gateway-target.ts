@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict';
 import { JsonBody } from '../../src/api/gateway/json/body.ts';
 import { declaredMethods, httpPaths, lookupType, methodTypes } from '../../src/api/wire/codec.ts';
-import { SharedLimit } from '../../src/base/shared-limit.ts';
 import { runConnection } from './client-port.ts';
 import { joinRecords, splitRecords } from './records.ts';
 
@@ -38,7 +37,7 @@ function checkScanner(chunks: readonly Buffer[]): void {
 }
 
 function firstValue(chunks: readonly Buffer[]): string | undefined {
-  const body = new JsonBody(new SharedLimit(2 ** 20).account(''), 2 ** 20);
+  const body = new JsonBody(2 ** 20);
   for (const [i, chunk] of chunks.entries()) {
     body.push(chunk);
     const found = body.next(i === chunks.length - 1);

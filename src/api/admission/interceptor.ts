@@ -116,7 +116,7 @@ class PendingCall implements Task, Reply {
 
   submit(queue: FairQueue, costUs: number): void {
     this.#wasQueued = !queue.submit(this.#client.writes, costUs, this);
-    if (this.#wasQueued) this.#ctx.connection?.addBacklog?.(this.#request.length);
+    if (this.#wasQueued) this.#ctx.addBacklog?.(this.#request.length);
   }
 
   start(ticket: Ticket, waitedMs: number): void {
@@ -128,7 +128,7 @@ class PendingCall implements Task, Reply {
 
   #runAfter(waitedMs: number): void {
     const ctx = this.#ctx;
-    ctx.connection?.addBacklog?.(-this.#request.length);
+    ctx.addBacklog?.(-this.#request.length);
     if (ctx.timeoutMs !== undefined) ctx.timeoutMs -= waitedMs;
     // Drop a write whose caller has given up. Applying it now could overwrite what that caller has written since.
     if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) this.failed(rpcError('deadlineExceeded'));
@@ -137,7 +137,7 @@ class PendingCall implements Task, Reply {
   }
 
   timedOut(): void {
-    this.#ctx.connection?.addBacklog?.(-this.#request.length);
+    this.#ctx.addBacklog?.(-this.#request.length);
     this.failed(new UnavailableError('timedOut'));
   }
 

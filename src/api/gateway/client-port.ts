@@ -29,8 +29,6 @@ export interface ClientPortOptions extends ServicesOptions {
   readonly streamsPerConnection?: number;
   /** Unsent bytes of one stream at which backpressure starts. */
   readonly streamBufferBytes?: number;
-  /** Limit on the total size of partially received JSON bodies. */
-  readonly jsonBodiesBytes?: number;
   readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
   /** How long a gRPC connection may stay open without an RPC. */
   readonly grpcIdleMs?: number;
@@ -52,8 +50,7 @@ export interface ClientPortOptions extends ServicesOptions {
 /** Returns a listener that is not open yet: call `listen(host, port)`, and `close(graceMs)` at the end. */
 export function createClientListener(options: ClientPortOptions): ClientListener {
   options.metrics.clients.log = options.log;
-  // Partially received requests count against the limits on memory buffered for clients. These are scaled so that two maximum-size
-  // requests can arrive on one connection concurrently.
+  // The limits on unread responses are scaled so that two values of the largest size can wait on one connection.
   const messageBytesMax = options.member.options.maxRequestBytes + receiveSlackBytes;
   const scale = Math.max(1, (2 * messageBytesMax) / unreadBytesPerConnectionMax);
   return new ClientListener({
@@ -70,7 +67,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
   const table = createServices(member, { ...options, logins });
   const messageBytesMax = member.options.maxRequestBytes + receiveSlackBytes;
   const streamBufferBytesMax = options.streamBufferBytes ?? watchStreamBufferBytesMax;
-  const limits = { messageBytesMax, streamBufferBytesMax, bodiesBytesMax: options.jsonBodiesBytes };
+  const limits = { messageBytesMax, streamBufferBytesMax };
   const api = gateway ? new JsonApi({ table, metrics, onBug, ...limits }) : undefined;
   const hasConsole = gateway && options.console !== false;
   const handler = createHttpHandler({ member, metrics, onBug, logins, guard, api, hasConsole });
@@ -79,6 +76,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
     ...http2Options(options),
     receiveBytesMax: messageBytesMax,
     streamBufferBytesMax,
+    onUploadEvicted: (host: string) => metrics.clients.rejected('request_bytes', host),
     certificatesNameUsers: options.certificatesNameUsers === true,
   };
   if (options.only === 'grpc') return { http1: unsupportedProtocol, http2: new GrpcServer(table, grpc) };

@@ -5,6 +5,7 @@
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Upload, UploadAccount } from '../../base/upload-budget.ts';
 
 export interface HttpRequest {
   readonly method?: string | undefined;
@@ -15,6 +16,8 @@ export interface HttpRequest {
   on(event: 'end', listener: () => void): void;
   pause(): void;
   resume(): void;
+  /** Lets `upload` determine the flow-control window. HTTP/1.1 has none, so its request must be paused while an upload waits. */
+  setUpload?(upload: Upload | undefined): void;
 }
 
 export interface HttpResponse {
@@ -41,6 +44,8 @@ export interface HttpConnections {
   beginLargeResponse(request: HttpRequest): void;
   /** Charges `bytes` to the send budget. Returns false if they do not fit. */
   tryReserve(request: HttpRequest, bytes: number): boolean;
+  /** Undefined if the connection has closed. */
+  getUploadAccount(request: HttpRequest): UploadAccount | undefined;
   /** Whether so much is buffered that the next response need not be produced. */
   isFull(request: HttpRequest): boolean;
   /** Resets the HTTP/2 stream, or closes the HTTP/1.1 connection without waiting for earlier pipelined responses. */

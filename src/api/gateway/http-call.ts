@@ -8,6 +8,7 @@ import type { LargeResponse } from '../wire/encode/large-response.ts';
 import { callEnded, RpcError, rpcError } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Outgoing } from '../wire/transport.ts';
+import { BodyUpload } from './body-upload.ts';
 import { errorJson, httpStatus, streamErrorJson } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { protobufToJson } from './json/encode.ts';
@@ -27,15 +28,24 @@ const timerMsMax = 2 ** 31 - 1;
 /** Units of a Grpc-Timeout header, in milliseconds. */
 const unitMs: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
+export interface HttpCallOptions {
+  /** Unsent bytes of a stream at which `write` returns false. */
+  readonly bufferBytesMax: number;
+  /** Length of one JSON value in the body. */
+  readonly valueBytesMax: number;
+  /** Called with the client's host when an incomplete body is rejected for lack of memory. */
+  readonly onUploadEvicted: (host: string) => void;
+}
+
 export class HttpCall implements CallContext, Outgoing {
   readonly route: Route;
   readonly request: HttpRequest;
   readonly connections: HttpConnections;
+  readonly upload: BodyUpload;
   timeoutMs: number | undefined;
   readonly metadata = { get: (name: string): string | undefined => this.#getMetadata(name) };
   readonly #response: HttpResponse;
   readonly #abort = new AbortController();
-  /** Unsent bytes of a stream at which `write` returns false. */
   readonly #bufferBytesMax: number;
   #timer: NodeJS.Timeout | undefined;
   #pendingBytes = 0;
@@ -50,13 +60,22 @@ export class HttpCall implements CallContext, Outgoing {
     request: HttpRequest,
     response: HttpResponse,
     connections: HttpConnections,
-    bufferBytesMax: number,
+    { bufferBytesMax, valueBytesMax, onUploadEvicted }: HttpCallOptions,
   ) {
     this.route = route;
     this.request = request;
     this.#response = response;
     this.connections = connections;
     this.#bufferBytesMax = bufferBytesMax;
+    const onEvicted = (): void => {
+      onUploadEvicted(remoteHost(request.socket) ?? 'unix');
+      this.#interrupt(rpcError('tooManyRequests'));
+    };
+    this.upload = new BodyUpload(request, connections, {
+      valueBytesMax,
+      isStream: route.method?.kind === 'bidi',
+      onEvicted,
+    });
     response.on('close', () => this.#finish());
     connections.onConnectionClose(request, () => this.#finish());
     // A broken connection also closes. Without a listener its error would end the process.
@@ -80,6 +99,10 @@ export class HttpCall implements CallContext, Outgoing {
   /** The call has completed, failed or lost its client. Later output is ignored. */
   get hasEnded(): boolean {
     return this.#hasEnded;
+  }
+
+  addBacklog(bytes: number): void {
+    this.upload.setQueued(bytes > 0);
   }
 
   /** Ends the call at once, and closes the connection after any earlier pipelined responses. */
@@ -259,7 +282,11 @@ export class HttpCall implements CallContext, Outgoing {
   }
 
   #onDeadline(): void {
-    if (this.#response.headersSent) this.fail(rpcError('deadlineExceeded'));
-    else this.reject(rpcError('deadlineExceeded'));
+    this.#interrupt(rpcError('deadlineExceeded'));
+  }
+
+  #interrupt(error: RpcError): void {
+    if (this.#response.headersSent) this.fail(error);
+    else this.reject(error);
   }
 }

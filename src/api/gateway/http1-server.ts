@@ -6,6 +6,7 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { httpHalfClosedMsMax, httpHeaderBytesMax, httpIdleMsMax, httpRequestMsMax } from '../../base/limits.ts';
+import type { UploadAccount } from '../../base/upload-budget.ts';
 import type { AcceptedConnection, ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
 import type { HttpConnections, HttpHandler, HttpRequest } from './exchange.ts';
 
@@ -25,7 +26,7 @@ interface ConnectionState {
   readonly onTimeout: () => void;
   /** Responses not yet sent completely. */
   readonly open: Set<ServerResponse>;
-  /** Requests whose RPC is running. */
+  /** Requests whose RPC is running, or whose body waits for a reservation. */
   readonly waiting: Set<HttpRequest>;
   readonly endCallbacks: Map<HttpRequest, () => void>;
   readonly closeCallbacks: Map<HttpRequest, () => void>;
@@ -123,6 +124,10 @@ export class Http1Server implements ProtocolServer, HttpConnections {
 
   tryReserve(request: HttpRequest, bytes: number): boolean {
     return this.#connections.get(request.socket)?.connection.tryReserve(bytes) ?? true;
+  }
+
+  getUploadAccount(request: HttpRequest): UploadAccount | undefined {
+    return this.#connections.get(request.socket)?.connection.uploads;
   }
 
   isFull(request: HttpRequest): boolean {

@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { httpRequestMsMax } from '../../base/limits.ts';
+import type { UploadAccount } from '../../base/upload-budget.ts';
 import type { AcceptedConnection } from '../../transport/grpc/listener/protocol-server.ts';
 import type { HttpStreamHandler } from '../../transport/grpc/server.ts';
 import type { ResponseField } from '../../transport/http2/hpack/encoder.ts';
@@ -98,6 +99,10 @@ class Http2Exchange extends EventEmitter implements HttpResponse, HttpConnection
 
   tryReserve(_request: HttpRequest, bytes: number): boolean {
     return this.#connection.tryReserve(bytes);
+  }
+
+  getUploadAccount(): UploadAccount {
+    return this.#connection.uploads;
   }
 
   isFull(): boolean {

@@ -2,6 +2,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Upload } from '../../base/upload-budget.ts';
 import { InputBuffer } from '../../transport/grpc/input-buffer.ts';
 import type { RequestHeaders } from '../../transport/http2/request-headers.ts';
 import type { Stream } from '../../transport/http2/stream.ts';
@@ -37,6 +38,12 @@ export class Http2Request extends EventEmitter implements HttpRequest {
     this.#paused = false;
     this.#returnCredit();
     queueMicrotask(() => this.#deliver());
+  }
+
+  setUpload(upload: Upload | undefined): void {
+    this.#stream.upload = upload;
+    // Otherwise `#returnCredit` follows.
+    if (this.#uncreditedBytes === 0 && upload !== undefined) this.#stream.resumeUpload();
   }
 
   receive(bytes: Uint8Array, from: number, to: number): void {

@@ -3,16 +3,13 @@
  * The body must arrive before the HTTP request timeout, which is suspended while the method runs. Error texts match etcd's and gRPC's.
  */
 
-import type { Socket } from 'node:net';
-import { jsonBodiesBytesMax, jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
-import { type Account, SharedLimit } from '../../base/shared-limit.ts';
-import { remoteHost } from '../../transport/socket/remote-host.ts';
+import { jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
 import type { Api } from '../method.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
-import { type CodeName, RpcError, rpcError, toRpcError } from '../wire/errors.ts';
+import { type CodeName, RpcError, toRpcError } from '../wire/errors.ts';
 import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../wire/transport.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
-import { HttpCall } from './http-call.ts';
+import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { JsonBody, type NextValue } from './json/body.ts';
 import { JsonError, jsonToProtobuf } from './json/decode.ts';
 import { buildRoutes, type Route } from './routes.ts';
@@ -23,8 +20,6 @@ export interface JsonApiOptions extends Pick<Api, 'metrics' | 'onBug'> {
   readonly messageBytesMax: number;
   /** Unsent bytes of one stream at which `write` returns false. */
   readonly streamBufferBytesMax: number;
-  /** Limit on the total size of partially received bodies. */
-  readonly bodiesBytesMax: number | undefined;
 }
 
 export type RouteMatch = Route | 'notFound' | 'notAllowed';
@@ -36,16 +31,16 @@ const tooLargeText = 'grpc: received message larger than max';
 export class JsonApi {
   readonly #options: JsonApiOptions;
   readonly #routes: ReadonlyMap<string, Route>;
-  readonly #budget: SharedLimit;
-  readonly #accounts = new WeakMap<Socket, Account>();
+  readonly #callOptions: HttpCallOptions;
 
   constructor(options: JsonApiOptions) {
     this.#options = options;
     this.#routes = buildRoutes(options.table);
-    const oneBodyBytesMax = options.messageBytesMax * jsonBytesPerMessageByteMax;
-    // `SharedLimit` reserves its last fifth for clients that use little. A maximum-size body must fit into the rest.
-    const capacity = options.bodiesBytesMax ?? Math.max(jsonBodiesBytesMax, 1.25 * oneBodyBytesMax);
-    this.#budget = new SharedLimit(capacity, (host) => options.metrics.clients.rejected('json_bytes', host));
+    this.#callOptions = {
+      bufferBytesMax: options.streamBufferBytesMax,
+      valueBytesMax: options.messageBytesMax * jsonBytesPerMessageByteMax,
+      onUploadEvicted: (host) => options.metrics.clients.rejected('json_bytes', host),
+    };
   }
 
   /** Undefined if the path is not the gateway's. `path` is decoded; etcd 3.4 still serves its old name /v3beta. */
@@ -57,24 +52,18 @@ export class JsonApi {
   }
 
   serve(route: Route, request: HttpRequest, response: HttpResponse, connections: HttpConnections): void {
-    const { messageBytesMax, streamBufferBytesMax } = this.#options;
-    const call = new HttpCall(route, request, response, connections, streamBufferBytesMax);
-    const body = new JsonBody(this.#getAccount(request.socket), messageBytesMax * jsonBytesPerMessageByteMax);
+    const call = new HttpCall(route, request, response, connections, this.#callOptions);
+    const body = new JsonBody(this.#callOptions.valueBytesMax);
     call.signal.addEventListener('abort', () => {
       body.close();
+      call.upload.release();
       // Reads and drops what the client still sends, or its connection would stall.
-      request.resume();
-      call.connections.setWaiting(request, false);
+      call.upload.setPaused(false);
+      call.upload.setRunning(false);
     });
     if (call.hasEnded) request.resume();
     else if (route.method?.kind === 'bidi') this.#serveBidi(route.method.call, call, body);
     else this.#serveSingleRequest(route.method, call, body);
-  }
-
-  #getAccount(socket: Socket): Account {
-    const account = this.#accounts.get(socket) ?? this.#budget.account(remoteHost(socket) ?? 'unix');
-    this.#accounts.set(socket, account);
-    return account;
   }
 
   /** Invokes the method with the first JSON value. Anything after it is read and discarded, as in etcd. */
@@ -85,16 +74,19 @@ export class JsonApi {
       if (next === undefined || next.type === 'more') return;
       isInvoked = true;
       body.close();
-      call.connections.setWaiting(call.request, true);
+      call.upload.complete();
+      call.upload.setRunning(true);
       try {
         this.#invoke(method, call, this.#toProtobuf(call.route, next, 'InvalidArgument'));
       } catch (error) {
         call.reject(toRpcError(error, this.#options.onBug));
       }
+      call.upload.release();
     };
     call.request.on('data', (chunk: Buffer) => {
       body.push(chunk);
       tryInvoke({ isBodyComplete: false });
+      call.upload.update(body.partialBytes);
     });
     call.request.on('end', () => tryInvoke({ isBodyComplete: true }));
   }
@@ -133,7 +125,7 @@ export class JsonApi {
     let isBodyComplete = false;
 
     const begin = (): void => {
-      call.connections.setWaiting(request, true);
+      call.upload.setRunning(true);
       method({ listen: (listener) => (sink = listener), pause: () => (paused = true), resume }, call, call);
     };
     const close = (): void => {
@@ -147,7 +139,7 @@ export class JsonApi {
       if (message instanceof RpcError) {
         // As in etcd, a bad value only ends the input of a stream that has begun.
         if (sink === undefined) call.reject(message);
-        else if (next.type === 'rejected') call.fail(message);
+        else if (next.type === 'tooLong') call.fail(message);
         close();
         return;
       }
@@ -161,11 +153,12 @@ export class JsonApi {
         while (!paused && !halfClosed && !call.hasEnded) {
           const next = body.next(isBodyComplete);
           if (next.type === 'more') break;
+          call.upload.release();
           handleValue(next);
         }
+        call.upload.update(body.partialBytes);
         // More input is read only when no value is pending.
-        if (paused && !halfClosed) request.pause();
-        else request.resume();
+        call.upload.setPaused(paused && !halfClosed && !call.hasEnded);
       } catch (error) {
         call.fail(toRpcError(error, this.#options.onBug));
       }
@@ -190,8 +183,8 @@ export class JsonApi {
     switch (next.type) {
       case 'bad':
         return new RpcError(badJsonCode, next.reason);
-      case 'rejected':
-        return next.cause === 'tooLong' ? new RpcError('ResourceExhausted', tooLargeText) : rpcError('tooManyRequests');
+      case 'tooLong':
+        return new RpcError('ResourceExhausted', tooLargeText);
       case 'empty':
         return new Uint8Array(0);
       case 'value':

@@ -24,8 +24,6 @@ export interface ConnectionLiveness {
 
 interface CallConnection {
   readonly liveness: ConnectionLiveness;
-  /** Adjusts the number of request bytes that await admission; `bytes` may be negative. Flow control stops a client with too many. */
-  addBacklog?(bytes: number): void;
 }
 
 /** How admitted work ended. Only 'succeeded' shows a `FairQueue` that the member is making progress. */
@@ -50,6 +48,8 @@ export interface CallContext {
   timeoutMs: number | undefined;
   /** The place of a write or large read in its `FairQueue` (api/admission/fair-queue.ts). The method may release it early. */
   ticket?: { release(outcome: TaskOutcome): void };
+  /** Reports that the request waits for admission or, with negative `bytes`, no longer does. The transport then slows the client down. */
+  addBacklog?(bytes: number): void;
   /** The common name of the client certificate, if it may be used for authentication. */
   readonly certificateName?: string | undefined;
   /** The authenticated user, set by `guardAuth` (api/interceptors/auth.ts) when authentication is enabled. */

@@ -2,7 +2,8 @@
  * One RPC on one HTTP/2 stream. It parses request messages, invokes the method, enforces the deadline, and queues response messages and the
  * status.
  *
- * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients.
+ * The send budget (`SendBudget` in `listener/send-budget.ts`) limits the memory that is buffered for clients, and `UploadBudget`
+ * (`src/base/upload-budget.ts`) that of incomplete requests.
  */
 
 import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../../api/wire/errors.ts';
@@ -17,6 +18,7 @@ import type {
   Sink,
   UnaryResponse,
 } from '../../api/wire/transport.ts';
+import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
 import { errorCodes } from '../http2/protocol.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
 import type { Stream, StreamHandler } from '../http2/stream.ts';
@@ -32,6 +34,8 @@ export interface CallOptions {
   readonly streamBufferBytesMax: number;
   /** Called with unexpected errors, which indicate a server bug. */
   readonly onBug: (error: unknown) => void;
+  /** Called with the client's host when an incomplete request is rejected for lack of memory. */
+  readonly onUploadEvicted?: (host: string) => void;
   /** Whether the common name of a client certificate authenticates a user. */
   readonly certificatesNameUsers?: boolean;
 }
@@ -48,8 +52,7 @@ export interface CallConnection {
   readonly liveness: ConnectionLiveness;
   /** Charges `bytes` to the send budget, plus an overhead for each of the `pieces` that hold them. Returns false if they do not fit. */
   tryReserve(bytes: number, pieces?: number): boolean;
-  /** Adjusts the number of buffered bytes of incomplete requests. `bytes` may be negative. */
-  addPartialBytes(bytes: number): void;
+  readonly uploads: UploadAccount;
   /**
    * Records that an RPC is refused so that the client retries it elsewhere. Returns false instead shortly after such a refusal, because a
    * client that returns so soon probably has no other endpoint.
@@ -74,7 +77,16 @@ const deadlineMsMax = 2 ** 31 - 1;
 
 /** Created when the request headers arrive. Call `begin` or `fail` next. */
 export class Call
-  implements CallContext, Reply, Outgoing, Incoming, StreamHandler, MessageSink, DeadlineListener, ResponseTarget
+  implements
+    CallContext,
+    Reply,
+    Outgoing,
+    Incoming,
+    StreamHandler,
+    MessageSink,
+    DeadlineListener,
+    ResponseTarget,
+    UploadListener
 {
   readonly #stream: Stream;
   readonly connection: CallConnection;
@@ -101,8 +113,6 @@ export class Call
   #paused = false;
   /** Request bytes that arrived between `pause` and `resume` and are not parsed yet. */
   #pausedInput: InputBuffer | undefined;
-  /** Buffered bytes of an incomplete message. */
-  #partialBytes = 0;
   #halfClosed = false;
   #inputEnded = false;
   #drainWaiters: (() => void)[] = [];
@@ -152,6 +162,12 @@ export class Call
     if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
       this.fail(rpcError('deadlineExceeded'));
     else if (method.kind !== 'bidi') this.#runGuarded(() => method.call(request, this, this));
+    this.#stream.upload?.release();
+  }
+
+  addBacklog(bytes: number): void {
+    this.connection.addBacklog(bytes);
+    this.#stream.upload?.setQueued(bytes > 0);
   }
 
   done(response: UnaryResponse): void {
@@ -245,12 +261,12 @@ export class Call
     if (this.#pausedInput !== undefined || this.#halfClosed) queueMicrotask(() => this.#readBuffered());
   }
 
-  // StreamHandler, DeadlineListener, MessageSink
+  // StreamHandler, DeadlineListener, MessageSink, UploadListener
 
   onData(chunk: Uint8Array, from: number, to: number): void {
-    const offset =
-      this.#finished || this.#paused || this.#pausedInput !== undefined ? from : this.#read(chunk, from, to);
-    if (this.#finished) this.#stream.consume(to - offset);
+    const isReading = this.#wantsInput() && !this.#paused && this.#pausedInput === undefined;
+    const offset = isReading ? this.#read(chunk, from, to) : from;
+    if (!this.#wantsInput()) this.#stream.consume(to - offset);
     else if (offset < to) this.#pausedInput = (this.#pausedInput ?? new InputBuffer()).add(chunk, offset, to);
   }
 
@@ -276,22 +292,36 @@ export class Call
     this.fail(rpcError('deadlineExceeded'));
   }
 
+  onReserved(): void {
+    this.#stream.resumeUpload();
+  }
+
+  onEvicted(): void {
+    this.connection.options.onUploadEvicted?.(this.peer.replace(/:[^:]*$/, ''));
+    this.fail(rpcError('tooManyRequests'));
+  }
+
   message(chunk: Uint8Array, from: number, to: number): boolean {
     if (this.#finished) return true;
     if (this.#method?.kind === 'bidi') {
+      this.#stream.upload?.release();
+      this.#stream.upload = undefined;
       if (this.#sink !== undefined) deliver(this.#sink, chunk, from, to);
       return !this.#paused;
     }
-    // Only the first request counts.
-    if (!this.#requestReceived) {
-      this.#requestReceived = true;
-      this.#request = chunk.subarray(from, to);
-      this.connection.scheduleRun(this);
-    }
-    return true;
+    this.#requestReceived = true;
+    this.#request = chunk.subarray(from, to);
+    this.#stream.upload?.complete();
+    this.connection.scheduleRun(this);
+    return false;
   }
 
-  /** Returns the offset at which it stopped: `to`, unless the call was paused. */
+  /** A method that takes one request ignores what follows it. */
+  #wantsInput(): boolean {
+    return !this.#finished && !this.#requestReceived;
+  }
+
+  /** Returns the offset at which it stopped: `to`, unless the call was paused or has its only request. */
   #read(chunk: Uint8Array, from: number, to: number): number {
     // `#reader` is cleared if a message ends the call.
     const reader = this.#reader ?? new MessageReader(this.connection.options.receiveBytesMax, this, this.#usesGzip);
@@ -302,20 +332,12 @@ export class Call
     } catch (error) {
       this.failed(error);
     }
-    this.#stream.consume(offset - from);
-    this.#chargePartial(reader.partialBytes);
-    return offset;
-  }
-
-  /** The bytes of an incomplete message are already credited to the client's window, so only the send budget limits them. */
-  #chargePartial(bytes: number): void {
-    const delta = bytes - this.#partialBytes;
-    if (this.#finished || delta === 0) return;
-    if (delta > 0 && !this.connection.tryReserve(delta)) this.fail(rpcError('tooManyRequests'));
-    else {
-      this.#partialBytes = bytes;
-      this.connection.addPartialBytes(delta);
+    if (reader.partialBytes > 0 && !this.#finished) {
+      this.#stream.upload ??= new Upload(this.connection.uploads, this);
+      this.#stream.upload.update(reader.partialBytes, reader.neededBytes);
     }
+    this.#stream.consume(offset - from);
+    return offset;
   }
 
   /** Parses buffered input until the next pause. */
@@ -328,7 +350,7 @@ export class Call
   #endInput(): void {
     if (this.#finished || this.#inputEnded || this.#requestReceived) return;
     this.#inputEnded = true;
-    if (this.#partialBytes > 0) this.fail(new RpcError('Internal', 'unexpected EOF'));
+    if ((this.#reader?.partialBytes ?? 0) > 0) this.fail(new RpcError('Internal', 'unexpected EOF'));
     else if (this.#method?.kind === 'bidi') this.#runGuarded(() => this.#sink?.end());
     else this.fail(new RpcError('Internal', 'no request was sent'));
   }
@@ -350,8 +372,7 @@ export class Call
     if (this.#endListeners !== undefined) for (const listener of this.#endListeners) listener(reason ?? callEnded);
     this.#pausedInput = undefined;
     this.#reader = undefined;
-    this.connection.addPartialBytes(-this.#partialBytes);
-    this.#partialBytes = 0;
+    this.#stream.upload?.release();
     this.#request = undefined;
     this.onDrain();
   }

@@ -14,6 +14,7 @@ import {
   waitingMessageBytes,
 } from '../../base/limits.ts';
 import type { SharedLimit } from '../../base/shared-limit.ts';
+import type { UploadAccount } from '../../base/upload-budget.ts';
 import { Connection, writerBytes } from '../http2/connection.ts';
 import type { FrameWriter } from '../http2/frame-writer.ts';
 import type { RequestHeaders } from '../http2/request-headers.ts';
@@ -70,8 +71,6 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #sendScheduled = false;
   /** The unused part of a write buffer that the socket references. It counts against the send budget until the socket has drained. */
   #pinnedBytes = 0;
-  /** Buffered bytes of incomplete requests. */
-  #partialBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
   lastReadMs: number;
   lastPingMs: number;
@@ -92,6 +91,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     const account = host.streamLimit.account(remoteHost(accepted.socket) ?? 'unix');
     this.http2 = new Connection(this, host.options.streamsPerConnectionMax, account);
     accepted.trackBufferedBytes(() => this.#countBufferedBytes());
+    accepted.uploads.onThrottle((isThrottled) => this.http2.streams.setThrottled(isThrottled));
   }
 
   listen(): void {
@@ -134,8 +134,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return fits ? text : encodeStatusMessage(message, statusTextCongestedBytesMax);
   }
 
-  addPartialBytes(bytes: number): void {
-    this.#partialBytes += bytes;
+  get uploads(): UploadAccount {
+    return this.accepted.uploads;
   }
 
   addBacklog(bytes: number): void {
@@ -217,7 +217,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #countBufferedBytes(): number {
     const { bufferedBytes, unconsumedBytes } = this.http2.streams;
     if (this.#socket.writableLength === 0) this.#pinnedBytes = 0;
-    return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes + this.#partialBytes;
+    return bufferedBytes + unconsumedBytes + this.#socket.writableLength + this.#pinnedBytes;
   }
 
   scheduleRun(call: Call): void {
@@ -249,6 +249,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   #read(chunk: Buffer): boolean {
     const { streams } = this.http2;
     const { unconsumedBytes } = streams;
+    this.uploads.recordInput();
     const consumed = this.http2.read(chunk, this.lastReadMs, frameWorkMax);
     // The result is ignored, because flow control has allowed these bytes.
     if (streams.unconsumedBytes > unconsumedBytes) this.accepted.tryReserve(streams.unconsumedBytes - unconsumedBytes);

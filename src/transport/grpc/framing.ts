@@ -40,6 +40,11 @@ export class MessageReader {
     return this.#partialBytes;
   }
 
+  /** Size of the incomplete message, as far as it is known. */
+  get neededBytes(): number {
+    return this.#needed;
+  }
+
   /**
    * Parses `chunk[from, to)` until the sink wants no more, and returns the offset at which it stopped. Throws an `RpcError` that ends the
    * stream.

@@ -72,7 +72,7 @@ export class Connection implements FrameSink {
       if (!(error instanceof ConnectionError)) throw error;
       this.end(error.code);
     }
-    if (this.#control.full) this.end(errorCodes.enhanceYourCalm);
+    if (this.#control.isFull(this.streams.count)) this.end(errorCodes.enhanceYourCalm);
     return consumed;
   }
 

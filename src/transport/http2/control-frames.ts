@@ -10,6 +10,7 @@ import { writeSpaceBytes } from './stream.ts';
 
 const settingBytes = 6;
 const goAwayBytes = 8;
+const windowUpdateFrameBytes = frameHeaderBytes + 4;
 const initialBytes = 64;
 /** DATA frames are accepted only up to this queue size, because the limits on unsent responses do not count this queue. */
 export const inlineDataBytesMax = 4_096;
@@ -17,9 +18,12 @@ export const inlineDataBytesMax = 4_096;
 export class ControlFrames {
   readonly #frames = new FrameWriter(initialBytes);
 
-  /** The queue is over its limit, because the client triggers control frames but does not read them. */
-  get full(): boolean {
-    return this.#frames.length > controlBytesMax;
+  /**
+   * The queue is over its limit, because the client triggers control frames but does not read them. The server may need to update the
+   * windows of all open streams at once, so these frames do not count.
+   */
+  isFull(streamCount: number): boolean {
+    return this.#frames.length > controlBytesMax + streamCount * windowUpdateFrameBytes;
   }
 
   /** Moves all frames to `out`, and grows it so that a stream can still write after them, even if every stream was reset. */
@@ -35,18 +39,21 @@ export class ControlFrames {
   }
 
   queuePreface(streamsMax: number): void {
-    const settings: readonly (readonly [number, number])[] = [
+    this.queueSettings([
       [settingIds.maxConcurrentStreams, streamsMax],
       [settingIds.initialWindowSize, streamWindowBytes],
       [settingIds.maxHeaderListSize, headerListBytesMax],
-    ];
+    ]);
+    this.queueWindowUpdate(0, connectionWindowBytes - windowBytesDefault);
+  }
+
+  queueSettings(settings: readonly (readonly [id: number, value: number])[]): void {
     this.#begin(settings.length * settingBytes, frameTypes.settings, flags.none, 0);
     for (const [id, value] of settings) {
       this.#frames.writeByte(id >>> 8);
       this.#frames.writeByte(id);
       this.#frames.writeUint32(value);
     }
-    this.queueWindowUpdate(0, connectionWindowBytes - windowBytesDefault);
   }
 
   /** Queues a DATA frame with the first `bytes` of `view`. Returns false if the queue is too long. */

@@ -5,6 +5,7 @@
 
 import { emptyBytes } from '../../base/bytes.ts';
 import { streamWindowBytes, waitingMessageBytes } from '../../base/limits.ts';
+import type { Upload } from '../../base/upload-budget.ts';
 import type { FrameWriter } from './frame-writer.ts';
 import type { GrpcStatus, HpackEncoder, ResponseField } from './hpack/encoder.ts';
 import { flags, frameHeaderBytes, framePayloadBytesMax, frameTypes } from './protocol.ts';
@@ -77,12 +78,14 @@ export class Stream {
   handler: StreamHandler | undefined;
   /** An additional response header. It must be set before anything is sent. */
   extraHeader: ResponseField | undefined;
-  /** The flow-control windows. A SETTINGS change can make the send window negative. */
+  /** What the client may still send if it has not seen that the connection is throttled (`Streams.setThrottled`). */
   receiveWindow = streamWindowBytes;
+  /** A SETTINGS change can make it negative. */
   sendWindow: number;
-  /** Bytes received but not consumed, and bytes consumed but not yet credited by a WINDOW_UPDATE. */
+  /** Bytes received but not consumed. */
   unconsumedBytes = 0;
-  uncreditedBytes = 0;
+  /** The message that is arriving in parts, which determines how far `consume` opens the window. The handler sets it. */
+  upload: Upload | undefined;
   /** Body bytes still to come by `content-length`; undefined without one. */
   remainingBodyBytes: number | undefined;
   headersSent = false;
@@ -194,6 +197,11 @@ export class Stream {
   /** Reports that the handler has processed `bytes` of the body. */
   consume(bytes: number): void {
     if (!this.closed) this.#owner.consume(this, bytes);
+  }
+
+  /** Lets the client continue after `upload` has stopped waiting. */
+  resumeUpload(): void {
+    this.consume(0);
   }
 
   /** Requests one `onDrain` call when `bufferedBytes` is at most `bytes`. */

@@ -1,15 +1,26 @@
-/** Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and connection-level flow control (§5.2). */
+/** Manages the streams of a connection: their ids and states (RFC 9113 §5.1, §8.1), and flow control (§5.2). */
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import {
   connectionBacklogBytesMax,
   connectionWindowBytes,
+  reservedStreamWindowBytes,
+  smallMessageBytesMax,
   streamHeaderBytes,
   streamWindowBytes,
+  throttledStreamWindowBytes,
 } from '../../base/limits.ts';
 import type { Account } from '../../base/shared-limit.ts';
 import type { ControlFrames } from './control-frames.ts';
 import type { FloodGuard } from './flood-guard.ts';
-import { ConnectionError, errorCodes, flags, int31Max, protocolError, windowBytesDefault } from './protocol.ts';
+import {
+  ConnectionError,
+  errorCodes,
+  flags,
+  int31Max,
+  protocolError,
+  settingIds,
+  windowBytesDefault,
+} from './protocol.ts';
 import type { RequestHeaders } from './request-headers.ts';
 import { SendQueue } from './send-queue.ts';
 import { Stream, type StreamOwner } from './stream.ts';
@@ -50,6 +61,7 @@ export class Streams implements StreamOwner {
   #initialWindowSize = windowBytesDefault;
   sendWindow = windowBytesDefault;
   #receiveWindow = connectionWindowBytes;
+  #isThrottled = false;
   /** Received bytes that paused streams have not processed. */
   unconsumedBytes = 0;
   /** Bytes of complete requests that wait for the member to admit them (`Admission` in `src/api/admission/admission.ts`). */
@@ -162,6 +174,21 @@ export class Streams implements StreamOwner {
     }
   }
 
+  /**
+   * Lowers or restores the initial window of streams. Otherwise each new stream could send a full window of a message that has to wait.
+   * Closing the connection window instead would also stop the uploads that must finish first, and all other requests. The client
+   * acknowledges each call.
+   */
+  setThrottled(isThrottled: boolean): void {
+    if (this.ended) return;
+    this.#isThrottled = isThrottled;
+    const initialBytes = isThrottled ? throttledStreamWindowBytes : streamWindowBytes;
+    this.#control.queueSettings([[settingIds.initialWindowSize, initialBytes]]);
+    this.#host.scheduleSend();
+    // The change also applies to open streams (§6.9.2). One that it leaves without a window would never trigger a refill.
+    for (const stream of this.#open.values()) if (this.#announcedWindow(stream) <= 0) this.#refillStreamWindow(stream);
+  }
+
   /** Refuses all later streams. */
   stopAccepting(): void {
     this.acceptedIdMax = this.lastProcessedId;
@@ -207,12 +234,7 @@ export class Streams implements StreamOwner {
     stream.unconsumedBytes -= bytes;
     this.unconsumedBytes -= bytes;
     this.#refillWindow();
-    stream.uncreditedBytes += bytes;
-    if (stream.remoteEnded || stream.localEnded || stream.uncreditedBytes < streamWindowBytes / 2) return;
-    this.#control.queueWindowUpdate(stream.id, stream.uncreditedBytes);
-    this.#host.scheduleSend();
-    stream.receiveWindow += stream.uncreditedBytes;
-    stream.uncreditedBytes = 0;
+    this.#refillStreamWindow(stream);
   }
 
   onResponseEnd(stream: Stream): void {
@@ -285,13 +307,36 @@ export class Streams implements StreamOwner {
     this.#refillWindow();
   }
 
-  /** Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still unprocessed. */
+  /**
+   * Bytes are credited on arrival, so that paused streams do not stall others, unless too many bytes are still unprocessed. Incomplete
+   * messages do not count as such, because they need the window to finish.
+   */
   #refillWindow(): void {
     if (this.#receiveWindow > connectionWindowBytes / 2) return;
     if (this.unconsumedBytes + this.#backlogBytes >= connectionBacklogBytesMax) return;
     this.#control.queueWindowUpdate(0, connectionWindowBytes - this.#receiveWindow);
     this.#host.scheduleSend();
     this.#receiveWindow = connectionWindowBytes;
+  }
+
+  /** The window of a stream once the client has processed all frames queued so far. It may be negative. */
+  #announcedWindow(stream: Stream): number {
+    return stream.receiveWindow - (this.#isThrottled ? streamWindowBytes - throttledStreamWindowBytes : 0);
+  }
+
+  /** Refills the window when half of it has been consumed, unless the stream's upload has to wait. */
+  #refillStreamWindow(stream: Stream): void {
+    const { upload } = stream;
+    if (this.ended || stream.remoteEnded || stream.localEnded || upload?.isWaiting === true) return;
+    const fullBytes = Math.max(
+      this.#isThrottled ? smallMessageBytesMax : streamWindowBytes,
+      Math.min(upload?.expectedBytes ?? 0, reservedStreamWindowBytes),
+    );
+    const increment = fullBytes - this.#announcedWindow(stream) - stream.unconsumedBytes;
+    if (increment < fullBytes / 2) return;
+    this.#control.queueWindowUpdate(stream.id, increment);
+    this.#host.scheduleSend();
+    stream.receiveWindow += increment;
   }
 
   /** Throws if the stream is idle: only HEADERS may start one. */

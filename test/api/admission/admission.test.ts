@@ -97,11 +97,11 @@ test('a queued write counts as backlog, and is dropped if it is canceled or its 
   const { member, call } = start();
   const abort = new AbortController();
   let backlog = 0;
-  const connection = { addBacklog: (bytes) => (backlog += bytes) };
+  const addBacklog = (bytes) => (backlog += bytes);
   const outcomes = [
-    call(put, { key, value: Buffer.alloc(1_000_000) }, heavy, { connection }),
+    call(put, { key, value: Buffer.alloc(1_000_000) }, heavy, { addBacklog }),
     ...[{ signal: abort.signal }, { timeoutMs: 50 }, { timeoutMs: 500 }].map((more) =>
-      call(put, { key }, heavy, { connection, ...more }),
+      call(put, { key }, heavy, { addBacklog, ...more }),
     ),
   ];
   expect(backlog).toBe(3 * 3);

@@ -8,7 +8,6 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { serveConsoleAsset } from '../../../src/api/gateway/console-assets.ts';
 import { Http2Request } from '../../../src/api/gateway/http2-request.ts';
 import { JsonBody } from '../../../src/api/gateway/json/body.ts';
-import { SharedLimit } from '../../../src/base/shared-limit.ts';
 import { SendBudget } from '../../../src/transport/grpc/listener/send-budget.ts';
 import { Fixture, until } from '../wire-client.ts';
 
@@ -151,7 +150,7 @@ test.each([
 });
 
 test('an incomplete body is copied, so that tiny chunks cost no more than their bytes', () => {
-  const body = new JsonBody(new SharedLimit(100).account(''), 100);
+  const body = new JsonBody(100);
   const reused = Buffer.alloc(1);
   const results = [...'{"a":1}'].map((character) => {
     body.push(reused.fill(character));

@@ -232,23 +232,6 @@ describe('limits', () => {
     stream.destroy();
   });
 
-  test('partial bodies share a budget, and an aborted one releases its bytes', async () => {
-    await start({ jsonBodiesBytes: 150_000 });
-    const slow = HttpStream.open(fixture.port, '/v3/kv/put');
-    slow.send(`{"key":"${'A'.repeat(99_992)}`);
-    // The partial body arrives asynchronously, so poll for its effect.
-    const pollForStatus = async (expected: number): Promise<unknown> => {
-      for (let tries = 0; tries < 500; tries++) {
-        const [status, body] = await post('/v3/kv/put', put(90_000));
-        if (status === expected) return body;
-      }
-      throw new Error(`never answered ${expected}`);
-    };
-    expect(await pollForStatus(429)).toEqual(errorBody(8, 'etcdserver: too many requests'));
-    slow.destroy();
-    await pollForStatus(200);
-  });
-
   test('an incomplete body times out, but a long-running RPC does not', { tags: ['slow'] }, async () => {
     await start({ accept: { firstRequestMs: 400 }, http: { requestMs: 200 } });
     fixture.member.held.set(7n, []);

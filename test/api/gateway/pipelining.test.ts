@@ -114,7 +114,7 @@ test('pipelined RPCs end with their connection', async () => {
 });
 
 test('a pipelined partial body releases its budget when the connection closes', async () => {
-  await start({ jsonBodiesBytes: 15_000, http: { requestMs: 600_000 } });
+  await start({ accept: { uploads: { unreservedBytesMax: 15_000 } }, http: { requestMs: 600_000 } });
   const { member } = fixture;
   const put = JSON.stringify({ key: base64('large'), value: 'A'.repeat(10_000) });
   /** Sends a watch and most of the put in one write. Two such bodies do not fit. */
@@ -133,6 +133,7 @@ test('a pipelined partial body releases its budget when the connection closes', 
   await until(() => member.hub.count === 0, 'no watcher is left');
   (await sendPartialPut()).write(put.slice(-1));
   await until(() => member.state.keyCount === 1, 'the second put is applied');
+  expect((await fixture.metrics.page()).text).toContain('client_limit_refused_total{limit="json_bytes"} 0');
 });
 
 test('a response queued behind a watch does not extend the half-close timeout', async () => {

@@ -51,7 +51,6 @@ test.each([true, false])('trySend respects the send budget (admitted: %s)', (adm
   const [tryReserve, trySend] = [vi.fn(() => admits), vi.fn(() => true)];
   const connection = {
     tryReserve,
-    addPartialBytes: () => {},
     encodeStatusMessage: () => '',
   } as unknown as CallConnection;
   const call = new Call({ trySend, end: () => {} } as unknown as Stream, {} as RequestHeaders, connection);

@@ -8,6 +8,7 @@ import type { AcceptedConnection } from '../../../src/transport/grpc/listener/pr
 import { writerBytes } from '../../../src/transport/http2/connection.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import type { Stream } from '../../../src/transport/http2/stream.ts';
+import { createUploadAccount } from '../../support/upload-account.ts';
 import { emptySettings, headers, preface, settings, windowUpdate } from '../http2/client.ts';
 
 const large = 2 ** 30;
@@ -42,6 +43,7 @@ test('stops writing when the send budget destroys its socket', () => {
     setTimeout() {},
     onTimeout() {},
     full: false,
+    uploads: createUploadAccount(),
     tryReserve: () => {
       socket.destroy();
       return true;

@@ -4,7 +4,7 @@
  */
 
 import { once } from 'node:events';
-import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { connect as connectSocket, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
@@ -26,6 +26,7 @@ import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-tu
 import { bytes, framed, text, until } from '../../api/wire-client.ts';
 import { http2Preface } from '../../cluster/support/helpers.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
+import { createUploadAccount } from '../../support/upload-account.ts';
 import { data, headers, literals, ping, requestFields, reset } from '../http2/client.ts';
 
 /** What the stub services observed. */
@@ -252,39 +253,6 @@ test('a paused call buffers input that arrives in single bytes', async () => {
   expect(bugs).toEqual([]);
 });
 
-test('incomplete requests count against the send budget', async () => {
-  const { port } = await serve({}, { unreadBytesPerConnectionMax: 1024 * 1024 });
-  const client = session(port);
-  const half = framed([Buffer.alloc(200_000)]).subarray(0, 100_000);
-  const rejections: string[] = [];
-  const streams: ClientHttp2Stream[] = [];
-  for (let i = 0; i < 30; i++) {
-    const path = i % 2 === 0 ? '/t/echo' : '/t/echoes';
-    const stream = client.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
-    stream.on('error', () => {});
-    stream.on('response', (requestHeaders) => rejections.push(String(requestHeaders['grpc-status'])));
-    stream.write(half);
-    stream.resume();
-    streams.push(stream);
-    // A round trip ensures that the server has read the partial request.
-    await call(client, '/t/echo', [framed([bytes('x')])]);
-  }
-  await until(() => rejections.length === 20, 'what does not fit is refused');
-  expect(new Set(rejections)).toEqual(new Set(['8']));
-  // The streams that were admitted can still complete.
-  const [first, ...others] = streams;
-  if (first === undefined) throw new Error('a stream');
-  for (const stream of others) stream.close(8);
-  // A round trip flushes the resets, which Node 24 may send after later data.
-  await call(client, '/t/echo', [framed([bytes('x')])]);
-  const whole = once(first, 'trailers');
-  first.end(framed([Buffer.alloc(200_000)]).subarray(100_000));
-  const [trailers] = (await whole) as [IncomingHttpHeaders];
-  expect(trailers['grpc-status']).toBe('0');
-  const { status } = await call(client, '/t/echo', [framed([Buffer.alloc(900_000)])]);
-  expect(status).toBe('0');
-});
-
 test('deadlines fire promptly and never early', async () => {
   const { port } = await serve();
   const client = session(port);
@@ -366,17 +334,17 @@ test('a long status message is truncated', async () => {
 
 test('a status message is shortened when the send budget is exhausted', async () => {
   const { port } = await serve({}, { unreadBytesPerConnectionMax: 10_000 });
-  const client = session(port);
-  const half = client.request({ ':method': 'POST', ':path': '/t/echo', 'content-type': 'application/grpc' });
-  half.on('error', () => {});
-  half.write(framed([Buffer.alloc(10_000)]).subarray(0, 8_000));
+  const client = session(port, { initialWindowSize: 100 });
   await call(client, '/t/echo', [framed([bytes('x')])]);
+  const unread = client.request({ ':method': 'POST', ':path': '/t/echo', 'content-type': 'application/grpc' });
+  unread.on('error', () => {});
+  await once(unread.end(framed([Buffer.alloc(8_000)])), 'response');
   const statusMessage = async (): Promise<string> => {
     const { text: message = '' } = await call(client, '/t/fails', [framed([bytes('x'.repeat(3_000))])]);
     return message;
   };
   expect(await statusMessage()).toBe('x'.repeat(statusTextCongestedBytesMax));
-  half.close(8);
+  await once(unread.resume(), 'close');
   expect(await statusMessage()).toBe('x'.repeat(3_000));
 });
 
@@ -511,6 +479,7 @@ test('pending output is sent when data and EOF arrive in one read, as with TLS',
     setTimeout() {},
     onTimeout() {},
     full: false,
+    uploads: createUploadAccount(),
     tryReserve: () => true,
   });
   await new Promise((resolve) => setImmediate(resolve));
@@ -537,6 +506,7 @@ test.each([
     setTimeout() {},
     onTimeout() {},
     full: false,
+    uploads: createUploadAccount(),
     tryReserve: () => true,
   });
   const [count, request] = [200, framed([Buffer.alloc(16_000)])];

@@ -1,25 +1,17 @@
-/**
- * Splits a request body into JSON values as it arrives. At most one incomplete value is buffered, and it counts against a budget shared by
- * all bodies.
- */
+/** Splits a request body into JSON values as it arrives. At most one incomplete value is buffered. */
 
-import type { Account } from '../../../base/shared-limit.ts';
 import { InputBuffer } from '../../../transport/grpc/input-buffer.ts';
 import { JsonScanner } from './scanner.ts';
 
-/**
- * `more` means that more input is needed. `bad`, `empty` and `rejected` are final: no further value follows. A value is rejected if it
- * exceeds the size limit (`tooLong`), or if all bodies together have used up the shared budget (`tooMany`).
- */
+/** `more` means that more input is needed. `bad`, `empty` and `tooLong` are final: no further value follows. */
 export type NextValue =
   | { readonly type: 'more' }
   | { readonly type: 'value'; readonly json: Buffer }
   | { readonly type: 'bad'; readonly reason: string }
   | { readonly type: 'empty' }
-  | { readonly type: 'rejected'; readonly cause: 'tooLong' | 'tooMany' };
+  | { readonly type: 'tooLong' };
 
 export class JsonBody {
-  readonly #budget: Account;
   readonly #valueBytesMax: number;
   readonly #scanner = new JsonScanner();
   /** Start of an incomplete value, already read by the scanner. */
@@ -29,9 +21,13 @@ export class JsonBody {
   #unread: Buffer = Buffer.alloc(0);
   #finalResult: NextValue | undefined;
 
-  constructor(budget: Account, valueBytesMax: number) {
-    this.#budget = budget;
+  constructor(valueBytesMax: number) {
     this.#valueBytesMax = valueBytesMax;
+  }
+
+  /** Buffered bytes of an incomplete value. */
+  get partialBytes(): number {
+    return this.#partialBytes;
   }
 
   push(chunk: Buffer): void {
@@ -72,17 +68,14 @@ export class JsonBody {
   #buffer(chunk: Buffer): NextValue {
     // White space between values is not kept.
     if (!this.#scanner.started || chunk.length === 0) return { type: 'more' };
-    if (this.#partialBytes + chunk.length > this.#valueBytesMax)
-      return this.#end({ type: 'rejected', cause: 'tooLong' });
-    if (!this.#budget.acquire(chunk.length)) return this.#end({ type: 'rejected', cause: 'tooMany' });
+    if (this.#partialBytes + chunk.length > this.#valueBytesMax) return this.#end({ type: 'tooLong' });
     this.#partial = (this.#partial ?? new InputBuffer()).add(chunk, 0, chunk.length);
     this.#partialBytes += chunk.length;
     return { type: 'more' };
   }
 
   #completeValue(last: Buffer): NextValue {
-    if (this.#partialBytes + last.length > this.#valueBytesMax)
-      return this.#end({ type: 'rejected', cause: 'tooLong' });
+    if (this.#partialBytes + last.length > this.#valueBytesMax) return this.#end({ type: 'tooLong' });
     const json = this.#partial?.add(last, 0, last.length).bytes ?? last;
     this.#release();
     return { type: 'value', json };
@@ -96,7 +89,6 @@ export class JsonBody {
   }
 
   #release(): void {
-    this.#budget.release(this.#partialBytes);
     this.#partial = undefined;
     this.#partialBytes = 0;
   }

@@ -1,6 +1,7 @@
 /**
  * Accepts connections on the client port. It performs TLS if configured, detects the protocol, and passes each socket to a `ProtocolServer`
- * with all its bytes still unread. It enforces the connection limit, connection deadlines and the limit on buffered output (`SendBudget`).
+ * with all its bytes still unread. It enforces the connection limit, connection deadlines, and the limits on buffered output (`SendBudget`)
+ * and on incomplete requests (`UploadBudget`).
  */
 
 import { once } from 'node:events';
@@ -11,8 +12,12 @@ import {
   firstRequestMsMax,
   unreadBytesMax,
   unreadBytesPerConnectionMax,
+  unreservedUploadBytesMax,
+  uploadBytesMax,
+  uploadBytesPerConnectionMax,
 } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
+import { type UploadAccount, UploadBudget, type UploadLimits } from '../../../base/upload-budget.ts';
 import { clientConnectionLimit } from '../../../ops/open-files.ts';
 import { peek } from '../../socket/peek.ts';
 import { remoteHost } from '../../socket/remote-host.ts';
@@ -34,6 +39,7 @@ export interface ListenerOptions {
   /** Limits on buffered output that clients have not read, per connection and in total. */
   readonly unreadBytesPerConnectionMax?: number;
   readonly unreadBytesMax?: number;
+  readonly uploads?: Partial<UploadLimits>;
   /** Called with the client's host when a connection is rejected. */
   readonly onRejected?: (host: string) => void;
 }
@@ -45,11 +51,13 @@ class Connection implements AcceptedConnection, BudgetedConnection {
   protocol: Protocol | undefined;
   estimatedBytes = 0;
   bufferedBytes = (): number => 0;
+  readonly uploads: UploadAccount;
   #deadlineMs = 0;
   #onTimeout: (() => void) | undefined;
   readonly #sendBudget: SendBudget;
 
-  constructor(socket: Socket, sendBudget: SendBudget) {
+  constructor(socket: Socket, sendBudget: SendBudget, uploads: UploadAccount) {
+    this.uploads = uploads;
     this.#sendBudget = sendBudget;
     this.socket = socket;
   }
@@ -114,6 +122,7 @@ export class ClientListener {
   readonly #limit: SharedLimit;
   readonly #firstRequestMs: number;
   readonly #sendBudget: SendBudget;
+  readonly #uploadBudget: UploadBudget;
   readonly #timer: NodeJS.Timeout;
   readonly #closeQueue = new CloseQueue();
   readonly #rejector = new ConnectionRejector();
@@ -125,6 +134,12 @@ export class ClientListener {
     this.#sendBudget = new SendBudget({
       perConnectionBytesMax: options.unreadBytesPerConnectionMax ?? unreadBytesPerConnectionMax,
       bytesMax: options.unreadBytesMax ?? unreadBytesMax,
+    });
+    this.#uploadBudget = new UploadBudget({
+      perConnectionBytesMax: uploadBytesPerConnectionMax,
+      reservedBytesMax: uploadBytesMax,
+      unreservedBytesMax: unreservedUploadBytesMax,
+      ...options.uploads,
     });
     this.#timer = setInterval(() => this.#checkDeadlines(), Math.min(1_000, this.#firstRequestMs / 4)).unref();
   }
@@ -185,7 +200,7 @@ export class ClientListener {
       this.#rejector.reject(socket, `this member ${limitText} ${capacity} connections${reserved}`);
       return;
     }
-    const connection = new Connection(socket, this.#sendBudget);
+    const connection = new Connection(socket, this.#sendBudget, this.#uploadBudget.account());
     connection.setTimeout(this.#firstRequestMs);
     this.#connections.set(socket, connection);
     socket.once('close', () => {
@@ -224,6 +239,7 @@ export class ClientListener {
   #checkDeadlines(): void {
     const nowMs = performance.now();
     for (const connection of this.#connections.values()) connection.checkDeadline(nowMs);
+    this.#uploadBudget.tick();
   }
 }
 

@@ -6,6 +6,7 @@
  * budget (`SendBudget` in `send-budget.ts`) limits the memory that is buffered for clients.
  */
 import type { Socket } from 'node:net';
+import type { UploadAccount } from '../../../base/upload-budget.ts';
 
 /** A connection whose protocol is known. */
 export interface AcceptedConnection {
@@ -27,6 +28,8 @@ export interface AcceptedConnection {
   tryReserve(bytes: number): boolean;
   /** The send budget is nearly exhausted, so a further response would probably be rejected. */
   readonly full: boolean;
+  /** Its share of the memory for incomplete requests. */
+  readonly uploads: UploadAccount;
 }
 
 /** Serves one protocol on the connections it is given. It owns them and may end them at any time. */

@@ -11,7 +11,6 @@ import { JsonTypes } from '../../../../src/api/gateway/json/schema.ts';
 import { declaredMethods, lookupType, methodTypes } from '../../../../src/api/wire/codec.ts';
 import { RpcError } from '../../../../src/api/wire/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { SharedLimit } from '../../../../src/base/shared-limit.ts';
 import { randomRequest } from '../../random-requests.ts';
 import { mutateText, randomJson } from '../random-json.ts';
 
@@ -61,12 +60,8 @@ describe('the scanner', () => {
 });
 
 describe('bodies', () => {
-  const readValues = (
-    pieces: readonly Buffer[],
-    budget = new SharedLimit(1e9).account(''),
-    valueBytesMax = 1e6,
-  ): unknown[] => {
-    const body = new JsonBody(budget, valueBytesMax);
+  const readValues = (pieces: readonly Buffer[], valueBytesMax = 1e6): unknown[] => {
+    const body = new JsonBody(valueBytesMax);
     const found: unknown[] = [];
     const take = (ended: boolean): void => {
       for (let next = body.next(ended); next.type !== 'more'; next = body.next(ended)) {
@@ -96,23 +91,16 @@ describe('bodies', () => {
         pieces.push(bytes.subarray(from, to));
         from = to;
       }
-      const budget = new SharedLimit(1e9).account('');
       // The final result repeats on every later call, so duplicates are removed.
       const distinct = (values: unknown[]): unknown[] =>
         values.filter((value, index) => index === 0 || typeof value === 'string' || value !== values[index - 1]);
-      expect(distinct(readValues(pieces, budget)), `seed ${seed}, ${i}: ${text}`).toEqual(
-        distinct(readValues([bytes])),
-      );
-      expect(budget.used).toBe(0);
+      expect(distinct(readValues(pieces)), `seed ${seed}, ${i}: ${text}`).toEqual(distinct(readValues([bytes])));
     }
   });
 
-  test('are rejected above the size limit or the shared budget', () => {
+  test('are rejected above the size limit', () => {
     const pieces = Array.from({ length: 20 }, () => Buffer.from('[[[[['));
-    expect(readValues(pieces, new SharedLimit(1e9).account(''), 50)[0]).toEqual({ type: 'rejected', cause: 'tooLong' });
-    const budget = new SharedLimit(50).account('');
-    expect(readValues(pieces, budget)[0]).toEqual({ type: 'rejected', cause: 'tooMany' });
-    expect(budget.used).toBe(0);
+    expect(readValues(pieces, 50)[0]).toEqual({ type: 'tooLong' });
   });
 });
 
