@@ -48,6 +48,10 @@ export class AdaptiveWindow {
     this.#sizeUs = sizes.initialUs;
   }
 
+  get inFlightUs(): number {
+    return this.#inFlightUs;
+  }
+
   get isFull(): boolean {
     return this.#inFlightUs >= this.#sizeUs;
   }

@@ -2,7 +2,7 @@
  * A member's admission state, shared by its client ports: the fair queues, the shared limits and the active clients (docs/decisions/0050).
  * Every `sampleIntervalMs`, it reports the heaviest clients to the metrics, resets all activity counters and forgets idle clients.
  */
-import { lockWaitersMax, pendingRequestBytesMax, watchersMax } from '../../base/limits.ts';
+import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import type { ClientMetrics } from '../../ops/metrics/clients.ts';
 import type { Member } from '../member.ts';
@@ -18,6 +18,11 @@ const sampleIntervalMs = 5_000;
 const writeWindow = { minUs: 500, initialUs: 5_000, maxUs: 200_000 };
 /** The minimum is high, because renewals have a known cost and must keep their throughput while other work slows the member down. */
 const renewalWindow = { minUs: 25_000, initialUs: 50_000, maxUs: 100_000 };
+/**
+ * TTL queries and some renewals wait for a long command, and can fill that window. The renewals behind them must still reach the leader, or
+ * their leases expire (L12). This is half of the queries that the node accepts.
+ */
+const renewalWindowWhileApplyingUs = (waitingRequestsMax / 2) * renewalCostUs;
 /**
  * Large reads are interleaved with other work, so their window only bounds memory. Each is charged the same nominal cost, and the window
  * holds 16 of them. The reads of a connection with little in flight bypass the window (see `FairQueue`).
@@ -50,7 +55,11 @@ export class Admission {
       isApplying: () => !member.state.isBetweenEntries,
     };
     this.writes = new FairQueue({ ...options, window: writeWindow });
-    this.renewals = new FairQueue({ ...options, window: renewalWindow });
+    this.renewals = new FairQueue({
+      ...options,
+      window: renewalWindow,
+      windowWhileApplyingUs: renewalWindowWhileApplyingUs,
+    });
     this.#largeReads = new FairQueue({ ...options, window: largeReadWindow, stallTimeoutMs: Number.POSITIVE_INFINITY });
     const limit = (resource: Resource, capacity: number): SharedLimit =>
       new SharedLimit(capacities[resource] ?? capacity, (client) => metrics.rejected(resource, client));

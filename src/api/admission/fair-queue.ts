@@ -32,6 +32,8 @@ export interface FairQueueOptions {
   readonly stallTimeoutMs: number;
   /** Whether the member is applying a long command, which does not count as a stall. */
   readonly isApplying: () => boolean;
+  /** The minimum size of the window meanwhile, for tasks that can overtake those that wait for the command. */
+  readonly windowWhileApplyingUs?: number;
 }
 
 /** The state of one connection in one `FairQueue`. The queue maintains these fields. */
@@ -141,7 +143,9 @@ export class FairQueue {
   }
 
   #hasCapacity(): boolean {
-    return !this.#window.isFull && this.#iterationUs < iterationUsMax;
+    const { isApplying, windowWhileApplyingUs = 0 } = this.#options;
+    if (this.#iterationUs >= iterationUsMax) return false;
+    return !this.#window.isFull || (this.#window.inFlightUs < windowWhileApplyingUs && isApplying());
   }
 
   #admit(ticket: Ticket, waitedMs: number): void {
@@ -239,6 +243,8 @@ export class FairQueue {
       this.#stallTimer?.cancel();
       this.#stallTimer = undefined;
     }
+    // A long command may have begun, which enlarges the window.
+    if (this.#hasCapacity()) this.#schedule();
     this.#stalledMs = isApplying() ? 0 : this.#stalledMs + stallCheckMs;
     if (this.#stalledMs < stallTimeoutMs) return;
     const nowMs = clock.nowMs();

@@ -1,6 +1,6 @@
 /** Tests that the services queue or reject a heavy client, keep serving the others, and report it (V6). */
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { Admission } from '../../../src/api/admission/admission.ts';
 import { hostClock } from '../../../src/api/host-clock.ts';
 import { createServices } from '../../../src/api/services.ts';
@@ -274,4 +274,20 @@ test('the report has five clients at most, sums the connections of a user, and l
   await Promise.all(outcomes);
   expect(sample().map(({ user }) => user)).toEqual(['batch', '', '', '', '']);
   expect(warnings).toMatchObject([{ user: 'batch', connections: 2, requestsPerSecond: 80, delayMs: 700 }]);
+});
+
+test('L12: renewals that wait for a long command do not keep others out of the window', async () => {
+  const { member, metrics, open } = start();
+  for (const id of [1n, 2n]) member.apply({ type: 'grant', id, ttlMs: 5_000 });
+  member.held.set(1n, []);
+  const streams = times(121, () => open('/etcdserverpb.Lease/LeaseKeepAlive', heavy));
+  const other = streams.pop();
+  for (const stream of streams) times(100, () => stream.send({ ID: 1 }));
+  for (let n = 0; n < 100; n++) await nextIteration();
+  other.send({ ID: 2 });
+  for (let n = 0; n < 10; n++) await nextIteration();
+  expect([metrics.clients.queued() > 0, other.responses]).toEqual([true, []]);
+  vi.spyOn(member.state, 'isBetweenEntries', 'get').mockReturnValue(false);
+  await until(() => other.responses.length > 0, 'the other lease is renewed');
+  for (const stream of [...streams, other]) stream.close();
 });
