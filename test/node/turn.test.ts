@@ -52,6 +52,21 @@ test('L3: promotion follows the first entry of the own term and includes leases 
   expect(harness.takeResponses()).toEqual(['alive']);
 });
 
+test('L12: the TTL of a renewal that waits for the promotion counts from the promotion', () => {
+  const checkpoint: Command = { type: 'checkpoint', term: 2, leases: [{ id: 7n, stamp: 1, remainingMs: 1_000 }] };
+  const commands: Command[] = [{ ...grant, ttlMs: 2_000 }, checkpoint];
+  const entries = commands.map((command, at) => commandEntry(3 + at, 2, command, 2n, at));
+  const harness = new NodeHarness()
+    .follow(2, [empty(2, 2), ...entries], 4)
+    .lead()
+    .query('keepAlive', 7n);
+  for (let ms = 0; ms < 3_000; ms += 20) harness.ack(4).tick();
+  expect(harness.node.status().isPrimary).toBe(false);
+  // The round takes longer than the grace period of a new leader.
+  for (let ms = 0; ms < 500; ms += 20) harness.ack().tick();
+  expect(harness.ackRound().tick().ack().takeResponses()).toEqual(['alive']);
+});
+
 test('L2: a renewal waits for a pending local or forwarded revoke', () => {
   for (const forwarded of [false, true]) {
     const harness = promotedLeader();

@@ -41,8 +41,8 @@ class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
   readonly seq: number;
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
-  /** When the query reached the leader. A renewed TTL counts from this time. */
-  readonly receiptMs: number;
+  /** When the query reached the primary. A renewed TTL counts from this time. */
+  receiptMs: number;
   /** Set once, before the primary sees it. */
   ticket = 0;
 
@@ -186,6 +186,8 @@ export class LeaderTasks {
     const { leaseMs, dueMs } = this.#clock;
     this.primary.promote(entry.term, { index: entry.index - 1, term: termBefore }, leaseMs, dueMs);
     this.#isPromoting = true;
+    // Applying the entries of earlier terms may have taken longer than the TTL of a renewal that arrived in time (L12).
+    for (const query of this.#inbox) query.receiptMs = leaseMs;
     // A restarted follower has forgotten when it applied each lease checkpoint, and cannot deduct the elapsed time. Repeat them all once.
     this.#rejoinCount = undefined;
     this.#nextRepeatMs = dueMs;
