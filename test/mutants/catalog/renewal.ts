@@ -113,7 +113,8 @@ export const renewalMutants: readonly Mutant[] = [
       edit(
         proposer,
         '    const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);\n    for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);\n',
-        `    this.#waiting.push(...items);
+        `    const proposed = items.length;
+    this.#waiting.push(...items);
     this.#waiting = this.#waiting.slice(this.#proposeAll(this.#waiting, leaderTasks));
     leaderTasks.primary.waiting = new Set(
       this.#waiting.flatMap(({ command }) => (command.type === 'expire' ? command.leases.map(({ id }) => id) : [])),
