@@ -155,6 +155,11 @@ export class ProcessCluster extends Cluster {
     this.#links.cut(name, silent);
   }
 
+  /** Limits what each other member can send to `name`, until `heal`. */
+  limitInbound(name: string, bytesPerSecond: number): void {
+    this.#links.limitInbound(name, bytesPerSecond);
+  }
+
   /** Adds latency between members. `roundTripMs` is called once for each pair. */
   addPeerLatency(roundTripMs: () => number): void {
     this.#links.addLatency(roundTripMs);

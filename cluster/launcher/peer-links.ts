@@ -43,6 +43,12 @@ export class PeerLinks {
     }
   }
 
+  /** Limits what each other member can send to `name`. */
+  limitInbound(name: string, bytesPerSecond: number): void {
+    for (const outgoing of this.#proxies.values()) outgoing.get(name)?.slow('up', bytesPerSecond);
+    for (const proxy of this.#proxies.get(name)?.values() ?? []) proxy.slow('down', bytesPerSecond);
+  }
+
   /** Delays each pair of members by half of its round trip, both ways. */
   addLatency(roundTripMs: () => number): void {
     for (const [from, outgoing] of this.#proxies) {

@@ -1,78 +1,148 @@
 /**
- * Delays serializable reads and new watches until a restarted member has caught up. At first, such a member lacks the entries that it
- * applied last or missed while down. Without the delay it would serve an older state than before, and a watch from the current revision
- * would receive old events as new ones. The delay is bounded, so that a partitioned or last surviving member can still be read (K5).
- * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
+ * Tracks whether this member has caught up with the leader (docs/decisions/0058). It may be behind after a start, after it was cut off, and
+ * when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp` (interceptors/catch-up.ts) delays or
+ * refuses requests meanwhile. Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
-import { NO_MEMBER } from '../storage/format/entry.ts';
-import type { Member } from './member.ts';
-import { isNoLeaderOrTimeout, rpcError } from './wire/errors.ts';
-import type { CallContext, Incoming, Sink } from './wire/transport.ts';
-
-/** Maximum delay, in election timeouts since startup. Members that start together have a leader after three. */
-const timeoutsMax = { leaderless: 3, withLeader: 10 };
+import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import type { HostClock } from './host-clock.ts';
 
 /**
- * Whether serializable reads and new watches must wait. A member that has published its name and client URLs to the member list has caught
- * up, because it passes a read barrier first.
+ * - `current`: the member has caught up, and serves.
+ * - `checking`: it does not know yet how far behind it is. Requests wait.
+ * - `behind`: another member leads, and this one needs longer than requests should wait. They are refused.
+ * - `isolated`: it cannot catch up, and serves what it can from its own state.
  */
-export function isCatchingUp(member: Member): boolean {
-  if (member.isPublished) return false;
-  const timeouts = member.status().leader === NO_MEMBER ? timeoutsMax.leaderless : timeoutsMax.withLeader;
-  return member.clock.nowMs() - member.startedMs < timeouts * member.options.electionTimeoutMs;
+export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated';
+
+/** Time limits, in election timeouts. */
+const timeoutsMax = {
+  /** For the barrier. A member that stays this close to the leader can serve, so that sustained writes do not keep it out. */
+  barrier: 3,
+  /** For `checking`, from the first contact with the leader. */
+  checking: 1,
+  /** Without contact with a leader. Members that start together have one by then. */
+  leaderless: 3,
+  /** For a leader that applies its own log. No other member would serve its clients sooner, so it never refuses them. */
+  leading: 10,
+};
+
+/** The parts of `Member` (member.ts) that show its progress. */
+interface TrackedMember {
+  barrier(ctx: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
+  status(): { readonly leader: MemberId; readonly isLeader: boolean; readonly commitIndex: number };
+  readonly isCutOff: boolean;
+  readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
+  readonly clock: Pick<HostClock, 'nowMs'>;
+  readonly options: { readonly electionTimeoutMs: number };
 }
 
-/** Resolves when the member has caught up or the maximum delay has passed. */
-export async function waitForCatchUp(member: Member, ctx: CallContext): Promise<void> {
-  const wasAuthEnabled = member.state.authorizer.enabled;
-  while (isCatchingUp(member)) if (await tryBarrier(member, ctx)) break;
-  // Authentication was disabled in the stale state, so the request was admitted without checking its token. The client must retry, so that
-  // it is authenticated.
-  if (member.state.authorizer.enabled && !wasAuthEnabled) throw rpcError('usersChanged');
-}
+export class CatchUp {
+  readonly #member: TrackedMember;
+  readonly #listeners = new Set<() => void>();
+  #phase: CatchUpPhase = 'current';
+  #beganMs = 0;
+  /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
+  #firstContactMs: number | undefined;
+  #lastContactMs = 0;
+  #commitIndex = 0;
+  #isBarrierPending = false;
 
-/** Waits up to one election timeout for a read barrier. Rejects if a retry is pointless. */
-async function tryBarrier(member: Member, { signal }: CallContext): Promise<boolean> {
-  try {
-    await member.barrier({ timeoutMs: member.options.electionTimeoutMs, signal });
-    return true;
-  } catch (error) {
-    if (!isNoLeaderOrTimeout(error) || member.suspendReason !== undefined || signal.aborted) throw error;
-    return false;
+  constructor(member: TrackedMember) {
+    this.#member = member;
   }
-}
 
-/** Wraps a stream so that its requests are buffered until `ready` resolves. If it rejects, `fail` is called to end the stream. */
-export function bufferUntil(ready: Promise<void>, incoming: Incoming, fail: (error: unknown) => void): Incoming {
-  /** Undefined once the buffered requests have been delivered. */
-  let buffered: (() => void)[] | undefined = [];
-  let isPaused = false;
-  const release = (): void => {
-    for (const deliverOne of buffered ?? []) deliverOne();
-    buffered = undefined;
-    if (!isPaused) incoming.resume();
-  };
-  const listen = (sink: Sink): void => {
-    incoming.listen({
-      message: (bytes) => {
-        if (buffered === undefined) return sink.message(bytes);
-        const copy = Uint8Array.from(bytes);
-        buffered.push(() => sink.message(copy));
-      },
-      end: () => (buffered === undefined ? sink.end() : void buffered.push(() => sink.end())),
-    });
-    incoming.pause();
-    ready.then(release).catch(fail);
-  };
-  return {
-    listen,
-    pause: () => {
-      isPaused = true;
-      incoming.pause();
-    },
-    resume: () => {
-      isPaused = false;
-      if (buffered === undefined) incoming.resume();
-    },
-  };
+  get phase(): CatchUpPhase {
+    return this.#phase;
+  }
+
+  get isInProgress(): boolean {
+    return this.#phase === 'checking' || this.#phase === 'behind';
+  }
+
+  /** Calls `listener` after each change of the phase, until the returned function is called. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  async whenCurrent(): Promise<void> {
+    while (this.#phase !== 'current') {
+      let unsubscribe = (): void => {};
+      await new Promise<void>((resolve) => (unsubscribe = this.onChange(resolve)));
+      unsubscribe();
+    }
+  }
+
+  /** Call before the client ports open. Does nothing while the member is already catching up. */
+  begin(): void {
+    if (this.isInProgress) return;
+    this.#beganMs = this.#member.clock.nowMs();
+    this.#firstContactMs = undefined;
+    this.#lastContactMs = this.#beganMs;
+    this.#commitIndex = this.#member.status().commitIndex;
+    this.#enter('checking');
+    this.#requestBarrier();
+  }
+
+  /** Call whenever a part of a snapshot arrives. */
+  onSnapshotData(): void {
+    if (this.#member.suspendReason === 'corrupt') return;
+    this.begin();
+    this.#recordContact();
+  }
+
+  /** Call several times per election timeout. */
+  update(): void {
+    const { isCutOff, suspendReason } = this.#member;
+    // The clients of a corrupt member must see that error.
+    if (suspendReason === 'corrupt') this.#enter('isolated');
+    else if (this.isInProgress) this.#advance();
+    else if (isCutOff) this.#enter('isolated');
+    else if (this.#phase === 'isolated' && this.#member.status().leader !== NO_MEMBER) this.begin();
+  }
+
+  #advance(): void {
+    const member = this.#member;
+    const { leader, isLeader, commitIndex } = member.status();
+    // Replication can fill a slow link, so that the member counts as cut off although it makes progress.
+    const hasContact = (leader !== NO_MEMBER && !member.isCutOff) || commitIndex > this.#commitIndex;
+    this.#commitIndex = commitIndex;
+    if (isLeader) {
+      this.#lastContactMs = member.clock.nowMs();
+      this.#enter(this.#hasPassed(timeoutsMax.leading, this.#beganMs) ? 'current' : 'checking');
+    } else if (hasContact) this.#recordContact();
+    else if (this.#hasPassed(timeoutsMax.leaderless, this.#lastContactMs)) this.#enter('isolated');
+    if (this.isInProgress) this.#requestBarrier();
+  }
+
+  #recordContact(): void {
+    this.#lastContactMs = this.#member.clock.nowMs();
+    this.#firstContactMs ??= this.#lastContactMs;
+    if (this.#hasPassed(timeoutsMax.checking, this.#firstContactMs)) this.#enter('behind');
+  }
+
+  /** After a failure, the next `update` requests another barrier. */
+  #requestBarrier(): void {
+    if (this.#isBarrierPending) return;
+    this.#isBarrierPending = true;
+    const timeoutMs = timeoutsMax.barrier * this.#member.options.electionTimeoutMs;
+    const finish = (isReached: boolean): void => {
+      this.#isBarrierPending = false;
+      if (isReached) this.#enter('current');
+    };
+    this.#member.barrier({ timeoutMs, signal: new AbortController().signal }).then(
+      () => finish(true),
+      () => finish(false),
+    );
+  }
+
+  #hasPassed(timeouts: number, sinceMs: number): boolean {
+    return this.#member.clock.nowMs() - sinceMs >= timeouts * this.#member.options.electionTimeoutMs;
+  }
+
+  #enter(phase: CatchUpPhase): void {
+    if (phase === this.#phase) return;
+    this.#phase = phase;
+    for (const listener of [...this.#listeners]) listener();
+  }
 }

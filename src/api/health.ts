@@ -1,6 +1,6 @@
 /**
- * The grpc.health.v1 service. A member is SERVING if it can reach a leader and its state may be served (`Member.suspendReason`). As in
- * etcd, only the empty service name is known.
+ * The grpc.health.v1 service. A member is SERVING if it can reach a leader, has caught up, and its state may be served
+ * (`Member.suspendReason`). As in etcd, only the empty service name is known.
  */
 
 import { NO_MEMBER } from '../storage/format/entry.ts';
@@ -18,7 +18,10 @@ const pollMs = 500;
 
 export function healthService({ member }: Api): ServiceMethods {
   const status = (): number =>
-    member.status().leader === NO_MEMBER || member.isCutOff || member.suspendReason !== undefined
+    member.status().leader === NO_MEMBER ||
+    member.isCutOff ||
+    member.catchUp.isInProgress ||
+    member.suspendReason !== undefined
       ? notServing
       : serving;
   return {

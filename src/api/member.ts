@@ -20,6 +20,7 @@ import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
 import type { MemberId } from '../storage/format/entry.ts';
+import type { CatchUp } from './catch-up.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
 import type { LostLeases } from './lease/lost-leases.ts';
@@ -135,8 +136,8 @@ export interface Member {
    * serves clients from the start. Read on every RPC.
    */
   readonly isLearner: boolean;
-  /** The start time, on `clock`. */
-  readonly startedMs: number;
+  /** Whether this member has caught up with the leader. */
+  readonly catchUp: CatchUp;
   /** Whether this member has seen its name and client URLs in the member list since it started. */
   readonly isPublished: boolean;
   /** Another member has reported that this one was removed from the cluster. */

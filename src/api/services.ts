@@ -14,6 +14,7 @@ import { clusterService } from './cluster/service.ts';
 import { ResponseHeaders } from './header.ts';
 import { healthService } from './health.ts';
 import { guardAuth } from './interceptors/auth.ts';
+import { guardCatchUp } from './interceptors/catch-up.ts';
 import { guardClients, guardLeader, guardState } from './interceptors/guards.ts';
 import { instrument } from './interceptors/metrics.ts';
 import { kvService } from './kv/service.ts';
@@ -69,6 +70,8 @@ export function createServices(member: Member, { metrics, onBug, ...options }: S
   const stateGuard = guardState(member);
   // In the order in which a request passes them, after `instrument` has counted it.
   const interceptors: readonly Interceptor[] = [
+    // Delays an RPC, or sends it to another member, while this one catches up with the leader.
+    guardCatchUp(api),
     // Sets `ctx.caller`, if authentication is enabled.
     guardAuth(api, logins),
     // Rejects an invalid client version, and most RPCs on a learner.

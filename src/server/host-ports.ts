@@ -117,6 +117,7 @@ export function createSnapshotReceiver(
   log: Logger,
   enqueue: (input: Input) => void,
   hasDiverged: () => boolean = () => false,
+  onData: () => void = () => undefined,
 ): SnapshotReceiver {
   const stage = (): MemberStorage['stage'] => {
     const storage = getStorage();
@@ -128,8 +129,12 @@ export function createSnapshotReceiver(
       if (hasDiverged()) throw new SnapshotRejectedError('the history of the receiver has diverged; see its log');
       await stage().begin(header, dataFormat);
       log.info('receiving a snapshot', { from: header.from, index: header.meta.index });
+      onData();
     },
-    chunk: (records) => stage().chunk(records),
+    chunk: (records) => {
+      onData();
+      return stage().chunk(records);
+    },
     end: async () => {
       const { header, recordCount, sizeBytes, chunks } = await stage().end();
       const lacksMemory = !fitsInMemory(sizeBytes + recordCount * versionQuotaBytes);

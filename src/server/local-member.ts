@@ -1,5 +1,6 @@
 /** Implements `Member`, the API services' view of the node. Turns their requests into node input and delivers the results. */
 import { randomBytes } from 'node:crypto';
+import { CatchUp } from '../api/catch-up.ts';
 import { type HostClock, hostClock } from '../api/host-clock.ts';
 import { LeaseCallers } from '../api/lease/callers.ts';
 import { LostLeases } from '../api/lease/lost-leases.ts';
@@ -60,7 +61,7 @@ export class LocalMember implements Member {
   readonly leaseHistory: LeaseHistory;
   readonly leaseCallers = new LeaseCallers();
   readonly lostLeases: LostLeases;
-  readonly startedMs: number;
+  readonly catchUp: CatchUp = new CatchUp(this);
   isPublished = false;
   isRemoved = false;
   readonly #node: Node;
@@ -79,7 +80,6 @@ export class LocalMember implements Member {
       for (const listener of this.#suspendListeners) listener();
     };
     this.clock = options.clock ?? hostClock;
-    this.startedMs = this.clock.nowMs();
     this.#largeWrites = new LargeWriteThrottle(node, this.clock);
     this.leaseHistory = node.leaseHistory;
     const ackProbe = new TcpAckProbe();

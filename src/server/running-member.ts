@@ -39,6 +39,7 @@ import { createAutoCompactor } from './maintenance/auto-compaction.ts';
 import { BackendMaintenance } from './maintenance/backend.ts';
 import { DiskIntegrity } from './maintenance/disk-integrity.ts';
 import { MembershipTracker } from './membership-tracker.ts';
+import { monitorCatchUp } from './monitoring/catch-up-monitor.ts';
 import { logDivergedHistory } from './monitoring/diagnostics.ts';
 import { HealthLog } from './monitoring/health-log.ts';
 import { LeaderLog } from './monitoring/leader-log.ts';
@@ -102,12 +103,12 @@ export class RunningMember {
     const slowRequestLog = new SlowRequestLog(config.slowRequestMs, log.child('grpc'));
     const metrics = new Metrics({ processMetrics: true, slowRequestLog });
     const options = buildNodeOptions(config, booted, metrics);
-    const catchUp = new CatchUpThrottle();
+    const throttle = new CatchUpThrottle();
     const turnMonitor = new TurnMonitor(config, log.child('pace'));
     this.#loop = new TurnLoop(options.tickMs, this.#fatal, (node, startMs) => {
       turnMonitor.recordTurn(node.raft.role === 'leader', startMs);
       readScheduler.priority.afterTurn();
-      return catchUp.recordTurn(node, startMs);
+      return throttle.recordTurn(node, startMs);
     });
     const { storage, hardState, base, needsSnapshot, divergence } = booted;
     if (divergence !== undefined) logDivergedHistory(log.child('peer'), { reason: divergence });
@@ -163,6 +164,7 @@ export class RunningMember {
       recentLines: () => deps.recentLines.lines,
       fetchReport: (id) => peerPort.peers.fetchStatus(id),
     });
+    monitorCatchUp(this.#member.catchUp, metrics.registry, log);
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
@@ -177,10 +179,10 @@ export class RunningMember {
       progressIntervalMs: config.watchProgressMs,
       logins: this.#logins,
     };
-    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics, catchUp));
+    peerPort.start(booted, publishedNames({ machine }), this.#peerPortHost(metrics, throttle));
   }
 
-  #peerPortHost(metrics: Metrics, catchUp: CatchUpThrottle): PeerPortHost {
+  #peerPortHost(metrics: Metrics, throttle: CatchUpThrottle): PeerPortHost {
     const { config, booted, log } = this.#deps;
     return {
       fresh: () => this.#node.options.isNew === true && this.#node.raft.commit <= 1,
@@ -193,6 +195,7 @@ export class RunningMember {
       report: () =>
         encodeLocalReport(this.#member, metrics, this.#logins.tokenActivity(), this.#integrity.statusErrors),
       hasDiverged: () => this.#node.raft.isHalted,
+      onSnapshotData: () => this.#member.catchUp.onSnapshotData(),
       onRemoved: () => {
         if (!this.#isStopping)
           log.warn(`this member was removed from its cluster; its data remains in ${config.dataDir}`);
@@ -200,7 +203,7 @@ export class RunningMember {
         this.#beginStop();
       },
       enqueue: (input) => {
-        catchUp.observe(input);
+        throttle.observe(input);
         this.#node.enqueue(input);
       },
       fatal: this.#fatal,
@@ -235,16 +238,19 @@ export class RunningMember {
       const { raft } = this.#node;
       const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
       const healthLog = new HealthLog(log.child('health'), this.#member);
+      const { catchUp } = this.#member;
       this.#loop.every(leaderPollMs, () => {
         this.#nodeMetrics.recordLeader(raft.leader);
         leaderLog.poll();
         healthLog.update(performance.now());
+        catchUp.update();
       });
       const isStopping = (): boolean => signal.aborted || this.#isStopping;
       await waitUntilAdded(booted, this.#node, isStopping);
       await bumpRevision(config, this.#member, log, isStopping);
       if (signal.aborted) stop();
       if (this.#isStopping) return await this.#exitCode;
+      catchUp.begin();
       const clientUrls = await this.#listen();
       if (signal.aborted) stop();
       else signal.addEventListener('abort', stop);
@@ -252,7 +258,10 @@ export class RunningMember {
       if (compactor !== undefined) this.#every(compactor.intervalMs, () => void compactor.step());
       const advertisedConfig = { ...config, advertiseClientUrls: clientUrls };
       const publication = { config: advertisedConfig, self: raft.id, member: this.#member, log };
-      void publish(publication, () => this.#isStopping).then((isPublished) => isPublished && this.#onPublished());
+      void catchUp
+        .whenCurrent()
+        .then(() => publish(publication, () => this.#isStopping))
+        .then((isPublished) => isPublished && this.#onPublished());
       return await this.#exitCode;
     } finally {
       signal.removeEventListener('abort', stop);

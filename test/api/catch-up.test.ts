@@ -1,124 +1,140 @@
-/**
- * Tests what a member serves between startup and its first read barrier, and while it has no state (K5).
- * @module-tag slow
- */
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+/** Tests when a member counts as catching up, in simulated time (K5). */
+import { expect, test } from 'vitest';
+import { CatchUp, type CatchUpPhase } from '../../src/api/catch-up.ts';
+import { hostClock } from '../../src/api/host-clock.ts';
+import type { Member, RequestContext } from '../../src/api/member.ts';
 import { UnavailableError } from '../../src/api/wire/errors.ts';
-import { toNumber } from '../../src/api/wire/int64.ts';
-import { wire } from '../../src/api/wire/messages.ts';
 import { FakeMember } from './fake-member.ts';
-import { bytes, Fixture, text, until, type WireClient } from './wire-client.ts';
 
-let fixture: Fixture;
-let client: WireClient;
-/** Pending barriers, which the test resolves or rejects. */
-let barriers: { readonly resolve: () => void; readonly fail: (error: unknown) => void }[];
+const template = new FakeMember({ electionTimeoutMs: 1_000 });
 
-beforeEach(async () => {
-  fixture = await Fixture.start({ member: new FakeMember({ electionTimeoutMs: 600_000 }) });
-  client = fixture.client();
-  barriers = [];
-  const { member } = fixture;
-  member.isPublished = false;
-  member.barrier = () => new Promise((resolve, fail) => barriers.push({ resolve, fail }));
-  member.put('k', 'old');
-});
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+/** A follower whose barriers take `lagMs`. */
+class LaggingMember {
+  readonly options = template.options;
+  readonly clock = { ...hostClock, nowMs: () => this.#nowMs };
+  readonly catchUp = new CatchUp(this);
+  leader = 7n;
+  isLeader = false;
+  commitIndex = 1;
+  isCutOff = false;
+  suspendReason: Member['suspendReason'];
+  lagMs = Number.POSITIVE_INFINITY;
+  #nowMs = 0;
+  #pollBarrier: (() => void) | undefined;
 
-const rangeRequest = { key: bytes('k'), serializable: true };
-const nextBarrier = async (): Promise<(typeof barriers)[number]> => {
-  await until(() => barriers.length > 0, 'a barrier waits');
-  return barriers.shift() as (typeof barriers)[number];
-};
-const get = async (): Promise<string> => {
-  const { kvs } = await client.call('/etcdserverpb.KV/Range', wire.RangeRequest, wire.RangeResponse, rangeRequest);
-  return text(kvs[0]?.value ?? bytes(''));
-};
+  status(): ReturnType<Member['status']> {
+    return { ...template.status(), leader: this.leader, isLeader: this.isLeader, commitIndex: this.commitIndex };
+  }
 
-describe('a member that has just started', () => {
-  test.each([
-    ['Range', () => wire.RangeRequest.encode(rangeRequest)],
-    ['Txn', () => wire.TxnRequest.encode({ success: [{ requestRange: rangeRequest }] })],
-  ])('serves a serializable %s once it has caught up', async (method, request) => {
-    const response = client.raw(`/etcdserverpb.KV/${method}`, request());
-    const barrier = await nextBarrier();
-    fixture.member.put('k', 'new');
-    barrier.resolve();
-    expect(text((await response) as Uint8Array)).toContain('new');
-  });
+  barrier({ timeoutMs = 7_000 }: RequestContext): Promise<void> {
+    const startMs = this.#nowMs;
+    return new Promise((resolve, reject) => {
+      this.#pollBarrier = () => {
+        if (this.#nowMs - startMs >= this.lagMs) resolve();
+        else if (this.#nowMs - startMs >= timeoutMs) reject(new UnavailableError('timedOut'));
+      };
+    });
+  }
 
-  test('makes the client retry if authentication was enabled meanwhile', async () => {
-    const response = client.raw('/etcdserverpb.KV/Range', wire.RangeRequest.encode(rangeRequest));
-    const barrier = await nextBarrier();
-    vi.spyOn(fixture.member.state.authorizer, 'enabled', 'get').mockReturnValue(true);
-    barrier.resolve();
-    expect(await response).toMatchObject({ code: 14, text: expect.stringContaining('users have changed') });
-  });
+  /** Returns the phase after `ms`. `step` runs every 100 ms. */
+  async after(ms: number, step = (): unknown => undefined): Promise<CatchUpPhase> {
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
+      this.#nowMs += 100;
+      step();
+      this.#pollBarrier?.();
+      await Promise.resolve();
+      this.catchUp.update();
+    }
+    return this.catchUp.phase;
+  }
+}
 
-  test('starts a watch at the revision it has caught up to', async () => {
-    const watch = client.watch();
-    watch.send({ createRequest: { key: bytes('k') } });
-    const barrier = await nextBarrier();
-    // Once a later RPC completes, the watch request has arrived.
-    await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
-    fixture.member.put('k', 'missed while it was down');
-    barrier.resolve();
-    expect(toNumber((await watch.next()).header?.revision ?? 0)).toBe(3);
-    fixture.member.put('k', 'new');
-    expect((await watch.next()).events.map(({ kv }) => text(kv?.value ?? bytes('')))).toEqual(['new']);
-    watch.send({ cancelRequest: { watchId: 0 } });
-    expect((await watch.next()).canceled).toBe(true);
-  });
+function started(properties: Partial<LaggingMember> = {}): LaggingMember {
+  const member = Object.assign(new LaggingMember(), properties);
+  member.catchUp.begin();
+  return member;
+}
 
-  test('ends a delayed watch if its barrier fails or its request is malformed', async () => {
-    const late = client.bidi('/etcdserverpb.Watch/Watch');
-    (await nextBarrier()).fail(new UnavailableError('stopped'));
-    expect(await late.status).toMatchObject({ code: 14 });
-    const bad = client.bidi('/etcdserverpb.Watch/Watch');
-    bad.write(bytes('\x0a\x7f'));
-    (await nextBarrier()).resolve();
-    expect(await bad.status).toMatchObject({ code: 13 });
-  });
+async function running(): Promise<LaggingMember> {
+  const member = started({ lagMs: 0 });
+  expect(await member.after(100)).toBe('current');
+  member.lagMs = Number.POSITIVE_INFINITY;
+  return member;
+}
 
-  test.each([
-    ['noLeader', 0n, 3],
-    ['timedOut', 7n, 10],
-  ] as const)('serves its local state if barriers keep failing with %s', async (reason, leader, timeouts) => {
-    const { member } = fixture;
-    const startedAgo = (count: number): number => member.clock.nowMs() - count * member.options.electionTimeoutMs;
-    member.leader = leader;
-    member.startedMs = startedAgo(timeouts - 1);
-    const response = get();
-    (await nextBarrier()).fail(new UnavailableError(reason));
-    const again = await nextBarrier();
-    member.startedMs = startedAgo(timeouts);
-    again.fail(new UnavailableError(reason));
-    expect([await response, await get(), barriers]).toEqual(['old', 'old', []]);
-  });
-
-  test('needs no barrier once it is published', async () => {
-    fixture.member.isPublished = true;
-    expect([await get(), barriers]).toEqual(['old', []]);
-  });
-});
-
-test('A1: a member without a state cannot authenticate, so it serves only its status', async () => {
-  fixture.member.suspendReason = 'noLeader';
-  for (const method of ['Cluster/MemberList', 'Maintenance/HashKV', 'Maintenance/Defragment', 'KV/Range'])
-    expect(await client.raw(`/etcdserverpb.${method}`, bytes(''))).toEqual({ code: 14, text: 'etcdserver: no leader' });
-  expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toMatchObject({ code: 14 });
-  const status = await client.raw('/etcdserverpb.Maintenance/Status', bytes(''));
-  expect(wire.StatusResponse.decode(status as Uint8Array).errors).toEqual([
-    expect.stringContaining('waits for the state'),
+test('a follower is behind after an election timeout, and for as long as it takes to catch up', async () => {
+  const member = started();
+  expect([await member.after(900), await member.after(300), await member.after(600_000)]).toEqual([
+    'checking',
+    'behind',
+    'behind',
   ]);
-  const health = await client.call(
-    '/grpc.health.v1.Health/Check',
-    wire.HealthCheckRequest,
-    wire.HealthCheckResponse,
-    {},
-  );
-  expect(health.status).toBe(2);
+  member.lagMs = 0;
+  expect(await member.after(200)).toBe('current');
+});
+
+test('the time without a leader does not make a starting member behind', async () => {
+  const member = started({ leader: 0n });
+  await member.after(2_500);
+  member.leader = 7n;
+  expect(await member.after(900)).toBe('checking');
+});
+
+test.each([
+  [2_500, 'current'],
+  [3_500, 'behind'],
+])('a follower that stays %i ms behind under sustained writes is %s', async (lagMs, phase) => {
+  expect(await started({ lagMs }).after(60_000)).toBe(phase);
+});
+
+test.each([
+  ['has no leader', { leader: 0n }],
+  ['hears a leader but is cut off', { isCutOff: true }],
+])('a member that %s serves its own state after three election timeouts', async (_, fault) => {
+  const starting = started(fault);
+  expect([await starting.after(2_900), await starting.after(100), await starting.after(60_000)]).toEqual([
+    'checking',
+    'isolated',
+    'isolated',
+  ]);
+  const behind = started();
+  await behind.after(5_000);
+  Object.assign(behind, fault);
+  expect([await behind.after(2_900), await behind.after(100)]).toEqual(['behind', 'isolated']);
+});
+
+test('a member stays behind while replication fills its link and makes it count as cut off', async () => {
+  const member = started({ isCutOff: true });
+  expect(await member.after(10_000, () => member.commitIndex++)).toBe('behind');
+  expect(await member.after(10_000, () => member.catchUp.onSnapshotData())).toBe('behind');
+});
+
+test('a leader that applies its own log refuses no client, and delays them for ten election timeouts at most', async () => {
+  const member = started({ isLeader: true });
+  expect([await member.after(9_900), await member.after(100)]).toEqual(['checking', 'current']);
+});
+
+test('a member that was cut off catches up when it is connected again', async () => {
+  const member = await running();
+  member.isCutOff = true;
+  expect(await member.after(100)).toBe('isolated');
+  member.isCutOff = false;
+  expect([await member.after(100), await member.after(1_200)]).toEqual(['checking', 'behind']);
+});
+
+test('a running member catches up when a snapshot arrives, but not after an election or because it is slow', async () => {
+  const member = await running();
+  member.leader = 0n;
+  await member.after(2_000);
+  member.leader = 8n;
+  expect(await member.after(10_000)).toBe('current');
+  member.catchUp.onSnapshotData();
+  expect(await member.after(1_000)).toBe('behind');
+});
+
+test('D6: a corrupt member does not hide its error behind catching up', async () => {
+  const member = started({ suspendReason: 'corrupt' });
+  await member.after(100);
+  member.catchUp.onSnapshotData();
+  expect([member.catchUp.phase, await member.after(10_000)]).toEqual(['isolated', 'isolated']);
 });

@@ -3,6 +3,7 @@
  * proposal is applied one microtask later.
  */
 
+import { CatchUp } from '../../src/api/catch-up.ts';
 import { hostClock } from '../../src/api/host-clock.ts';
 import { LeaseCallers } from '../../src/api/lease/callers.ts';
 import { LostLeases } from '../../src/api/lease/lost-leases.ts';
@@ -49,7 +50,7 @@ export class FakeMember implements Member {
   term = 2;
   quotaBytes = 512 * 1024 * 1024;
   isLearner = false;
-  startedMs = this.clock.nowMs();
+  readonly catchUp: CatchUp = new CatchUp(this);
   isPublished = true;
   isRemoved = false;
   leadingTerm: number | undefined;

@@ -12,6 +12,7 @@ import { ClientListener, type ListenerOptions } from '../../transport/grpc/liste
 import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
 import { Logins } from '../auth/logins.ts';
+import { delayPreface } from '../interceptors/catch-up.ts';
 import type { Member } from '../member.ts';
 import { createServices, type ServicesOptions } from '../services.ts';
 import type { HttpAccessRules } from './access-control.ts';
@@ -78,6 +79,7 @@ export function createProtocolServers(options: ClientPortOptions): ListenerOptio
     streamBufferBytesMax,
     onUploadEvicted: (host: string) => metrics.clients.rejected('request_bytes', host),
     certificatesNameUsers: options.certificatesNameUsers === true,
+    delayPreface: () => delayPreface(member),
   };
   if (options.only === 'grpc') return { http1: unsupportedProtocol, http2: new GrpcServer(table, grpc) };
   return {

@@ -7,13 +7,12 @@ import type { Range } from '../../state/commands/command.ts';
 import type { RangeResult, TxnOpResult } from '../../state/commands/outcome.ts';
 import type { Rejection } from '../../state/mvcc/kv-store.ts';
 import type { OpenRead } from '../../state/mvcc/open-read.ts';
-import { isCatchingUp, waitForCatchUp } from '../catch-up.ts';
 import type { Member, MemberState } from '../member.ts';
 import type { Api, ResultAtRevision } from '../method.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { readScheduler } from '../wire/read-scheduler.ts';
 import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
-import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
+import { ChainedWaiter, type MaybePromise } from '../wire/waiter.ts';
 
 /** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
 const smallReadStepsMax = 4;
@@ -21,7 +20,6 @@ const smallReadStepsMax = 4;
 /** Resolves when the read may run. */
 export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
   if (!serializable) await member.barrier(ctx);
-  else if (isCatchingUp(member)) await waitForCatchUp(member, ctx);
   await readScheduler.acquire(ctx.peer);
   checkCanRespond(member, ctx);
 }
@@ -40,7 +38,6 @@ export function runWhenReadable(
   };
   const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
   if (!serializable) member.barrierFor(waiter, ctx);
-  else if (isCatchingUp(member)) settle(waiter, waitForCatchUp(member, ctx));
   else waiter.done(undefined);
 }
 

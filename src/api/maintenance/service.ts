@@ -101,11 +101,12 @@ function checkDowngradeTarget(target: string): void {
 }
 
 /** Returns `StatusResponse.errors`, using etcd's texts where they exist. */
-export function statusErrors(status: MemberStatus, { suspendReason }: Member): readonly string[] {
+export function statusErrors(status: MemberStatus, { suspendReason, catchUp }: Member): readonly string[] {
   const leaderless = status.leader === NO_MEMBER ? [errorText('noLeader')] : [];
   const awaitingSnapshot =
     suspendReason === 'noLeader' ? ['leasehold: this member waits for the state of another'] : [];
+  const behind = catchUp.phase === 'behind' ? [errorText('behindLeader')] : [];
   const damaged = status.diskDamage === undefined ? [] : [`leasehold: ${status.diskDamage}`];
   const diverged = status.hasDiverged === true ? ['leasehold: the history of this member has diverged'] : [];
-  return [...leaderless, ...awaitingSnapshot, ...damaged, ...diverged, ...status.alarms.map(alarmText)];
+  return [...leaderless, ...awaitingSnapshot, ...behind, ...damaged, ...diverged, ...status.alarms.map(alarmText)];
 }

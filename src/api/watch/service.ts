@@ -2,10 +2,8 @@
 
 import { watchProgressMsDefault } from '../../base/limits.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import { bufferUntil, isCatchingUp, waitForCatchUp } from '../catch-up.ts';
 import type { Api } from '../method.ts';
 import { EventCache } from '../wire/encode/watch-responses.ts';
-import { toRpcError } from '../wire/errors.ts';
 import type { Method } from '../wire/transport.ts';
 import { WatchScheduler, WatchTaskQueue } from './scheduler.ts';
 import { WatchStream } from './stream.ts';
@@ -16,16 +14,14 @@ export function watchService(
   progressIntervalMs = watchProgressMsDefault,
   events = new EventCache(),
 ): ServiceMethods {
-  const { member, onBug } = api;
+  const { member } = api;
   const shared = { events, scheduler: new WatchScheduler(), tasks: new WatchTaskQueue(), ...api };
   const method = ({ withCauses }: { readonly withCauses: boolean }): Method => ({
     kind: 'bidi',
     call: (incoming, outgoing, ctx) => {
       // Keeps the streams from sending their progress notifications at the same time.
       const jitterMs = member.clock.random() * progressIntervalMs * 0.1;
-      const fail = (error: unknown): void => outgoing.fail(toRpcError(error, onBug));
-      const source = isCatchingUp(member) ? bufferUntil(waitForCatchUp(member, ctx), incoming, fail) : incoming;
-      const requests = shared.tasks.throttle(source);
+      const requests = shared.tasks.throttle(incoming);
       new WatchStream(shared, requests, outgoing, ctx, progressIntervalMs + jitterMs, withCauses);
     },
   });

@@ -24,6 +24,8 @@ export interface ConnectionLiveness {
 
 interface CallConnection {
   readonly liveness: ConnectionLiveness;
+  /** Makes the client send its further RPCs over another connection. Open RPCs continue. */
+  goAway?(): void;
 }
 
 /** How admitted work ended. Only 'succeeded' shows a `FairQueue` that the member is making progress. */

@@ -54,6 +54,7 @@ export function diagnose(
     checkMembers(members, unreachable),
     checkHistory([...members, ...unreachable]),
     checkSnapshots(members),
+    checkCatchUp(members),
     checkDiskDamage(members),
     ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
     checkClocks(members),
@@ -186,6 +187,17 @@ function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
     ok: false,
     says: waiting.map(({ name }) => `${name} is waiting for a snapshot`).join('; '),
     fix: 'the leader sends it automatically; if this persists, see the logs of both, and check that each reaches the other',
+  };
+}
+
+function checkCatchUp(members: readonly MemberStatus[]): Finding | undefined {
+  const behind = members.filter(({ metrics }) => metrics.value('leasehold_catching_up') === 1);
+  if (behind.length === 0) return undefined;
+  return {
+    check: 'catching up',
+    ok: false,
+    says: behind.map(({ name }) => `${name} is catching up and sends its clients to other members`).join('; '),
+    fix: 'wait, and stop no other member meanwhile; if this persists, see docs/operate/availability.md#catching-up',
   };
 }
 

@@ -299,7 +299,12 @@ export function toCallFailure(error: unknown, maybeSent: boolean): CallFailure {
   const text = details ?? message ?? String(error);
   if (typeof code !== 'number') return new CallFailure(grpcCodes.unknown, text, maybeSent);
   const isBroken = code === grpcCodes.internal && brokenConnectionPattern.test(text);
-  return new CallFailure(isBroken ? grpcCodes.unavailable : code, text, maybeSent && !notProcessedPattern.test(text));
+  const hint = text === 'Stream refused by server' ? ': the member is catching up, cut off or overloaded' : '';
+  return new CallFailure(
+    isBroken ? grpcCodes.unavailable : code,
+    text + hint,
+    maybeSent && !notProcessedPattern.test(text),
+  );
 }
 
 function toGrpcMetadata(entries: Metadata): grpc.Metadata {

@@ -32,6 +32,8 @@ export interface PeerPortHost {
   /** Whether this member's history has diverged, so that it accepts no snapshot. */
   hasDiverged(): boolean;
   enqueue(input: Input): void;
+  /** Called whenever a part of a snapshot arrives. */
+  onSnapshotData(): void;
   /** Called when this member was removed from its cluster. */
   onRemoved(): void;
   /** Called when a peer rejects this member's data. */
@@ -89,6 +91,7 @@ export async function openPeerPort(
       log,
       enqueue,
       () => host?.hasDiverged() === true,
+      () => host?.onSnapshotData(),
     ),
     events: {
       onMessage: (message) => enqueue({ type: 'message', message }),

@@ -69,6 +69,8 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   /** Calls whose request arrived in the chunk being read. */
   #readyCalls: Call[] = [];
   #sendScheduled = false;
+  #isPrefaceDelayed = false;
+  #isGoingAway = false;
   /** The unused part of a write buffer that the socket references. It counts against the send budget until the socket has drained. */
   #pinnedBytes = 0;
   /** When input was last read, and when the last PING was sent, by `performance.now()`. */
@@ -121,7 +123,28 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
     return this.accepted.tryReserve(bytes + pieces * waitingMessageBytes);
   }
 
+  /**
+   * Sends nothing until `delay` resolves or a request arrives. A gRPC client does not use a connection before it has the server's preface,
+   * whereas other HTTP/2 clients send their request at once.
+   */
+  delayPreface(delay: Promise<void>): void {
+    this.#isPrefaceDelayed = true;
+    void delay.then(() => this.#sendPreface());
+  }
+
+  #sendPreface(): void {
+    this.#isPrefaceDelayed = false;
+    this.scheduleSend();
+  }
+
+  goAway(): void {
+    this.#isGoingAway = true;
+    this.http2.shutdown();
+  }
+
   tryRedirect(): boolean {
+    // After a GOAWAY, no retry can arrive on this connection.
+    if (this.#isGoingAway) return true;
     if (this.lastReadMs - this.#lastRedirectMs < retryMsMax) return false;
     this.#lastRedirectMs = this.lastReadMs;
     return true;
@@ -177,7 +200,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   send(writer: FrameWriter): void {
     this.#sendScheduled = false;
     const socket = this.#socket;
-    if (socket.destroyed || socket.writableEnded) return;
+    if (socket.destroyed || socket.writableEnded || this.#isPrefaceDelayed) return;
     // The send budget may destroy the socket during the loop.
     for (let more = true; more && !socket.destroyed && socket.writableLength < clientSocketBytesMax; ) {
       more = this.http2.write(writer);
@@ -227,6 +250,7 @@ export class GrpcConnection implements ConnectionHost, CallConnection {
   // ConnectionHost
 
   onRequest(stream: Stream, headers: RequestHeaders): void {
+    if (this.#isPrefaceDelayed) this.#sendPreface();
     this.#host.onRequest(this, stream, headers);
   }
 

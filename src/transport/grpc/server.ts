@@ -33,6 +33,8 @@ export interface GrpcServerOptions extends CallOptions {
   readonly ping?: { readonly everyMs: number; readonly timeoutMs: number };
   /** How long a connection may stay open without an RPC. */
   readonly idleMs?: number;
+  /** Called for each new connection. See `GrpcConnection.delayPreface`. */
+  readonly delayPreface?: () => Promise<void> | undefined;
 }
 
 /** How many times connections are checked within the shortest of the ping interval, the ping timeout and the idle timeout. */
@@ -79,6 +81,8 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     });
     // TLS may deliver the last bytes and EOF in one read. Pending output must be sent before the listener closes the socket.
     accepted.socket.prependOnceListener('end', () => connection.send(this.#writer));
+    const delay = this.options.delayPreface?.();
+    if (delay !== undefined) connection.delayPreface(delay);
     connection.listen();
   }
 
