@@ -149,7 +149,7 @@ export class Node {
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
     if (restored.hasDiverged === true) this.corruptionChecker.halt();
     this.#leaderTasks = this.#createLeaderTasks();
-    this.health = new Health(options, raft, ports, this.#clock);
+    this.health = new Health(options, raft, ports, this.#clock, () => this.#machine.appliedTerm);
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
@@ -399,7 +399,7 @@ export class Node {
     if (!this.health.admit(message)) return;
     switch (message.type) {
       case 'health':
-        this.health.receive(message);
+        this.health.receive(message, this.#applier.busy);
         break;
       case 'append':
       case 'forwardCommands':

@@ -120,6 +120,8 @@ export interface HealthReport extends Envelope {
   readonly isCoolingDown: boolean;
   /** The receiver should send its own report at once. */
   readonly wantsResponse: boolean;
+  /** The term of the sender's last applied entry. It is omitted if either member runs a release before 0.4.0. */
+  readonly appliedTerm?: number | undefined;
 }
 
 export type PeerMessage = Message | Forward | TtlTransfer | DigestMessage | HealthReport;

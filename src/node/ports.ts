@@ -44,6 +44,8 @@ export type Diagnostic =
   | ({ readonly type: 'invalidMessage' } & InvalidMessage)
   /** This member gives up leadership because of its latency: `diskMs` per WAL write, plus `linkMs` for a round trip to a majority. */
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
+  /** This member gives up leadership because a follower has applied the entries of earlier terms first. */
+  | { readonly type: 'laggingLeader' }
   /** Digests differ and none has a majority, so the corrupt member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
 

@@ -2,6 +2,7 @@
 
 import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
 import { shorterAppend } from '../raft/support/shorter-append.ts';
+import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
 import {
@@ -76,6 +77,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'congested-leader': congestedLeaderStepsDown,
   'late-renewal-beside-backlog': lateRenewalBesideBacklog,
   'slowness-follows-the-leader': slownessFollowsTheLeader,
+  'lagging-leader': checkLaggingLeader,
   'link-flaps': linkFlaps,
   'requests-from-two-boots': requestsFromTwoBoots,
   'abandoned-snapshot': abandonedSnapshot,

@@ -3,13 +3,13 @@
  * members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (docs/decisions/0049).
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off fails
- * requests, so that its clients try another. A slow leader gives up leadership. Followers replace a leader that does not respond to them.
+ * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not respond to them.
  * Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
@@ -49,6 +49,7 @@ export class Health {
   readonly #raft: Raft;
   readonly #ports: Ports;
   readonly #clock: Clock;
+  readonly #appliedTerm: () => Term;
   readonly #timeoutMs: number;
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #latenessMsMax: number;
@@ -61,7 +62,8 @@ export class Health {
   /** When this member stops being cut off, if its links stay slow but working. */
   #recoveredAtMs = 0;
 
-  constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock) {
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, appliedTerm: () => Term) {
+    this.#appliedTerm = appliedTerm;
     this.#raft = raft;
     this.#ports = ports;
     this.#clock = clock;
@@ -105,7 +107,8 @@ export class Health {
     for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });
   }
 
-  receive(report: HealthReport): void {
+  /** `isApplying` is as for `tick`. */
+  receive(report: HealthReport, isApplying: boolean): void {
     const { from } = report;
     const peer = this.#peers.get(from);
     if (peer === undefined) return;
@@ -113,6 +116,17 @@ export class Health {
     this.#leaderMonitor.receive(report);
     this.#updateCutOff();
     if (report.wantsResponse) this.#send(from, peer, { wantsResponse: false });
+    if (isApplying || this.#raft.hasCommitted) this.#yieldIfBehind(report);
+  }
+
+  /**
+   * A new leader serves nothing until it has applied the entries of earlier terms. It therefore hands over to a follower that has applied
+   * them already. Elections compare only logs, and a member that has returned under load can have the log long before it has applied it.
+   */
+  #yieldIfBehind({ from, appliedTerm }: HealthReport): void {
+    const raft = this.#raft;
+    if (appliedTerm !== raft.term || this.#appliedTerm() === raft.term || raft.leadTransferee !== NO_MEMBER) return;
+    if (raft.transferLeader(from)) this.#ports.report({ type: 'laggingLeader' });
   }
 
   /** Reacts to any message from a peer, which may send a probe or start a pre-vote. Returns false if the message must be dropped. */
@@ -228,6 +242,7 @@ export class Health {
       diskPendingMs: Math.round(this.#diskPendingMs()),
       isCoolingDown: this.slowLeader.isCoolingDown,
       wantsResponse,
+      appliedTerm: this.#appliedTerm(),
     });
   }
 }

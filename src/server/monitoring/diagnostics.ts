@@ -68,6 +68,9 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       });
       return;
     }
+    case 'laggingLeader':
+      log.info('transferring leadership to a member that has applied more of the log');
+      return;
     case 'slowLeader':
       log.warn(
         'transferring leadership because this member is much slower than the others; check its disk, network and CPU',

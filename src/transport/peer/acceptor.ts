@@ -213,7 +213,13 @@ export class Acceptor {
   }
 
   #sendHello(channel: Channel, hello: Hello): void {
-    const capabilities = { servesStatus: true, acceptsPacks: true, acceptsDamageReports: true, reportsHealth: true };
+    const capabilities = {
+      servesStatus: true,
+      acceptsPacks: true,
+      acceptsDamageReports: true,
+      reportsHealth: true,
+      readsAppliedTerm: true,
+    };
     const proof = proveIdentity(hello, this.#context);
     const response = { ...createHello(this.#context.local, hello.member, hello), proof, ...capabilities };
     channel.write('hello', (writer) => writeHello(writer, response));

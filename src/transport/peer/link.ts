@@ -109,7 +109,9 @@ export class Link {
       return void this.#channel.destroy('the member no longer reads our data');
     }
     const bytesMax = this.#channel === undefined ? peerConnectingBytesMax : peerQueueBytesMax;
-    if (!this.#outbox.push(message, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0)) {
+    const omitsAppliedTerm = message.type === 'health' && this.#remoteHello?.readsAppliedTerm !== true;
+    const readable = omitsAppliedTerm ? { ...message, appliedTerm: undefined } : message;
+    if (!this.#outbox.push(readable, bytesMax, this.#remoteHello?.reassembledBytesMax ?? 0)) {
       this.#droppedMessages++;
       return;
     }

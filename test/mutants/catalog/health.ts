@@ -86,4 +86,20 @@ export const healthMutants: readonly Mutant[] = [
     'checkpointCommitDelays * delayMs',
     '0',
   ),
+  mutant(
+    'P11',
+    'a leader that is behind in applying stays',
+    'scenario:lagging-leader',
+    'src/node/health/health.ts',
+    'isApplying || this.#raft.hasCommitted',
+    'false',
+  ),
+  mutant(
+    'P12',
+    'the responses to forwarded renewals wait behind appends',
+    'api',
+    'src/transport/peer/wire/message-types.ts',
+    'forwardReplies: { tag: 15, dataFormat: 1, isUrgent: true }',
+    'forwardReplies: { tag: 15, dataFormat: 1, isUrgent: false }',
+  ),
 ];

@@ -22,18 +22,18 @@ export async function writeScannedKeys(stub: Stub): Promise<void> {
   for (let at = 0; at < puts.length; at += 128) await stub.callUntilDone('txn', { success: puts.slice(at, at + 128) });
 }
 
-/** Keeps several transactions in flight that each compare many keys, so that every member is always applying one. */
-async function expensiveRequests({ cluster, random, history }: FaultContext, ms: number): Promise<void> {
+/** Keeps several transactions in flight on the member that each compare many keys, so that every member is always applying one. */
+async function expensiveRequests({ cluster, random, history, member }: FaultContext, ms: number): Promise<void> {
   const stub = new Stub(cluster, random.fork(`transactions ${cluster.nowMs}`));
   const inFlight = random.pick([2, 8, 16]);
   history.workMsMax = Math.max(history.workMsMax, inFlight * applyMs(scannedKeys));
   const compare = [{ ...scanned, target: 0, result: 1, version: 0 }];
   const request = { compare, success: [{ requestPut: { key: Buffer.from('result') } }] };
-  const member = random.below(cluster.members.length);
+  const through = cluster.members.indexOf(member);
   const endMs = cluster.nowMs + ms;
   const repeat = async (): Promise<void> => {
     while (cluster.nowMs < endMs) {
-      const { error } = await stub.call('txn', request, { member, timeoutMs: 30_000 });
+      const { error } = await stub.call('txn', request, { member: through, timeoutMs: 30_000 });
       if (error !== undefined) await cluster.sleep(1_000);
     }
   };

@@ -1,6 +1,7 @@
-/** Runs a few seeds of `npm run sim:api`. */
+/** Runs a few seeds of `npm run sim:api`, and a case that it once found. */
 import { expect, test } from 'vitest';
 import { faults } from './faults.ts';
+import { checkLaggingLeader } from './lagging-leader.ts';
 import { runApiSimulation } from './run.ts';
 
 test('a seed passes, and gives the same run again', { timeout: 60_000 }, async () => {
@@ -19,4 +20,10 @@ test('F1, F3, F10, L1, L2, L4, V13: the guarantees hold under every fault', {
     for (const [name, count] of Object.entries(counts)) if (count > 0) seen.add(name);
   }
   expect([...seen].sort()).toEqual([...Object.keys(faults), 'holds', 'retried holds', 'abandoned leases'].sort());
+});
+
+test('V13: a new leader that is behind in applying hands over to a member that can serve', {
+  timeout: 60_000,
+}, async () => {
+  await expect(checkLaggingLeader(1)).resolves.toBeUndefined();
 });

@@ -122,7 +122,8 @@ class Run {
       ]);
       await this.#inject(kind, member, random.between(2_000, 15_000));
     });
-    const load = random.chance(0.4) && this.#inject('expensive-requests', member, random.between(10_000, faultsMs));
+    const load =
+      random.chance(0.4) && this.#inject('expensive-requests', this.#pickMember(), random.between(10_000, faultsMs));
     await Promise.all([memberFaults, load]);
   }
 

@@ -126,7 +126,7 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
         name,
         number(),
       ]);
-      const flags = { isCoolingDown: flag(), wantsResponse: flag() };
+      const flags = { isCoolingDown: flag(), wantsResponse: flag(), ...(flag() && { appliedTerm: number() }) };
       return { ...envelope, type, leader: prng.uint64(), ...Object.fromEntries(times), ...flags };
     }
     case 'ttlTransfer':

@@ -5,11 +5,13 @@
 import { createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { peerFrameBytesMax } from '../../../src/base/limits.ts';
-import { readHello } from '../../../src/transport/peer/handshake/hello.ts';
+import { type Hello, readHello } from '../../../src/transport/peer/handshake/hello.ts';
 import { type Frame, FrameParser } from '../../../src/transport/peer/wire/frame.ts';
 import { encodeHello } from './raw.ts';
 
-export async function startOlderMember(): Promise<{ readonly frames: Frame[]; readonly url: string }> {
+export async function startOlderMember(
+  offers: Partial<Hello> = {},
+): Promise<{ readonly frames: Frame[]; readonly url: string }> {
   const frames: Frame[] = [];
   const server = createServer((socket: Socket) => {
     const parser = new FrameParser(peerFrameBytesMax);
@@ -21,7 +23,7 @@ export async function startOlderMember(): Promise<{ readonly frames: Frame[]; re
         if (hello === undefined) frames.push(frame);
         else if ('purpose' in hello) {
           const { purpose } = hello;
-          socket.write(encodeHello({ member: 2n, target: 1n, boot: 3, purpose, reassembledBytesMax: 0 }));
+          socket.write(encodeHello({ member: 2n, target: 1n, boot: 3, purpose, reassembledBytesMax: 0, ...offers }));
         }
       }
     });

@@ -6,6 +6,7 @@ import { newRejection, writeRejection } from '../../../src/transport/peer/handsh
 import { FrameParser } from '../../../src/transport/peer/wire/frame.ts';
 import { fastTimings, startPair, TestMember, testCluster, unreachableUrl, until } from './member.ts';
 import { encodePeerMessage } from './messages.ts';
+import { startOlderMember } from './older-member.ts';
 import { encodeFrame, encodeHello, RawPeer } from './raw.ts';
 
 // Treats `timeoutNow` as a message that requires data format 2.
@@ -63,6 +64,26 @@ test('current members advertise their formats and receive every message', async 
     newestFormat: newestDataFormat,
     dataFormat: 1,
   });
+});
+
+test('a health report has the applied term only for a member that reads it', async () => {
+  const times = { sentMs: 1, echoMs: 0, echoDelayMs: 0, diskMs: 0, diskPendingMs: 0, linkMs: 0 };
+  const flags = { isCoolingDown: false, wantsResponse: false };
+  const report = { type: 'health', from: 1n, to: 2n, term: 7, leader: 2n, ...times, ...flags } as const;
+  const current = await startPair();
+  await until('the link', () => current.a.outgoing(2n).up);
+  current.a.peers.send(2n, { ...report, appliedTerm: 6 });
+  await until('the report', () => current.b.messages.length === 1);
+  expect(current.b.messages).toMatchObject([{ appliedTerm: 6 }]);
+
+  const old = await startOlderMember({ reportsHealth: true });
+  const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
+  a.peers.start(1);
+  await until('the link', () => a.outgoing(2n).up);
+  a.peers.send(2n, { ...report, appliedTerm: 6 });
+  const received = () => old.frames.find(({ type }) => type === 'message');
+  await until('the report', () => received() !== undefined);
+  expect(received()?.body).toEqual(encodePeerMessage(report));
 });
 
 test('a protocol 1 hello gets a protocol 1 response', async () => {

@@ -5,7 +5,8 @@
  *     protocol 1   magic · protocol varint · clusterId u64 · member u64 · target u64 · boot varint · token u64 · purpose u8
  *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
  *     optional     reassembledBytesMax varint · listNumber varint · challenge u64 · proof text · servesStatus bool
- *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports bools
+ *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports,
+ *                  readsAppliedTerm bools
  *
  * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `listNumber` is 1. Readers
  * ignore unknown trailing fields, so adding one does not need a new protocol version.
@@ -91,6 +92,8 @@ export interface Hello extends PeerInfo {
   readonly acceptsDamageReports?: boolean | undefined;
   /** It sends and reads the message `health`. */
   readonly reportsHealth?: boolean | undefined;
+  /** It reads the field `appliedTerm` of that message. */
+  readonly readsAppliedTerm?: boolean | undefined;
 }
 
 /** Describes this member. An overlong URL is omitted. */
@@ -133,6 +136,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.bool(hello.acceptsPacks === true);
   writer.bool(hello.reportsHealth === true);
   writer.bool(hello.acceptsDamageReports === true);
+  writer.bool(hello.readsAppliedTerm === true);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -176,6 +180,7 @@ function readProtocol2Fields(reader: ByteReader): PeerInfo & Partial<Hello> {
     acceptsPacks: readFlag(),
     reportsHealth: readFlag(),
     acceptsDamageReports: readFlag(),
+    readsAppliedTerm: readFlag(),
   };
 }
 

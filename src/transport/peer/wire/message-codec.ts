@@ -260,6 +260,7 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.varint(report.linkMs);
   writer.bool(report.isCoolingDown);
   writer.bool(report.wantsResponse);
+  if (report.appliedTerm !== undefined) writer.varint(report.appliedTerm);
 }
 
 function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 'to' | 'term'>): HealthReport {
@@ -275,6 +276,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
     linkMs: reader.varint(),
     isCoolingDown: reader.bool(),
     wantsResponse: reader.bool(),
+    ...(reader.remaining > 0 && { appliedTerm: reader.varint() }),
   };
 }
 

@@ -43,8 +43,11 @@ test('re-encoding a decoded message yields the same bytes', () => {
 test('truncated messages and trailing bytes are rejected', () => {
   const prng = new Prng(seed, 'codec cuts');
   for (const type of messageTypes) {
-    const bytes = encodePeerMessage(anyMessageOfType(prng, type, 1n, 2n));
-    for (let length = 0; length < Math.min(bytes.length, 400); length++) {
+    const message = anyMessageOfType(prng, type, 1n, 2n);
+    // A health report is also valid without its last field.
+    const shortest = encodePeerMessage(type === 'health' ? { ...message, appliedTerm: undefined } : message);
+    const bytes = encodePeerMessage(type === 'health' ? { ...message, appliedTerm: 1 } : message);
+    for (let length = 0; length < Math.min(shortest.length, 400); length++) {
       expect(decodePeerMessage(bytes.subarray(0, length), true).ok, `${type} cut at ${length}`).toBe(false);
     }
     expect(decodePeerMessage(Buffer.concat([bytes, Buffer.of(0)]), true).ok, `${type} and a byte`).toBe(false);
