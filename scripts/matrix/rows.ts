@@ -43,6 +43,18 @@ function faultRows(name: string, description: string, fault: Fault, more: Partia
   }));
 }
 
+function congested(target: 'leader' | 'follower', name: string, megabits: number, load: string, calls: string): Row {
+  const description = `peer links of ${megabits} Mbit/s; ${calls}`;
+  return {
+    name: `${target}-bandwidth-${name}`,
+    description,
+    seconds: 20,
+    target,
+    fault: limitBandwidth(megabits),
+    load,
+  };
+}
+
 function flood(load: string, description: string, more: Partial<Row> = {}): Row {
   return { name: `flood-${load}`, description, seconds: 8, load, ...more };
 }
@@ -76,13 +88,12 @@ export const rows: readonly Row[] = [
   ...faultRows('hung-disk', 'no sync finishes', delaySyncs, { syncDelayMs: 7 * 86_400_000 }),
   ...faultRows('cpu', 'a tenth of a core', throttle),
   ...[1, 10, 50].flatMap((megabits) =>
-    faultRows(
-      `bandwidth-${megabits}mbit`,
-      `peer links of ${megabits} Mbit/s; 8 puts of 100 kB at each member`,
-      limitBandwidth(megabits),
-      { load: 'replicate', seconds: 20 },
+    (['leader', 'follower'] as const).map((target) =>
+      congested(target, `${megabits}mbit`, megabits, 'replicate', '8 puts of 100 kB at each member'),
     ),
   ),
+  congested('follower', 'steady', 10, 'replicate-steady', 'one put of 100 kB at each member'),
+  congested('leader', 'large-put', 10, 'large-put', '200 puts of 1 MB'),
   flood('txn', '3,000 transactions of 128 puts, at the leader', { name: 'flood-txn-leader', target: 'leader' }),
   flood('txn', '3,000 transactions of 128 puts, at a follower', { name: 'flood-txn-follower', target: 'follower' }),
   flood('compare', '16 transactions that compare 200,000 keys; one lease is abandoned', { seconds: 30 }),

@@ -96,14 +96,10 @@ var loads = map[string]func(l *load){
 		unchanged := clientv3.Compare(clientv3.ModRevision("load/"), "<", 1_000_000_000).WithPrefix()
 		l.repeat(16, func() error { return errorOf(l.Txn(ctx).If(unchanged).Then(clientv3.OpPut("compared", "")).Commit()) })
 	},
-	// Each member has its own writers, so that a slow member does not slow down the others' load. Each gets up to 32 Mbit/s.
-	"replicate": func(l *load) {
-		value := strings.Repeat("x", 100_000)
-		for _, endpoint := range l.Endpoints() {
-			client := connect(clientv3.Config{Endpoints: []string{endpoint}})
-			l.repeat(8, paced(200*time.Millisecond, func() error { return errorOf(client.Put(ctx, "load/0", value)) }))
-		}
-	},
+	// Up to 32 Mbit/s at each member.
+	"replicate": func(l *load) { l.putAtEachMember(8, 200*time.Millisecond) },
+	// Up to 11 Mbit/s at each member, so that a backlog grows slowly and appends stay small.
+	"replicate-steady": func(l *load) { l.putAtEachMember(1, 70*time.Millisecond) },
 	"range": func(l *load) {
 		l.fill(10_000)
 		l.repeat(3000, func() error { return errorOf(l.Get(ctx, "load/0")) })
@@ -219,6 +215,15 @@ func (l *load) fill(keys int, options ...clientv3.OpOption) {
 func (l *load) put(bytes int) func() error {
 	value := strings.Repeat("x", bytes)
 	return func() error { return errorOf(l.Put(ctx, "load/0", value)) }
+}
+
+// Each member has its own writers, so that a slow member does not slow down the others' load.
+func (l *load) putAtEachMember(writers int, pause time.Duration) {
+	value := strings.Repeat("x", 100_000)
+	for _, endpoint := range l.Endpoints() {
+		client := connect(clientv3.Config{Endpoints: []string{endpoint}})
+		l.repeat(writers, paced(pause, func() error { return errorOf(client.Put(ctx, "load/0", value)) }))
+	}
 }
 
 func (l *load) compact() error {
