@@ -204,7 +204,7 @@ export class Checks implements Observer {
     const record = this.state.appliedOn({ id, machine, isMemoryCorrupt }, entry, commands, nowMs, leader);
     if (primaryTerm !== undefined) this.#trackPrimary(member);
     this.#tenures.appliedBy(id, entry.index, entry.term);
-    if (record !== undefined) this.#onFirstApply(record, nowMs);
+    if (record !== undefined) this.#onFirstApply(record, nowMs, machine.alarms.has('corrupt'));
     this.#promotionDeadlines.appliedBy(id, entry.index);
     if (primaryTerm === entry.term) this.#trackGrants(primaryTerm, entry, commands);
     if (isMemoryCorrupt) this.#leaseEnds.skip(node.leaseHistory);
@@ -212,7 +212,7 @@ export class Checks implements Observer {
   }
 
   /** Called when an entry is applied for the first time on any member. */
-  #onFirstApply(record: EntryRecord, nowMs: number): void {
+  #onFirstApply(record: EntryRecord, nowMs: number, hasCorruptAlarm: boolean): void {
     const { entry } = record;
     const before = this.state.log.at(-2);
     if (entry.term > (before?.entry.term ?? 0))
@@ -225,10 +225,9 @@ export class Checks implements Observer {
     this.#expiry.applied(record, events);
     const wasFrozen = this.#freeze.isFrozen;
     this.#freeze.applied(record);
-    if (wasFrozen || this.#freeze.isFrozen) {
-      this.#tenures.frozenAt(entry.index, entry.term);
-      this.#expiry.frozenAt(entry.index);
-    }
+    const isFrozen = wasFrozen || this.#freeze.isFrozen;
+    if (isFrozen) this.#tenures.frozenAt(entry.index, entry.term);
+    if (isFrozen || hasCorruptAlarm) this.#expiry.suspendedAt(entry.index);
     this.#checkLeaseResponses();
   }
 

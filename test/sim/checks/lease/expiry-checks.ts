@@ -66,8 +66,8 @@ export class ExpiryChecks {
   /** The last time at which a keep-alive for each lease may have reached a leader. */
   readonly #lastArrivals = new Map<LeaseId, KeepAliveArrival>();
   #lastOverdueCheckMs = 0;
-  /** The last entry that started a freeze or was applied during one. */
-  #frozenIndex: Index = 0;
+  /** The last entry that started a freeze or CORRUPT alarm, or was applied during one. */
+  #suspendedIndex: Index = 0;
 
   constructor(options: ExpiryCheckOptions, times: LessorTimes, incarnations: Incarnations, tenures: Tenures) {
     this.#options = options;
@@ -151,9 +151,9 @@ export class ExpiryChecks {
     if (tenure !== undefined && tenure === this.#tenures.newest) this.#checkOverdue(tenure, tenure.settledMs);
   }
 
-  /** Call after `applied` for an entry that starts a freeze or is applied during one. */
-  frozenAt(index: Index): void {
-    this.#frozenIndex = index;
+  /** Call after `applied` for an entry that starts a freeze or CORRUPT alarm, or is applied during one. */
+  suspendedAt(index: Index): void {
+    this.#suspendedIndex = index;
   }
 
   /** Nothing is in flight at the end of a run, so the primary's current time can be used. */
@@ -226,11 +226,11 @@ export class ExpiryChecks {
   /**
    * L4 under load: no lease that was due when clients' commands were proposed outlives them. An expiry therefore waits only for what was in
    * the log at the deadline. This check makes no allowance for latency, so it covers the leases whose deadline is known exactly: those that
-   * were granted in this term and not renewed or frozen since.
+   * were granted in this term and not renewed since, with no freeze or CORRUPT alarm in between.
    */
   #checkExpiryNotOvertaken(tenure: Tenure, { time }: Proposal, index: Index): void {
     for (const incarnation of this.#incarnations.alive.values()) {
-      if (incarnation.grantTerm !== tenure.term || incarnation.grantIndex <= this.#frozenIndex) continue;
+      if (incarnation.grantTerm !== tenure.term || incarnation.grantIndex <= this.#suspendedIndex) continue;
       const lateMs = time.dueMs - (this.#deadline(incarnation, tenure) ?? Number.POSITIVE_INFINITY);
       if (lateMs > roundingMs)
         fail(
