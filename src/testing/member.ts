@@ -156,8 +156,12 @@ export class TestMember implements Acceptor {
     this.#server = { member, table: createServices(member, { metrics: new Metrics(), onBug }), onBug };
     host.every(tickMs, () => {
       node.enqueue({ type: 'tick' });
-      host.timeline.markQuiet();
+      const { phase } = member.catchUp;
+      member.catchUp.update();
+      // A new phase releases the requests that were held.
+      if (member.catchUp.phase === phase) host.timeline.markQuiet();
     });
+    member.catchUp.begin();
     void this.#publish(member, boot);
   }
 
