@@ -3,8 +3,8 @@
  * members exchange health reports, followers too, so each can tell whether a fault is its own or the leader's (docs/decisions/0049).
  *
  * The reports lead to three actions, so that clients keep their leases while a majority is healthy. A member that is cut off fails
- * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not respond to them.
- * Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
+ * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not
+ * respond to them. Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { hasQuorum } from '../../raft/quorum.ts';

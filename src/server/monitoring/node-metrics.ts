@@ -55,7 +55,7 @@ export class NodeMetrics {
     const diverged = "1 if this member has stopped serving because its history conflicts with the leader's.";
     gauge('leasehold_history_diverged', diverged, () => raft.isHalted);
     const invalid = 'Messages from peers that were dropped because they are malformed or contradict the log.';
-    counter('leasehold_peer_invalid_messages_total', invalid, () => raft.status().invalidMessages);
+    counter('leasehold_peer_invalid_messages_total', invalid, () => node.status().raft.invalidMessages);
     gauge('raft_term', 'Current Raft term.', () => raft.term);
     gauge('raft_log_first_index', 'First index in the Raft log.', () => raft.base.index + 1);
     gauge('raft_log_last_index', 'Last index in the Raft log.', () => raft.lastIndex);

@@ -22,7 +22,7 @@ function observeNode({ registry }: Metrics) {
       stalledMs: 1500,
       frozenForMs: 2500,
       primary: { backlog: 11 },
-      raft: { needsSnapshot: true },
+      raft: { needsSnapshot: true, invalidMessages: 0 },
     }),
   };
   const member = { status: () => ({ alarms: [] }) };
