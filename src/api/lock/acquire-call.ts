@@ -94,7 +94,7 @@ export class AcquireCall {
         if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
         return first ? this.#onAcquired(revision) : this.#wait();
       }
-      const position = await this.#rewrite();
+      const position = await this.#rewrite(value);
       if (position === 'first') return this.#onAcquired(first ? revision : this.#writeRevision);
       if (position === 'waiting') return this.#wait();
     }
@@ -109,10 +109,9 @@ export class AcquireCall {
    * Writes a key that another call wrote last, and returns its position. If the key is first, this call must succeed even if its client has
    * gone: the other call may hold the lock, so the key must not be deleted.
    */
-  async #rewrite(): Promise<QueuePosition> {
+  async #rewrite(value: Uint8Array | undefined): Promise<QueuePosition> {
     const candidate = this.#candidate as Candidate;
-    const { lease, value } = this.#request;
-    const { result, revision } = await this.#write(rewriteCommand(candidate, lease, value));
+    const { result, revision } = await this.#write(rewriteCommand(candidate, this.#request.lease, value));
     if (!result.succeeded) return 'gone';
     this.#writeRevision = revision;
     return isFirstAfter(result, candidate.createRevision) ? 'first' : 'waiting';
@@ -152,7 +151,8 @@ export class AcquireCall {
     this.#isIdle = false;
     if (position === 'gone') this.#end('gone');
     else if (modRevisionOf(state, this.#candidate as Candidate) !== this.#writeRevision)
-      this.#rewrite().then(
+      // The other call may have won already and proclaimed a new value, which must stay.
+      this.#rewrite(undefined).then(
         (after) => (after === 'first' ? this.#onAcquired(this.#writeRevision) : this.#scheduleCheck()),
         this.#fail,
       );

@@ -94,6 +94,17 @@ describe('C71', () => {
     expect(await leaderNow()).toBe('two');
   });
 
+  test('F5: a campaign that wins does not restore its value over a later one', async () => {
+    for (const lease of [1, 2]) grantLease(lease);
+    await campaign(1, 'one');
+    const earlier = campaign(2, 'old');
+    await waitForWaiters(1);
+    await proclaim(leaderKey(2, 3), 'new');
+    await resign(leaderKey(1, 2));
+    expect(await earlier).toMatchObject({ leader: leaderKey(2, 3) });
+    expect(await leaderNow()).toBe('new');
+  });
+
   test('with lease 0, the server grants a 60-second lease', async () => {
     expect(await campaign(0, 'v')).toMatchObject({ leader: { key: 'e/3e8', lease: 1000 } });
     expect(await member.timeToLive(1000n)).toMatchObject({ grantedMs: 60_000 });
