@@ -20,6 +20,11 @@ import type { Proposal, Proposals } from './requests/proposals.ts';
 
 /** The limit per turn, applied separately to forwarded and local commands, because each byte is copied several times. */
 const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
+/**
+ * The primary proposes no client command while more committed entries than this wait to be applied. The clients of faster followers would
+ * otherwise extend that backlog without limit, and every expiry waits for it (L4).
+ */
+const applyBacklogEntriesMax = 4;
 
 export class Proposer {
   readonly #member: MemberId;
@@ -59,6 +64,7 @@ export class Proposer {
    */
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: number): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
+    if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
     const { forwards, waiting } = this;
     if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
       forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));

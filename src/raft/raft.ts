@@ -316,6 +316,12 @@ export class Raft {
     return this.#core.hasCommitted;
   }
 
+  /** The number of committed entries that are on the local disk and have yet to be given to the node. */
+  get applyBacklog(): number {
+    const { commit, log, applying } = this.#core;
+    return Math.max(0, Math.min(commit, log.persisted) - applying);
+  }
+
   /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per iteration of the Raft loop. */
   takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {
     const core = this.#core;

@@ -41,6 +41,29 @@ test('L3, R12: a renewal that arrives before promotion waits for it and for a la
   expect(harness.takeResponses()).toEqual(['gone']);
 });
 
+test('L4: a primary that is far behind in applying proposes no client command until it has nearly caught up', () => {
+  const harness = promotedLeader();
+  const { node } = harness;
+  const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  // Each entry is large enough to take a turn of its own.
+  const put: Command = { type: 'put', key: Buffer.from('k'), value: Buffer.alloc(20_000), ...flags };
+  for (let entry = 0; entry < 30; entry++) harness.propose(put);
+  const { lastIndex, term } = node.raft;
+  const acknowledgement = {
+    accepted: true,
+    match: lastIndex,
+    hintIndex: 0,
+    hintTerm: 0,
+    needsSnapshot: false,
+    round: 0,
+  };
+  node.enqueue({ type: 'message', message: { type: 'appendReply', from: 2n, to: 1n, term, ...acknowledgement } });
+  node.enqueue({ type: 'propose', command: put, timeoutMs: 5_000, reply: () => {} });
+  for (let turn = 0; turn < 100 && node.raft.lastIndex === lastIndex; turn++) node.turn(++harness.nowMs);
+  expect(node.raft.lastIndex).toBe(lastIndex + 1);
+  expect(lastIndex - node.machine.appliedIndex).toBeLessThan(5);
+});
+
 test('L3: promotion follows the first entry of the own term and includes leases from older entries', () => {
   const harness = new NodeHarness().follow(2, [empty(2, 2), commandEntry(3, 2, grant, 3n, 1)], 2);
   harness.lead().ack(3);
