@@ -35,6 +35,8 @@ export interface Problem {
 const hungFollowerTimeouts = 3;
 /** A member whose links work again, but slowly, stays cut off this many election timeouts. Clients must not return to a marginal link. */
 const recoveryTimeouts = 3;
+/** A successor must apply the writes in flight first, so a new leader that is behind by fewer election timeouts than this stays. */
+const behindTimeouts = 1 / 3;
 /** A backend write can be large or wait for a repair, so it counts as hung only after this time. */
 const backendWriteMsMax = 60_000;
 
@@ -57,6 +59,8 @@ export class Health {
   /** The peers that exchange reports. Members of releases before 0.3.0 do not, and are assumed to be reachable. */
   readonly #peers = new Map<MemberId, PeerHealth>();
   #intervalEndMs = 0;
+  /** Since when this member has known, as the leader of `term`, that a follower is ahead of it in applying. */
+  #behind = { term: 0, sinceMs: 0 };
   #latency: Latency = { diskMs: 0, linkMs: 0 };
   #cutOffSinceMs: number | undefined;
   /** When this member stops being cut off, if its links stay slow but working. */
@@ -126,6 +130,9 @@ export class Health {
   #yieldIfBehind({ from, appliedTerm }: HealthReport): void {
     const raft = this.#raft;
     if (appliedTerm !== raft.term || this.#appliedTerm() === raft.term || raft.leadTransferee !== NO_MEMBER) return;
+    const { nowMs } = this.#clock;
+    if (this.#behind.term !== raft.term) this.#behind = { term: raft.term, sinceMs: nowMs };
+    if (nowMs - this.#behind.sinceMs < behindTimeouts * this.#timeoutMs) return;
     if (raft.transferLeader(from)) this.#ports.report({ type: 'laggingLeader' });
   }
 
