@@ -204,7 +204,11 @@ describe('F5, C71: a leader dies', () => {
     const seen: string[] = [];
     const observer = observe(one, 'chair');
     const observing = (async () => {
-      while (seen.length < 3) seen.push((await observer.next()).split(' ')[0] as string);
+      while (seen.length < 3) {
+        const leaderValue = (await observer.next()).split(' ')[0] as string;
+        // The retry writes its key again, possibly after it has become the leader.
+        if (leaderValue !== seen.at(-1)) seen.push(leaderValue);
+      }
     })();
     const leases = [await session(one), await session(orphan), await session(two)] as const;
     const won = await campaign(one, leases[0], 'A');
