@@ -58,19 +58,18 @@ async function examineMember(
   if (endpoint === '') return { name, error: 'it has not started yet' };
   const fetchMetrics = async (): ReturnType<typeof fetchPage> =>
     fetchPage(endpoint, '/metrics', loadTlsOptions(context.values), context.values.ms('command-timeout'));
-  try {
-    const status = await context.readFrom(endpoint, 'status', {});
-    const { text, clockAheadMs } = await fetchMetrics();
-    const { version, leader, errors } = status;
-    const isLeader = leader === getHeader(status).memberId;
-    const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
-    return { name, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
-  } catch (error) {
-    const { message } = error as Error;
-    // A member whose history has diverged rejects logins with this error. Only its metrics tell it from one with a corrupt state.
-    const page = message.includes('corrupt cluster') ? await fetchMetrics().catch(() => undefined) : undefined;
-    return { name, error: message, metrics: page === undefined ? undefined : new ParsedMetrics(page.text) };
+  const [status, page] = await Promise.allSettled([context.readFrom(endpoint, 'status', {}), fetchMetrics()]);
+  if (status.status === 'rejected') {
+    // A member that is catching up, or whose history has diverged, rejects logins. Its metrics need none.
+    const metrics = page.status === 'fulfilled' ? new ParsedMetrics(page.value.text) : undefined;
+    return { name, error: (status.reason as Error).message, metrics };
   }
+  if (page.status === 'rejected') return { name, error: (page.reason as Error).message };
+  const { version, leader, errors } = status.value;
+  const { text, clockAheadMs } = page.value;
+  const isLeader = leader === getHeader(status.value).memberId;
+  const alarms = errors.flatMap((error) => parseAlarm(error, endpoints) ?? []);
+  return { name, version, isLeader, alarms, metrics: new ParsedMetrics(text), clockAheadMs };
 }
 
 /**

@@ -54,7 +54,7 @@ export function diagnose(
     checkMembers(members, unreachable),
     checkHistory([...members, ...unreachable]),
     checkSnapshots(members),
-    checkCatchUp(members),
+    checkCatchUp([...members, ...unreachable]),
     checkDiskDamage(members),
     ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
     checkClocks(members),
@@ -140,7 +140,11 @@ const metricChecks: readonly MetricCheck[] = [
 
 function checkMembers(members: readonly MemberStatus[], unreachable: readonly UnreachableMember[]): Finding {
   const leader = members.find(({ isLeader }) => isLeader);
-  const failures = unreachable.map(({ name, error }) => `${name} is not responding (${error})`);
+  const failures = unreachable.map((member) =>
+    isCatchingUp(member)
+      ? `${member.name} accepts no login until it has caught up`
+      : `${member.name} is not responding (${member.error})`,
+  );
   const leaderText = leader === undefined ? 'no leader among them' : `${leader.name} is the leader`;
   const noLeader = 'a majority must run and reach one another: start members, check ports and --peer-* flags';
   const says = [`${members.length} responding`, leaderText, ...failures].join('; ');
@@ -154,6 +158,7 @@ function suggestRemedy(unreachable: readonly UnreachableMember[], isLeaderless: 
   if (hasError('user name is empty')) return 'authenticate with --user=NAME';
   if (hasError('authentication failed'))
     return 'root can reset the password; for a lost root password, see docs/operate/authentication.md#recovering-a-lost-password';
+  if (unreachable.every(isCatchingUp)) return 'wait; to examine the other members, list one of them in --endpoints';
   const start = 'start the members that are down, or check their advertised addresses';
   const noLeader =
     'a member that reports "no leader" is running, but needs a leader or a snapshot: check its log and its peers';
@@ -190,8 +195,12 @@ function checkSnapshots(members: readonly MemberStatus[]): Finding | undefined {
   };
 }
 
-function checkCatchUp(members: readonly MemberStatus[]): Finding | undefined {
-  const behind = members.filter(({ metrics }) => metrics.value('leasehold_catching_up') === 1);
+function isCatchingUp({ metrics }: MemberStatus | UnreachableMember): boolean {
+  return metrics?.value('leasehold_catching_up') === 1;
+}
+
+function checkCatchUp(members: readonly (MemberStatus | UnreachableMember)[]): Finding | undefined {
+  const behind = members.filter(isCatchingUp);
   if (behind.length === 0) return undefined;
   return {
     check: 'catching up',

@@ -17,8 +17,8 @@ const valueBytes = 50_000;
 const bytesPerSecond = 100_000;
 const writeMs = 2_500;
 
-async function startCluster(): Promise<{ cluster: ProcessCluster; leader: MemberProcess; late: MemberProcess }> {
-  const cluster = await ProcessCluster.start();
+async function startCluster(settings = {}) {
+  const cluster = await ProcessCluster.start(settings);
   onTestFinished(() => cluster.stop());
   await cluster.ready(60_000);
   const leader = await cluster.leader();
@@ -26,8 +26,9 @@ async function startCluster(): Promise<{ cluster: ProcessCluster; leader: Member
 }
 
 /** A plain gRPC client that balances its requests as etcd's Go and Java clients do. It has no retry policy. */
-function connect(...endpoints: readonly string[]): TestClient {
-  const channel = new grpc.Client(`ipv4:${endpoints.join(',')}`, grpc.credentials.createInsecure(), {
+function connect(endpoints: readonly string[], credentials = grpc.credentials.createInsecure()): TestClient {
+  const channel = new grpc.Client(`ipv4:${endpoints.join(',')}`, credentials, {
+    'grpc.ssl_target_name_override': 'localhost',
     'grpc.use_local_subchannel_pool': 1,
     'grpc.max_reconnect_backoff_ms': 200,
     'grpc.initial_reconnect_backoff_ms': 200,
@@ -38,7 +39,7 @@ function connect(...endpoints: readonly string[]): TestClient {
 }
 
 async function fill(member: MemberProcess, megabytes: number): Promise<void> {
-  const client = connect(member.endpoint);
+  const client = connect([member.endpoint]);
   const value = new Uint8Array(valueBytes).fill(1);
   for (let bytes = 0; bytes < megabytes * 1e6; bytes += 10 * valueBytes)
     await Promise.all(Array.from({ length: 10 }, (_, index) => retry(() => client.put(`big/${index}`, value))));
@@ -71,11 +72,11 @@ const leaderOf = async (member: MemberProcess): Promise<string | undefined> =>
 
 test('a restarted member that catches up from the log costs no request, and serves reads once it loses the quorum', async () => {
   const { cluster, leader, late } = await startCluster();
-  await connect(late.endpoint).put('early');
+  await connect([late.endpoint]).put('early');
   await late.stop('SIGTERM');
   await fill(leader, 15);
   cluster.limitInbound(late.name, bytesPerSecond);
-  const client = connect(...cluster.endpoints);
+  const client = connect(cluster.endpoints);
   late.start();
   await until(() => statusOf(late, 'livez'));
   expect(await collectErrors(client)).toEqual([]);
@@ -98,7 +99,7 @@ test('a restarted member that catches up from the log costs no request, and serv
   await until(async () => (await post(late, 'kv/range', { key: btoa('early'), serializable: true })).ok);
   cluster.heal();
   await cluster.ready(60_000);
-  expect(await connect(late.endpoint).count('a', 'e')).toBe(14);
+  expect(await connect([late.endpoint]).count('a', 'e')).toBe(14);
 }, 120_000);
 
 test('a member that lost its backend costs no request while a snapshot arrives', async () => {
@@ -108,7 +109,7 @@ test('a member that lost its backend costs no request while a snapshot arrives',
   await late.stop('SIGTERM');
   rmSync(storagePaths(late).backend, { recursive: true });
   cluster.limitInbound(late.name, bytesPerSecond);
-  const client = connect(...cluster.endpoints);
+  const client = connect(cluster.endpoints);
   late.start();
   await until(() => logOf(late).includes('receiving a snapshot'));
   expect(await collectErrors(client)).toEqual([]);
@@ -117,7 +118,7 @@ test('a member that lost its backend costs no request while a snapshot arrives',
 
 test('a member that returns from a partition costs its connected clients no request', async () => {
   const { cluster, leader, late } = await startCluster();
-  const client = connect(...cluster.endpoints);
+  const client = connect(cluster.endpoints);
   for (let count = 0; count < 10; count++) await client.put('early');
   cluster.cutPeers(late.name, false);
   await fill(leader, 15);
@@ -126,4 +127,41 @@ test('a member that returns from a partition costs its connected clients no requ
   cluster.limitInbound(late.name, bytesPerSecond);
   await until(() => logOf(late).includes('catching up with the leader'));
   expect(await collectErrors(client)).toEqual([]);
+}, 120_000);
+
+test('a member that catches up costs TLS clients no request', async () => {
+  const { cluster, leader, late } = await startCluster({ tls: true });
+  await late.stop('SIGTERM');
+  await fill(leader, 15);
+  cluster.limitInbound(late.name, bytesPerSecond);
+  const { ca, key, cert } = cluster.certificate.pem;
+  const client = connect(
+    cluster.endpoints,
+    grpc.credentials.createSsl(...[ca, key, cert].map((pem) => Buffer.from(pem))),
+  );
+  late.start();
+  await until(() => statusOf(late, 'livez'));
+  expect(await collectErrors(client)).toEqual([]);
+  expect(await statusOf(late, 'readyz')).toBe(503);
+}, 120_000);
+
+test('doctor names a member that refuses logins because it is catching up', async () => {
+  const { cluster, leader, late } = await startCluster({ flags: ['--bcrypt-cost=4'] });
+  const run = (endpoints, ...words) => runLeasectl([...words, `--endpoints=${endpoints}`, '--user=root:secret']);
+  const client = connect([leader.endpoint]);
+  expect((await run(late.endpoint, 'user', 'add', 'root:secret')).code).toBe(0);
+  expect((await run(late.endpoint, 'auth', 'enable')).code).toBe(0);
+  await expect(client.put('k')).rejects.toMatchObject({ text: 'etcdserver: user name is empty' });
+  await late.stop('SIGTERM');
+  for (let count = 0; count < 15; count++)
+    expect((await run(leader.endpoint, 'put', 'big', 'x'.repeat(1e6))).code).toBe(0);
+  cluster.limitInbound(late.name, bytesPerSecond);
+  late.start();
+  await until(() => logOf(late).includes('catching up with the leader'));
+
+  const [all, alone] = await Promise.all([run(cluster.endpoints, 'doctor'), run(late.endpoint, 'doctor')]);
+  expect(all.out).toContain(`${late.name} is catching up and sends its clients to other members`);
+  expect(all.out).toContain(`${leader.name} is the leader`);
+  expect(alone.out).toContain(`${late.endpoint} is catching up and sends its clients to other members`);
+  expect(all.out + alone.out).not.toMatch(/not responding|start the members|majority/);
 }, 120_000);
