@@ -1,6 +1,7 @@
 /**
  * Writes the transactions of `leasectl make-mirror` to its destination. A transaction without a response is sent again, and its first copy
- * may arrive after later ones. Each therefore requires that none of its keys has been put since the previous response.
+ * may arrive after later ones. Each therefore requires that none of its keys has been put since the previous response. A compare cannot
+ * tell a deleted key from one that never existed, so a late put can still recreate a deleted key.
  */
 import type { Core } from '../client/core.ts';
 import { hasCode } from '../client/errors.ts';

@@ -28,13 +28,13 @@ const enable: Command = {
   async run(context) {
     requireNoArguments(context, 'auth enable command does not accept any arguments');
     try {
-      await context.call('authEnable', {}, 'repeatable');
+      await context.call('authEnable', {}, 'once');
     } catch (error) {
       // As in etcdctl: if the user root lacks the role root, create and grant that role.
       if (!(error instanceof LeaseError) || !error.message.includes('root user does not have root role')) throw error;
       await context.call('roleAdd', { name: 'root' }, 'once').catch(() => {});
       await context.call('userGrantRole', { user: 'root', role: 'root' }, 'once');
-      await context.call('authEnable', {}, 'repeatable');
+      await context.call('authEnable', {}, 'once');
     }
     context.sink.out('Authentication Enabled\n');
   },
@@ -46,7 +46,7 @@ const disable: Command = {
   prints: 'anything',
   async run(context) {
     requireNoArguments(context, 'auth disable command does not accept any arguments');
-    await context.call('authDisable', {}, 'repeatable');
+    await context.call('authDisable', {}, 'once');
     context.sink.out('Authentication Disabled\n');
   },
 };

@@ -151,7 +151,7 @@ const thaw: Command = {
 
 async function sendFreeze(context: Context, request: { readonly forMs: bigint; readonly why?: string }) {
   try {
-    return await context.call('freeze', request, 'repeatable');
+    return await context.call('freeze', request, 'once');
   } catch (error) {
     if (!(error instanceof LeaseError) || error.code !== 'unimplemented') throw error;
     throw generalError('freezing leases requires leasehold 0.2.0 on all members; etcd does not support it');

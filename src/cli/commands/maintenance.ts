@@ -46,7 +46,7 @@ const alarmDisarm: Command = {
     const { alarms } = await context.call('alarm', { action: alarmActions.get }, 'read');
     const disarmed: ResponseOf<'alarm'>['alarms'][number][] = [];
     for (const { memberID, alarm } of alarms) {
-      const response = await context.call('alarm', { action: alarmActions.deactivate, memberID, alarm }, 'repeatable');
+      const response = await context.call('alarm', { action: alarmActions.deactivate, memberID, alarm }, 'once');
       disarmed.push(...response.alarms);
     }
     showAlarms(context, { header: null, alarms: disarmed });

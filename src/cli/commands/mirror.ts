@@ -20,7 +20,8 @@ export const makeMirror: Command = {
   usage: '<destination>',
   summary: 'Copy keys to another cluster, and keep the copy up to date',
   about: `Prints the number of keys written every ${reportIntervalMs / 1_000} s. Leases are not copied. Each revision is applied atomically
-unless it exceeds --max-txn-ops. Exits if the history that it needs has been compacted; restart it without --rev.`,
+unless it exceeds --max-txn-ops. Exits if the history that it needs has been compacted; restart it without --rev.
+A put that timed out at the destination may still be applied, and recreate a key that was deleted meanwhile.`,
   examples: ['make-mirror --prefix=config/ 10.1.0.1:2379'],
   flags: [
     valueFlag('prefix', '', 'Copy only keys with this prefix'),
