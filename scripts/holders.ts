@@ -2,13 +2,11 @@
  * `npm run holders`: tests the client's locks, elections and leases under faults. A running process that considers itself a holder must be
  * one in the cluster's state. On failure, the last line is the command that replays the round.
  */
-import { randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
-import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { kinds } from '../test/client/faults/plan.ts';
 import { runReal } from '../test/client/faults/real/rounds.ts';
 import { type RoundFailed, type RoundPassed, Totals } from '../test/client/faults/results.ts';
-import { parseCount, parseSeed } from './sim/numbers.ts';
+import { CommandLine } from './command-line.ts';
 import { currentCommit } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';
 
@@ -31,40 +29,28 @@ clients leave nothing behind. A semaphore must stay within its limit, and reader
 Exits with 1 if a guarantee is violated.
 `;
 
-const specs: readonly FlagSpec[] = [
-  ...['rounds', 'seed', 'kind', 'jobs'].map((name) => ({ name, kind: 'value' as const })),
-  { name: 'write-out', short: 'w', kind: 'value' },
-  { name: 'real', kind: 'switch' },
-  { name: 'naive', kind: 'switch' },
-  { name: 'help', kind: 'switch' },
-];
-
-const parsed = parseArgv(process.argv.slice(2), specs);
-if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
-const { flags, args } = parsed;
-if (flags.has('help')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
+const commandLine: CommandLine = new CommandLine({
+  name: 'holders',
+  help,
+  values: ['rounds', 'seed', 'kind', 'jobs', 'write-out'],
+  switches: ['real', 'naive'],
+});
+const { flags } = commandLine;
 const json = flags.get('write-out') === 'json';
 const kind = flags.get('kind') ?? 'any';
-if (!['any', ...kinds].includes(kind)) usageError(`--kind=${kind} is not one of ${kinds.join(', ')}`);
+if (!['any', ...kinds].includes(kind)) commandLine.fail(`--kind=${kind} is not one of ${kinds.join(', ')}`);
 process.exitCode = flags.has('real') ? await runWithProcesses() : await runSimulated();
 
 async function runSimulated(): Promise<number> {
-  const seedText = flags.get('seed');
-  const first =
-    seedText === undefined ? BigInt(`0x${randomBytes(6).toString('hex')}`) : parseSeed(seedText, usageError);
-  const count = countFlag('rounds', seedText === undefined ? 200 : 1);
+  const first = commandLine.seed();
+  const count = commandLine.count('rounds', flags.has('seed') ? 1 : 200);
   const naive = flags.has('naive');
   const totals = new Totals();
   const startMs = performance.now();
   const from = `0x${first.toString(16)}`;
   printLine(`${count} rounds from ${from}`);
   const script = 'test/client/faults/rounds-process.ts';
-  const range = { first, count, jobs: countFlag('jobs', 1) };
+  const range = { first, count, jobs: commandLine.count('jobs', 1) };
   const failed = await runWorkers<RoundPassed, RoundFailed>(script, range, [kind, naive ? 'naive' : ''], (passed) => {
     totals.add(passed);
     if (json) return;
@@ -91,9 +77,9 @@ async function runSimulated(): Promise<number> {
 }
 
 async function runWithProcesses(): Promise<number> {
-  const seedText = flags.get('seed') ?? `0x${randomBytes(6).toString('hex')}`;
-  const seed = parseSeed(seedText, usageError);
-  const count = countFlag('rounds', 20);
+  const seed = commandLine.seed();
+  const seedText = flags.get('seed') ?? `0x${seed.toString(16)}`;
+  const count = commandLine.count('rounds', 20);
   const naive = flags.has('naive');
   const startMs = performance.now();
   printLine(`${count} real rounds, seed ${seedText}`);
@@ -151,13 +137,4 @@ function printTotals(totals: Totals, seconds: number, about: string): void {
 
 function printLine(line: string): void {
   if (!json) process.stdout.write(`${line}\n`);
-}
-
-function countFlag(name: string, fallback: number): number {
-  return parseCount(name, flags.get(name) ?? fallback, 1, usageError);
-}
-
-function usageError(message: string): never {
-  process.stderr.write(`holders: ${message}; --help lists all flags\n`);
-  process.exit(2);
 }

@@ -6,9 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { bounds, compile, findCompiler, guards, type Run, search } from '../test/model/runs.ts';
-import { parseCount } from './sim/numbers.ts';
+import { CommandLine } from './command-line.ts';
 
 const help = `Usage: npm run model [-- flags] [-- name=value …]
 
@@ -26,22 +25,17 @@ rules must hold, and removing any one guard must violate the expected property. 
 Exits with 1 if a search has an unexpected result.
 `;
 
-const specs: readonly FlagSpec[] = [
-  { name: 'seconds', kind: 'value' },
-  ...['bounds', 'guards', 'short', 'trace', 'help'].map((name) => ({ name, kind: 'switch' as const })),
-];
-
-const parsed = parseArgv(process.argv.slice(2), specs);
-if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
-const { flags, args } = parsed;
-if (flags.has('help')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-const seconds = parseCount('seconds', flags.get('seconds') ?? 900, 1, usageError);
+const commandLine: CommandLine = new CommandLine({
+  name: 'model',
+  help,
+  values: ['seconds'],
+  switches: ['bounds', 'guards', 'short', 'trace'],
+  takesArguments: true,
+});
+const { flags, args } = commandLine;
+const seconds = commandLine.count('seconds', 900);
 const name = findCompiler();
-if (name === undefined) usageError('neither g++ nor clang++ is on the PATH (Debian: apt install g++)');
+if (name === undefined) commandLine.fail('neither g++ nor clang++ is on the PATH (Debian: apt install g++)');
 setPriority(10);
 const folder = mkdtempSync(join(tmpdir(), 'lease-model-'));
 try {
@@ -76,9 +70,4 @@ async function runAll(program: string): Promise<number> {
   }
   process.stdout.write(`\n${selected.length - failures} of ${selected.length} searches had the expected result\n`);
   return failures === 0 ? 0 : 1;
-}
-
-function usageError(message: string): never {
-  process.stderr.write(`model: ${message}; --help lists all flags\n`);
-  process.exit(2);
 }

@@ -2,11 +2,11 @@
  * `npm run mutants`: applies each mutant in `test/mutants/` to a copy of the tree, and runs the simulator until an invariant fails. This
  * shows that the checks detect real bugs.
  */
-import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { fastest, mutants } from '../test/mutants/all.ts';
 import type { Mutant, SearchName } from '../test/mutants/mutant.ts';
 import { type MutantResult, MutantRunner } from '../test/mutants/runner.ts';
 import { seedsMax } from '../test/mutants/searches.ts';
+import { CommandLine } from './command-line.ts';
 
 const help = `Usage: npm run mutants [-- flags]
 
@@ -27,22 +27,15 @@ Exits with 1 if a mutant survives, an equivalent mutant is caught, or a patch no
   --help
 `;
 
-const specs: readonly FlagSpec[] = [
-  ...['only', 'seeds', 'minutes', 'from', 'hunt'].map((name) => ({ name, kind: 'value' as const })),
-  { name: 'write-out', short: 'w', kind: 'value' },
-  ...['fastest', 'clean', 'verbose', 'list', 'help'].map((name) => ({ name, kind: 'switch' as const })),
-];
-
-const parsed = parseArgv(process.argv.slice(2), specs);
-if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
-const { flags } = parsed;
-if (flags.has('help')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
+const commandLine: CommandLine = new CommandLine({
+  name: 'mutants',
+  help,
+  values: ['only', 'seeds', 'minutes', 'from', 'hunt', 'write-out'],
+  switches: ['fastest', 'clean', 'verbose', 'list'],
+});
+const { flags } = commandLine;
 const format = flags.get('write-out') ?? 'text';
-if (!['text', 'json', 'markdown'].includes(format)) usageError(`-w ${format} is not one of text, json, markdown`);
+if (!['text', 'json', 'markdown'].includes(format)) commandLine.fail(`-w ${format} is not one of text, json, markdown`);
 const limits = {
   firstSeed: positiveFlag('from', 1),
   seeds: positiveFlag('seeds', flags.has('clean') ? 50 : 2_000),
@@ -137,7 +130,7 @@ function formatRow(
 function selectMutants(): readonly Mutant[] {
   const only = flags.get('only')?.split(',') ?? (flags.has('fastest') ? fastest : undefined);
   const unknown = only?.find((id) => !mutants.some((mutant) => mutant.id === id));
-  if (unknown !== undefined) usageError(`there is no mutant ${unknown}; --list names all`);
+  if (unknown !== undefined) commandLine.fail(`there is no mutant ${unknown}; --list names all`);
   const prefix = flags.get('hunt') ?? '';
   return mutants
     .filter(({ id }) => only === undefined || only.includes(id))
@@ -147,15 +140,10 @@ function selectMutants(): readonly Mutant[] {
 
 function positiveFlag(name: string, fallback: number): number {
   const number = Number(flags.get(name) ?? fallback);
-  if (!(number > 0)) usageError(`--${name} must be a number above 0`);
+  if (!(number > 0)) commandLine.fail(`--${name} must be a number above 0`);
   return number;
 }
 
 function printLine(line: string): void {
   if (format === 'text') process.stdout.write(`${line}\n`);
-}
-
-function usageError(message: string): never {
-  process.stderr.write(`mutants: ${message}; --help lists all flags\n`);
-  process.exit(2);
 }

@@ -1,9 +1,7 @@
 /** `npm run sim:api`: runs seeds of the API simulation. On failure, the last line is the command that replays the seed. */
-import { randomBytes } from 'node:crypto';
 import { availableParallelism } from 'node:os';
-import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { type ApiSeedFailed, type ApiSeedPassed, runApiSeed } from '../test/sim/api/seed-result.ts';
-import { parseCount, parseSeed } from './sim/numbers.ts';
+import { CommandLine } from './command-line.ts';
 import { currentCommit } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';
 
@@ -21,26 +19,18 @@ saw is checked for mutual exclusion, rising tokens and the lease guarantees. See
 Exits with 1 if a guarantee is violated.
 `;
 
-const specs: readonly FlagSpec[] = [
-  ...['seeds', 'seed', 'jobs'].map((name) => ({ name, kind: 'value' as const })),
-  { name: 'help', kind: 'switch' },
-];
-
-const parsed = parseArgv(process.argv.slice(2), specs);
-if (parsed.type !== 'parsed')
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? 'is not a flag' : 'needs a value'}`);
-const { flags, args } = parsed;
-if (flags.has('help')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
+const commandLine: CommandLine = new CommandLine({
+  name: 'sim:api',
+  help,
+  values: ['seeds', 'seed', 'jobs'],
+});
+const { flags } = commandLine;
 process.exitCode = await main();
 
 async function main(): Promise<number> {
-  const first = parseSeed(flags.get('seed') ?? `0x${randomBytes(6).toString('hex')}`, usageError);
-  const count = parseCount('seeds', flags.get('seeds') ?? (flags.has('seed') ? 1 : 50), 1, usageError);
-  const jobs = parseCount('jobs', flags.get('jobs') ?? 1, 1, usageError);
+  const first = commandLine.seed();
+  const count = commandLine.count('seeds', flags.has('seed') ? 1 : 50);
+  const jobs = commandLine.count('jobs', 1);
   const commit = currentCommit();
   const startMs = performance.now();
   const totals = new Map<string, number>();
@@ -80,9 +70,4 @@ async function main(): Promise<number> {
 
 function printLine(line: string): void {
   process.stdout.write(`${line}\n`);
-}
-
-function usageError(message: string): never {
-  process.stderr.write(`sim:api: ${message}; --help lists all flags\n`);
-  process.exit(2);
 }

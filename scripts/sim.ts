@@ -2,16 +2,14 @@
  * `npm run sim`: simulates the cluster in virtual time, seed after seed, with every check on. A failure is shrunk to a small schedule and
  * written to a file with a readable trace. The last line is the command that replays it.
  */
-import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { type FlagSpec, parseArgv } from '../src/base/argv.ts';
 import { generateSchedule } from '../test/sim/schedule/generate.ts';
 import { profiles } from '../test/sim/schedule/profiles.ts';
 import { decodeSchedule, type Schedule } from '../test/sim/schedule/schedule.ts';
 import type { SeedFailed, SeedPassed } from '../test/sim/seed-result.ts';
+import { CommandLine } from './command-line.ts';
 import { reportFailure, tryOnce } from './sim/failure.ts';
-import { parseCount, parseSeed } from './sim/numbers.ts';
 import { Progress } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';
 
@@ -35,41 +33,26 @@ faults under load, followed by recovery.
 Exit code 1 if a check failed.
 `;
 
-const specs: readonly FlagSpec[] = [
-  ...['seeds', 'seed', 'profile', 'schedule', 'jobs', 'trace', 'shrink-seconds'].map((name) => ({
-    name,
-    kind: 'value' as const,
-  })),
-  { name: 'write-out', short: 'w', kind: 'value' },
-  { name: 'coverage', kind: 'switch' },
-  { name: 'help', kind: 'switch' },
-];
-
-const parsed = parseArgv(process.argv.slice(2), specs);
-if (parsed.type !== 'parsed') {
-  const nearest = parsed.type === 'unknownFlag' && parsed.nearest !== undefined ? ` (--${parsed.nearest}?)` : '';
-  usageError(`--${parsed.flag} ${parsed.type === 'unknownFlag' ? `is not a flag${nearest}` : 'needs a value'}`);
-}
-const { flags, args } = parsed;
-if (flags.has('help')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-if (args.length > 0) usageError(`"${args[0]}" is not a flag`);
+const commandLine: CommandLine = new CommandLine({
+  name: 'sim',
+  help,
+  values: ['seeds', 'seed', 'profile', 'schedule', 'jobs', 'trace', 'shrink-seconds', 'write-out'],
+  switches: ['coverage'],
+});
+const { flags } = commandLine;
 const json = flags.get('write-out') === 'json';
 const profile = flags.get('profile') ?? 'usual';
 if (profiles[profile] === undefined)
-  usageError(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
-const shrinkSeconds = countFlag('shrink-seconds', 60);
+  commandLine.fail(`--profile=${profile} is not one of ${Object.keys(profiles).join(', ')}`);
+const shrinkSeconds = commandLine.count('shrink-seconds', 60, 0);
 const file = flags.get('schedule');
 process.exitCode = await main();
 
 async function main(): Promise<number> {
   if (file !== undefined) return runOne(readSchedule(file));
-  const seedText = flags.get('seed');
-  const seed = seedText === undefined ? BigInt(`0x${randomBytes(6).toString('hex')}`) : parseSeed(seedText, usageError);
-  if (seedText !== undefined && !flags.has('seeds')) return runOne(generateSchedule(seed, profile));
-  return runMany(seed, countFlag('seeds', 20));
+  const seed = commandLine.seed();
+  if (flags.has('seed') && !flags.has('seeds')) return runOne(generateSchedule(seed, profile));
+  return runMany(seed, commandLine.count('seeds', 20));
 }
 
 /** One run, in this process. */
@@ -90,7 +73,7 @@ function runOne(schedule: Schedule): number {
 async function runMany(first: bigint, count: number): Promise<number> {
   const progress = new Progress(count, json);
   if (!json) process.stdout.write(`${count} seeds from 0x${first.toString(16)}, profile ${profile}\n`);
-  const range = { first, count, jobs: countFlag('jobs', 1) };
+  const range = { first, count, jobs: commandLine.count('jobs', 1) };
   const failed = await runWorkers<SeedPassed, SeedFailed>('test/sim/seeds-process.ts', range, [profile], (passed) =>
     progress.add(passed),
   );
@@ -105,15 +88,6 @@ function readSchedule(path: string): Schedule {
   try {
     return decodeSchedule(readFileSync(path, 'utf8'));
   } catch (error) {
-    return usageError(`--schedule=${path}: ${error instanceof Error ? error.message : String(error)}`);
+    return commandLine.fail(`--schedule=${path}: ${error instanceof Error ? error.message : String(error)}`);
   }
-}
-
-function countFlag(name: string, fallback: number): number {
-  return parseCount(name, flags.get(name) ?? fallback, name === 'shrink-seconds' ? 0 : 1, usageError);
-}
-
-function usageError(message: string): never {
-  process.stderr.write(`sim: ${message}; --help lists all flags\n`);
-  process.exit(2);
 }
