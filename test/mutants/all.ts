@@ -14,6 +14,7 @@ import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
 import { raftMutants } from './catalog/raft.ts';
 import { rareMutants } from './catalog/rare.ts';
+import { regressionMutants } from './catalog/regressions.ts';
 import { remainingTtlMutants } from './catalog/remaining-ttl.ts';
 import { renewalMutants } from './catalog/renewal.ts';
 import { stepMutants } from './catalog/steps.ts';
@@ -43,6 +44,7 @@ export const mutants: readonly Mutant[] = [
   ...corruptionMutants,
   ...authMutants,
   ...healthMutants,
+  ...regressionMutants,
 ];
 
 /** The ids of the mutants that are caught fastest, as measured by `npm run mutants`. */

@@ -12,22 +12,28 @@ export interface Edit {
 
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes), three primaries over
- * one log (`primary`), the client library (`holders`), clients of the API layer (`api`), or a scripted scenario
- * (`scenario:cut-at-every-stage`).
+ * one log (`primary`), the client library (`holders`), clients of the API layer (`api`), a scripted scenario
+ * (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-6003ba`).
  */
-export type SearchName = 'raft' | 'changes' | 'primary' | 'holders' | 'api' | `sim:${string}` | `scenario:${string}`;
+export type SearchName =
+  | 'raft'
+  | 'changes'
+  | 'primary'
+  | 'holders'
+  | 'api'
+  | `${'sim' | 'scenario' | 'regression'}:${string}`;
 
 export interface Mutant {
   /**
    * For example `M22`. A variant adds a letter. Prefixes: O etcd's bugs, C model checker cases, T remaining TTLs, Y locks, Z compaction and
    * nested transactions, Q corruption detection, H client library, U authentication, X rare cases, P partial failures, BL apply backlog, E
-   * expiry under load, M all others.
+   * expiry under load, G bugs that a regression input found, M all others.
    */
   readonly id: string;
   /** What the change does, in one line. */
   readonly what: string;
   readonly edits: readonly Edit[];
-  /** The invariants that are expected to fail. */
+  /** The invariants that are expected to fail. `fuzz` stands for any check of a fuzz target. */
   readonly caughtBy: readonly string[];
   /** Tried in this order. */
   readonly searches: readonly SearchName[];

@@ -14,7 +14,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 /** The compiler's error codes for unknown names, properties and modules. */
 const unknownNames = [2304, 2305, 2307, 2339, 2551, 2552];
 
-/** The compiler over `src`, with some files replaced. */
+/** The compiler over `src` and the other files that mutants change, with some files replaced. */
 class Compiler {
   readonly #replaced = new Map<string, string>();
   readonly #versions = new Map<string, number>();
@@ -22,7 +22,8 @@ class Compiler {
 
   constructor() {
     const { config } = ts.readConfigFile(join(root, 'tsconfig.json'), ts.sys.readFile);
-    const { options, fileNames } = ts.parseJsonConfigFileContent({ ...config, include: ['src'] }, ts.sys, root);
+    const include = ['src', ...new Set(mutants.flatMap(({ edits }) => edits.map(({ file }) => file)))];
+    const { options, fileNames } = ts.parseJsonConfigFileContent({ ...config, include }, ts.sys, root);
     this.#service = ts.createLanguageService({
       fileExists: ts.sys.fileExists,
       readFile: ts.sys.readFile,

@@ -10,6 +10,7 @@ import { runRaftSimulation } from '../sim/raft/simulation.ts';
 import { runSchedule } from '../sim/run.ts';
 import { generateSchedule } from '../sim/schedule/generate.ts';
 import type { SearchName } from './mutant.ts';
+import { regressionInputs } from './regression-inputs.ts';
 import { scenarios } from './scenarios.ts';
 
 /** Runs one seed, and rejects with the first failure. */
@@ -24,11 +25,16 @@ export async function runSearch(name: SearchName, seed: number): Promise<void> {
     const scenario = scenarios[name.slice('scenario:'.length)];
     if (scenario === undefined) throw new Error(`no scenario is called ${name}`);
     await scenario(seed);
+  } else if (name.startsWith('regression:')) {
+    const replay = regressionInputs().get(name.slice('regression:'.length));
+    if (replay === undefined) throw new Error(`no regression input is called ${name}`);
+    await replay();
   } else runSchedule(generateSchedule(BigInt(seed), name.slice('sim:'.length)));
 }
 
 /** The default number of seeds for a search. */
 export function seedsMax(name: SearchName): number {
+  if (name.startsWith('regression:')) return 1;
   return name.startsWith('scenario:') ? 40 : 2_000;
 }
 
@@ -37,5 +43,5 @@ export function parseInvariant(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
   const named = (error as { readonly invariant?: unknown }).invariant;
   const text = typeof named === 'string' ? named : error.message;
-  return /^(?:assert )?([RLFKWDSVA]\d{1,2}(?:-mirror)?)(?!-)\b/.exec(text)?.[1];
+  return /^(?:assert )?([RLFKWDSVA]\d{1,2}(?:-mirror)?|fuzz)(?!-)\b/.exec(text)?.[1];
 }

@@ -1,6 +1,7 @@
 /** Runs a short version of `npm run holders`, the regression seeds, and a naive holder. */
 import { expect, test } from 'vitest';
 import { generatePlan } from './plan.ts';
+import { regressionSeeds } from './regression-seeds.ts';
 import { Totals } from './results.ts';
 import { runRound } from './round.ts';
 
@@ -46,11 +47,6 @@ test('detects a naive holder that outlives its lease', { tags: ['slow'], timeout
   expect(overlaps).toBeGreaterThan(0);
 });
 
-/** Seeds that once failed, with the cause. */
-const regressions = [
-  { seed: 381n, was: 'the deadline of a signal did not follow a machine that slept for a part of the TTL' },
-];
-
-test.each(regressions)('$seed: $was', async ({ seed }) => {
+test.each(regressionSeeds)('the regression seed %s passes', async (seed) => {
   expect((await runRound(generatePlan(seed))).holds).toBeGreaterThan(0);
 });

@@ -74,6 +74,10 @@ export const badCompactionHistories: readonly HistoryCase[] = [
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(false, 4, 5));
   }),
+  bad('prev_kv is missing above a compaction in a partly applied entry', 'W8', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
+    scenario.watchChecks.watched(watch, scenario.events(false, 4), 5, 3);
+  }),
 ];
 
 export const legalCompactionHistories: readonly HistoryCase[] = [
@@ -116,6 +120,10 @@ export const legalCompactionHistories: readonly HistoryCase[] = [
     scenario.execute(compact(4), 50);
     scenario.deliver(watch, scenario.events(true, 4, 5));
     scenario.watchChecks.complete(watch, 5);
+  }),
+  legal('prev_kv is missing at a compaction in a partly applied entry', (scenario) => {
+    const watch = scenario.watch('a', '', { startRevision: 4, prevKv: true });
+    scenario.watchChecks.watched(watch, scenario.events(false, 4), 5, 4);
   }),
   legal('a slow watcher is cancelled by a compaction', (scenario) => {
     const watch = scenario.watch('a', '', { startRevision: 2 });
