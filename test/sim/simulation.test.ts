@@ -50,6 +50,7 @@ test.each(Object.keys(profiles).filter((name) => name !== 'degraded'))(
     const report = runSchedule(generateSchedule(5n, name));
     expect(report.callCount).toBeGreaterThan(1_000);
     expect(report.faultCount > 0).toBe(name !== 'quiet');
+    expect(report.faults.has('bump')).toBe(name === 'restored');
     expect(report.denied > 0).toBe(name === 'users');
   },
 );

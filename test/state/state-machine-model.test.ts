@@ -20,6 +20,15 @@ const allSeeds = Array.from({ length: 40 }, (_, i) => i + 1);
 describe('first seeds', () => compareWithModel(allSeeds.slice(0, 2)));
 describe('more seeds', { tags: ['slow'] }, () => compareWithModel(allSeeds.slice(2)));
 
+it('the random logs of the first seeds reach the 16-digit revisions of a restored cluster', () => {
+  const revisions = allSeeds.slice(0, 2).map((seed) => {
+    const machine = new StateMachine();
+    Array.from(randomLog(new Prng(seed, 'model'), machine, 150));
+    return machine.revision;
+  });
+  expect(Math.max(...revisions)).toBeGreaterThan(1e15);
+});
+
 function compareWithModel(seeds: readonly number[]) {
   it.each(seeds)('matches the model, seed %i', (seed) => {
     const prng = new Prng(seed, 'model');
@@ -36,7 +45,7 @@ function compareWithModel(seeds: readonly number[]) {
       });
       expectMatchesModel(machine, model, label);
     }
-    for (let revision = 1; revision <= model.revision; revision++) {
+    for (const revision of model.revisions(0)) {
       expect(readEvents(machine, revision), `seed ${seed}`).toEqual(model.eventsOf(revision));
       const all = range('\0', '\0', { revision, sortTarget: 'mod', sortOrder: 'descend' });
       expect(toModelOutcome({ ok: true, revision, result: machine.range(all) as never })).toEqual({

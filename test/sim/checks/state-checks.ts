@@ -246,7 +246,7 @@ export class StateChecks {
   #collectLeases(command: Command, before: number, ids: Set<LeaseId>): void {
     if (command.type === 'grant' || command.type === 'revoke') ids.add(command.id);
     else if (isPrimaryCommand(command)) for (const { id } of command.leases) ids.add(id);
-    for (let revision = before + 1; revision <= this.model.revision; revision++) {
+    for (const revision of this.model.revisions(before)) {
       for (const { now, before: old } of this.model.events.get(revision) as ModelEvent[]) {
         if (old !== undefined && old.lease !== 0n) {
           ids.add(old.lease);
@@ -288,7 +288,7 @@ export class StateChecks {
   ): void {
     const { revisionBefore, revisionAfter, compacted, counts, touched, digest } = record;
     const at = `index ${record.entry.index}, ${where}`;
-    for (let revision = revisionBefore + 1; revision <= revisionAfter; revision++) {
+    for (const revision of this.model.revisions(revisionBefore, revisionAfter)) {
       const difference = diffEvents(machine, revision, this.model.eventsOf(revision, compacted));
       if (difference === undefined) continue;
       fail(difference.startsWith(wrongCause) ? 'W13' : invariant, `${at}: revision ${revision}: ${difference}`);

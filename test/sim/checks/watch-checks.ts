@@ -162,7 +162,7 @@ export class WatchChecks {
     while (session.next <= revision) {
       const missed = this.#matchingEvents(watch, session.next)[session.delivered];
       if (missed !== undefined) return missed;
-      session.next++;
+      session.next = Math.min(this.#model.nextRevision(session.next), revision + 1);
       session.delivered = 0;
     }
     return undefined;

@@ -14,6 +14,7 @@ import { leaseFaults } from './leases.ts';
 import { memberFaults } from './membership.ts';
 import { stateFaults } from './memory.ts';
 import { networkFaults } from './network.ts';
+import { recoveryFaults } from './recovery.ts';
 
 /** The context in which one fault is applied to one member. */
 export interface FaultContext {
@@ -44,6 +45,7 @@ const handlers: Readonly<Record<FaultKind, (context: FaultContext) => void>> = {
   ...memberFaults,
   ...authFaults,
   ...leaseFaults,
+  ...recoveryFaults,
 };
 
 export class FaultInjector {

@@ -84,6 +84,8 @@ export const faultKinds = [
   'freeze', // suspends lease expiry for params.ms, or resumes it if that is 0
   // Long commands.
   'slowApply', // the target applies one step every params.stepMs
+  // Recovery.
+  'bump', // the target proposes to skip to params.revision, as after a restore or with --bump-revision-on-start
 ] as const;
 
 export type FaultKind = (typeof faultKinds)[number];

@@ -7,6 +7,8 @@ import type { Fault, Target } from './schedule.ts';
 
 /** The interval between faults is capped so that a run has about this many or more. */
 const faultsMin = 40;
+/** The Unix time in microseconds at which a run starts. */
+const startUnixUs = 1.8e15;
 
 export function generateFaults(prng: Prng, profile: Profile, members: number): Fault[] {
   if (profile.faults.length === 0) return [];
@@ -43,6 +45,25 @@ export function generateAuthChanges(prng: Prng, { authChangeEveryMs, faultsMs }:
   for (let atMs = 500; atMs < faultsMs; atMs += prng.between(1, 2 * authChangeEveryMs))
     changes.push(generateFault(prng, 'authChange', atMs, 1, members));
   return changes;
+}
+
+/**
+ * Generates revision bumps, independently of the other faults. All members propose the first one as they start. It goes to the Unix time in
+ * microseconds, or to just below a limit of 32-bit integers, which the run then crosses. Single members propose the later ones.
+ */
+export function generateBumps(prng: Prng, { bumpEveryMs, faultsMs }: Profile, members: number): Fault[] {
+  if (bumpEveryMs === undefined) return [];
+  const bump = (atMs: number, target: Target, revision: number): Fault => ({
+    atMs,
+    kind: 'bump',
+    target,
+    forMs: 0,
+    params: { revision },
+  });
+  const bumps = [bump(1, 'all', prng.pick([2 ** 31 - 50, 2 ** 32 - 50, startUnixUs, startUnixUs]))];
+  for (let atMs = bumpEveryMs; atMs < faultsMs; atMs += prng.between(1, 2 * bumpEveryMs))
+    bumps.push(bump(atMs, generateTarget(prng, 'bump', members), startUnixUs + atMs * 1_000));
+  return bumps;
 }
 
 function isUnconditional(kind: FaultKind): boolean {

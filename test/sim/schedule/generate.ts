@@ -5,7 +5,7 @@
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { generateDegradedFaults } from './generate-degraded.ts';
-import { generateAuthChanges, generateFaults } from './generate-faults.ts';
+import { generateAuthChanges, generateBumps, generateFaults } from './generate-faults.ts';
 import { generateLeasedOps } from './generate-leased-txns.ts';
 import { generateLockOps } from './generate-locks.ts';
 import { generateOps } from './generate-ops.ts';
@@ -29,6 +29,7 @@ export function generateSchedule(seed: bigint, profileName = 'usual'): Schedule 
   const faults = [
     ...generateFaults(stream('faults'), profile, members),
     ...generateAuthChanges(stream('users'), profile, members),
+    ...generateBumps(stream('bumps'), profile, members),
   ];
   const schedule: Schedule = {
     format: 1,

@@ -19,6 +19,8 @@ export interface Profile {
   readonly faultEveryMs: readonly number[];
   /** The mean interval between user or role changes. By default there are no users. */
   readonly authChangeEveryMs?: number;
+  /** The mean interval between revision bumps, after one at the start. By default there are none. */
+  readonly bumpEveryMs?: number;
   readonly ttls: 'mixed' | 'long';
   /** The maximum level of background noise, from 0 to 1. */
   readonly noise: number;
@@ -226,6 +228,8 @@ export const profiles: Readonly<Record<string, Profile>> = {
   users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** A new cluster, with leasehold's extensions to etcd enabled. */
   beyond: { ...usual, isNew: true, leaseShare: 0.5, leasedEveryMs: 100 },
+  /** A restored or migrated cluster, whose revisions have up to 16 digits. Further bumps occur under load and faults. */
+  restored: { ...usual, bumpEveryMs: 10_000, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },
   /** One member at a time has a faulty disk, faulty links or too little CPU, and stock clients must keep their leases. */
   degraded: { ...usual, sessions: 30, faults: [], faultsMs: 16_000, opsPerSecond: 6, noise: 0 },
   /** A single-member cluster. */

@@ -15,7 +15,7 @@ interface Permission {
 
 const done = { type: 'done', touched: 1 };
 const ignored = { type: 'done', touched: 0 };
-const internalCommands = ['expire', 'checkpoint', 'clear', 'sweep', 'publish', 'raise', 'frozen'];
+const internalCommands = ['expire', 'checkpoint', 'clear', 'sweep', 'publish', 'raise', 'frozen', 'bump'];
 
 export class AuthModel {
   enabled = false;

@@ -175,6 +175,12 @@ function sweepPositions(
   return { next: compaction.next(prng.between(1, 4), prng.pick([1, 100, 1_000])), position: compaction.position };
 }
 
+/** Bumps by a little, to just below a limit of 32-bit integers, or to the Unix time in microseconds. Some bumps have no effect. */
+function randomBump(prng: Prng, current: number): Command {
+  const revision = prng.pick([current, current + 1, current + 1_000, 2 ** 31 - 3, 2 ** 32 - 3, 1.8e15, 1.8e15, 9e15]);
+  return { type: 'bump', revision, onlyIfPending: prng.chance(0.1) };
+}
+
 /** Reads `machine` to make commands likely to have an effect, but does not modify it. */
 export function randomCommand(prng: Prng, machine: StateMachine, term: number): Command {
   // Disarm alarms soon, because they block most commands.
@@ -219,6 +225,7 @@ export function randomCommand(prng: Prng, machine: StateMachine, term: number): 
   if (roll < 0.985) return randomSweep(prng, machine);
   if (roll < 0.986) return { type: 'raise', format: 4 };
   if (roll < 0.989) return { type: 'freeze', forMs: prng.pick([0, 5, 5, 9e9]), by: 'ann', why: '' };
+  if (roll < 0.995) return randomBump(prng, machine.revision);
   return {
     type: 'publish',
     member: prng.pick(MEMBERS),

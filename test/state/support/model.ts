@@ -88,6 +88,8 @@ export class Model {
   versions: ModelVersion[] = [];
   /** The leases that the last command granted in a txn, and those it removed by detaching their last key. */
   txnLeases: TxnLeaseChanges = { created: [], emptied: [] };
+  /** The revisions that bumps skipped are those strictly between `after` and `before`. */
+  readonly #gaps: { readonly after: number; readonly before: number }[] = [];
   #pending: ModelEvent[] = [];
   /** Leases that lost a key in this command. */
   readonly #detached = new Set<bigint>();
@@ -101,6 +103,16 @@ export class Model {
     if (revision < compacted) return [];
     const events = this.events.get(revision) ?? [];
     return revision > compacted ? events : events.map((event) => ({ ...event, before: undefined }));
+  }
+
+  /** Returns `revision + 1`, unless a bump has skipped that. */
+  nextRevision(revision: number): number {
+    return this.#gaps.find(({ after, before }) => revision >= after && revision < before)?.before ?? revision + 1;
+  }
+
+  /** Yields the revisions above `after`, up to and including `last`, without those that bumps skipped. */
+  *revisions(after: number, last = this.revision): Generator<number> {
+    for (let next = this.nextRevision(after); next <= last; next = this.nextRevision(next)) yield next;
   }
 
   get sizeBytes(): number {
@@ -250,7 +262,8 @@ export class Model {
 
   /** Only the current values remain, and one deletion at the new revision. */
   #bump(revision: number): number {
-    if (revision <= this.revision) return 0;
+    if (revision <= this.revision || revision > 8e15) return 0;
+    this.#gaps.push({ after: this.revision, before: revision });
     const newest = new Map(this.versions.map((version) => [version.key, version]));
     this.versions = this.versions.filter((version) => !version.isTombstone && newest.get(version.key) === version);
     this.revision = revision - 1;

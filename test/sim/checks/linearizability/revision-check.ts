@@ -9,7 +9,7 @@
  */
 import { encodeCommand } from '../../../../src/state/commands/codec.ts';
 import type { Command } from '../../../../src/state/commands/command.ts';
-import type { AppliedCommand } from '../../../../src/state/commands/outcome.ts';
+import type { AppliedCommand, Outcome } from '../../../../src/state/commands/outcome.ts';
 import type { MemberId } from '../../../../src/storage/format/entry.ts';
 import type { Model } from '../../../state/support/model.ts';
 import { toModelResult } from '../../../state/support/model-format.ts';
@@ -43,7 +43,7 @@ export function checkRevisions(
   idOf: (member: number) => MemberId,
 ): CommandsByCall {
   const matched = matchCommands(calls, log, idOf);
-  const revisions = new Revisions(log);
+  const revisions = new Revisions(log, model);
   for (const record of calls) if (isRead(record)) checkRead(record, model, revisions);
   checkOrder(calls, matched, revisions);
   return matched;
@@ -69,7 +69,7 @@ function matchCommands(
   log.forEach(({ commands, atMs }, position) => {
     for (const [commandIndex, applied] of commands.entries()) {
       const { origin, command } = applied;
-      if (origin.seq === 0 || ['publish', 'alarm', 'authChange', 'freeze'].includes(command.type)) continue;
+      if (origin.seq === 0 || ['publish', 'alarm', 'authChange', 'freeze', 'bump'].includes(command.type)) continue;
       const item: LoggedCommand = { position, commandIndex, order: position + commandIndex / 10_000, atMs, applied };
       const candidates = callsBySignature.get(`${origin.member} ${signature(command)}`) ?? [];
       const record = findCall(item, candidates, matched);
@@ -224,15 +224,15 @@ class Revisions {
   readonly #last = new Map<number, number>();
   readonly #compactions: { readonly revision: number; readonly beganMs: number; readonly atMs: number }[] = [];
 
-  constructor(log: readonly CommittedEntry[]) {
+  constructor(log: readonly CommittedEntry[], model: Model) {
     this.#first.set(1, { position: -1, atMs: 0 });
     this.#last.set(1, -1);
     let before = 1;
     log.forEach(({ revisionAfter, startMs, atMs, commands }, position) => {
       for (const { command, outcome } of commands)
-        if (command.type === 'compact' && outcome.ok)
+        if ((command.type === 'compact' || command.type === 'bump') && hasEffect(outcome))
           this.#compactions.push({ revision: command.revision, beganMs: startMs, atMs });
-      for (let revision = before + 1; revision <= revisionAfter; revision++)
+      for (const revision of model.revisions(before, revisionAfter))
         this.#first.set(revision, { position, atMs: startMs });
       this.#last.set(revisionAfter, position);
       before = revisionAfter;
@@ -255,6 +255,10 @@ class Revisions {
   lastOf(revision: number): number {
     return this.#last.get(revision) ?? this.#first.get(revision)?.position ?? -1;
   }
+}
+
+function hasEffect(outcome: Outcome): boolean {
+  return outcome.ok && outcome.result.type === 'done' && outcome.result.touched > 0;
 }
 
 function isWrite(record: CallRecord): record is WriteCall {
