@@ -14,6 +14,7 @@ import { membershipMutants } from './catalog/membership.ts';
 import { modelMutants } from './catalog/model.ts';
 import { raftMutants } from './catalog/raft.ts';
 import { rareMutants } from './catalog/rare.ts';
+import { recoveryMutants } from './catalog/recovery.ts';
 import { regressionMutants } from './catalog/regressions.ts';
 import { remainingTtlMutants } from './catalog/remaining-ttl.ts';
 import { renewalMutants } from './catalog/renewal.ts';
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...corruptionMutants,
   ...authMutants,
   ...healthMutants,
+  ...recoveryMutants,
   ...regressionMutants,
 ];
 

@@ -1,8 +1,10 @@
 /** Scripted scenarios by name. Each targets one kind of bug: it passes on the unmodified code and fails with the mutant. */
 
 import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
+import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
+import { checkRestartedMember } from '../sim/api/restarted-member.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
 import {
@@ -78,6 +80,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'late-renewal-beside-backlog': lateRenewalBesideBacklog,
   'slowness-follows-the-leader': slownessFollowsTheLeader,
   'lagging-leader': checkLaggingLeader,
+  'restarted-member': checkRestartedMember,
   'link-flaps': linkFlaps,
   'requests-from-two-boots': requestsFromTwoBoots,
   'abandoned-snapshot': abandonedSnapshot,
@@ -90,6 +93,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'join-through-stale-member': joinThroughStaleMember,
   'removal-after-election': removalRightAfterElection,
   'shorter-append': shorterAppend,
+  'conflicting-appends': checkConflictingAppends,
   'newer-backend-preserved': newerBackendIsPreserved,
   'format-raised-first': formatIsRaisedFirst,
   'frozen-across-leaders': checkFreezeAcrossLeaders,

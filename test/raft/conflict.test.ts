@@ -1,31 +1,10 @@
 /** R17: a leader whose log contradicts this member's history is detected, wherever the conflict lies. */
 import { expect, test } from 'vitest';
 import type { Message } from '../../src/raft/message.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
-import { entry, initialState, RaftHarness, voters } from './support/harness.ts';
+import { append, conflictingAppends, envelope, returningMember } from './support/conflicting-appends.ts';
+import { entry, voters } from './support/harness.ts';
 
-/** Has committed up to index 8 and compacted up to 5, all in term 2. Entry 9 is uncommitted. */
-function returningMember(): RaftHarness {
-  const entries = [6, 7, 8, 9].map((index) => entry(index, 2));
-  const hardState = { term: 2, vote: 0n, commit: 8 };
-  return new RaftHarness(initialState(3, [], { base: { index: 5, term: 2 }, entries, applied: 8, hardState }));
-}
-
-const envelope = (term: number) => ({ from: 2n, to: 1n, term });
-function append(term: number, prevIndex: number, prevTerm: number, entries: readonly Entry[] = []): Message {
-  return { type: 'append', ...envelope(term), prevIndex, prevTerm, entries, commit: 0, round: 0 };
-}
-
-test.each([
-  ['a committed entry', append(3, 6, 2, [entry(7, 3)])],
-  ['a committed entry, in its previous entry', append(3, 7, 3)],
-  ['the last compacted entry', append(3, 4, 1, [entry(5, 1)])],
-  ['an earlier compacted entry', append(3, 2, 2, [entry(3, 3)])],
-  ['an earlier compacted entry, in its previous entry', append(3, 3, 3)],
-  ['the commit index, by an older term after it', append(3, 20, 1)],
-  ['a committed entry of the same term', append(2, 6, 2, [entry(7, 2, 'other')])],
-  ['an uncommitted entry of the same term', append(2, 8, 2, [entry(9, 2, 'other')])],
-])('an append that conflicts with %s is reported and not acknowledged', (_, message) => {
+test.each(conflictingAppends)('an append that conflicts with %s is reported and not acknowledged', (_, message) => {
   const member = returningMember();
   expect(member.receive(message)).toEqual([]);
   expect(member.raft.takeInvalid()).toMatchObject({ kind: 'conflict', from: 2n });

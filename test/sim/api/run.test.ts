@@ -1,7 +1,8 @@
-/** Runs a few seeds of `npm run sim:api`, and a case that it once found. */
+/** Runs a few seeds of `npm run sim:api`, and its fixed scenarios. */
 import { expect, test } from 'vitest';
 import { faults } from './faults.ts';
 import { checkLaggingLeader } from './lagging-leader.ts';
+import { checkRestartedMember } from './restarted-member.ts';
 import { runApiSimulation } from './run.ts';
 
 test('a seed passes, and gives the same run again', { timeout: 60_000 }, async () => {
@@ -27,3 +28,7 @@ test('V13: a new leader that is behind in applying hands over to a member that c
 }, async () => {
   await expect(checkLaggingLeader(1)).resolves.toBeUndefined();
 });
+
+test('K5: a restarted member serves reads only once it has caught up', { tags: ['slow'] }, () =>
+  checkRestartedMember(1),
+);
