@@ -22,10 +22,7 @@ let fixture: Fixture;
 beforeEach(async () => {
   fixture = await Fixture.start();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const open = (version: (typeof versions)[number] = 'v1') =>
   new TypedStream(

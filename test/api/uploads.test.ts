@@ -13,7 +13,6 @@ async function start(options: FixtureOptions = {}) {
   onTestFinished(async () => {
     session.destroy();
     await fixture.stop();
-    expect(fixture.bugs).toEqual([]);
   });
   const post = (path: string, headers = {}) =>
     session.request({ ':method': 'POST', ':path': path, ...headers }).on('error', () => {});

@@ -78,9 +78,11 @@ export class Fixture {
     return new WireClient(channel);
   }
 
+  /** Rejects if the server has reported an internal error. A test that causes one removes it from `bugs`. */
   async stop(): Promise<void> {
     for (const client of this.#clients) client.close();
     await this.listener.close(50);
+    if (this.bugs.length > 0) throw this.bugs[0];
   }
 }
 

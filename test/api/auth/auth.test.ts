@@ -35,7 +35,6 @@ beforeEach(async () => {
 afterEach(async () => {
   vi.restoreAllMocks();
   await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
 });
 
 function change(...[action, fields]: Parameters<typeof authChange>): void {

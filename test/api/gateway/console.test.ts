@@ -14,7 +14,6 @@ const files = ['/console', '/console/page.js', '/console/page.css', '/console/ic
 let fixture: Fixture | undefined;
 afterEach(async () => {
   await fixture?.stop();
-  expect(fixture?.bugs ?? []).toEqual([]);
   fixture = undefined;
 });
 

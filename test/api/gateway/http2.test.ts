@@ -17,7 +17,6 @@ async function start(options = {}, settings = {}) {
   onTestFinished(async () => {
     session.destroy();
     await fixture.stop();
-    expect(fixture.bugs).toEqual([]);
   });
   const post = (path, headers = {}) => session.request({ ':method': 'POST', ':path': path, ...headers });
   const call = async (path, body?, headers = {}) => {

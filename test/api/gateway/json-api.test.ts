@@ -17,10 +17,7 @@ const start = async (options: FixtureOptions = {}): Promise<void> => {
 beforeEach(async () => {
   fixture = await Fixture.start();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const post = async (path: string, body: unknown, options: HttpOptions = {}): Promise<[number, unknown]> => {
   const text = typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body);

@@ -9,10 +9,7 @@ beforeEach(async () => {
   fixture = await Fixture.start({ http: { requestMs } });
   for (const id of [1n, 2n]) fixture.member.apply({ type: 'grant', id, ttlMs: 60_000 });
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const ids = '"cluster_id":"12101053776118486841","member_id":"15985099378392235387"';
 const header = (revision: number): string => `{${ids},"revision":"${revision}","raft_term":"2"}`;

@@ -11,7 +11,6 @@ const open: Socket[] = [];
 afterEach(async () => {
   for (const socket of open.splice(0)) socket.destroy();
   await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
 });
 
 async function startAndConnect(options: FixtureOptions): Promise<Socket> {

@@ -12,10 +12,7 @@ const start = async (options: FixtureOptions = {}): Promise<void> => {
 beforeEach(async () => {
   fixture = await Fixture.start();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const ids = '"cluster_id":"12101053776118486841","member_id":"15985099378392235387"';
 const header = (revision: number): string => `{${ids},"revision":"${revision}","raft_term":"2"}`;

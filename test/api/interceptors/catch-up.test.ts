@@ -33,7 +33,6 @@ beforeEach(async () => {
 afterEach(async () => {
   vi.restoreAllMocks();
   await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
 });
 
 function beginCatchUp(): void {

@@ -9,10 +9,7 @@ beforeEach(async () => {
   fixture = await Fixture.start();
   client = fixture.client();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const range = (serializable: boolean) => wire.RangeRequest.encode({ key: bytes('a'), serializable });
 

@@ -289,6 +289,4 @@ describe('an unavailable member', () => {
     await expect(put({ key: key('a') })).rejects.toEqual({ code, text: message });
     await expect(range({ key: key('a') })).rejects.toEqual({ code, text: message });
   });
-
-  test('no internal error was reported', () => expect(fixture.bugs).toEqual([]));
 });

@@ -131,6 +131,4 @@ describe('a read-only txn', () => {
     expect(toNumber(response.responses[0]?.responseRange?.header?.revision ?? 0)).toBe(revision);
     await expect(txn({ success: [read('r', { revision: revision + 1 })] })).rejects.toMatchObject({ code: 11 });
   });
-
-  test('no internal error was reported', () => expect(fixture.bugs).toEqual([]));
 });

@@ -16,10 +16,7 @@ const start = async (options: Parameters<typeof Fixture.start>[0] = {}): Promise
   client = fixture.client();
 };
 beforeEach(() => start());
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const grant = (id: bigint, ttlMs: number): unknown => fixture.member.apply({ type: 'grant', id, ttlMs });
 const pairsOf = ({ ids, ttlMs }: Message<'KeepAliveResponse'>): [bigint, number][] =>

@@ -13,10 +13,7 @@ beforeEach(async () => {
   fixture = await Fixture.start();
   client = fixture.client();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const grant = async (ttl: bigint, id = 0n) => {
   const message = { TTL: toInt64(ttl), ID: toInt64(id) };

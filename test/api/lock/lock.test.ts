@@ -74,10 +74,7 @@ const start = async (capacities = {}): Promise<void> => {
 };
 
 beforeEach(() => start());
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const expired: Status = { code: 2, text: 'mutex: session is expired' };
 const grantLease = (id: number): number => {

@@ -22,10 +22,7 @@ beforeEach(async () => {
   fixture = await Fixture.start();
   client = fixture.client();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const apply = (...commands: Command[]): void => {
   for (const command of commands) fixture.member.apply(command);

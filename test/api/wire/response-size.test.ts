@@ -21,10 +21,7 @@ beforeEach(async () => {
   fixture = await Fixture.start();
   client = fixture.client();
 });
-afterEach(async () => {
-  await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
-});
+afterEach(() => fixture.stop());
 
 const txn = (message: Sparse<TxnRequest>) =>
   client.call('/etcdserverpb.KV/Txn', wire.TxnRequest, wire.TxnResponse, message);

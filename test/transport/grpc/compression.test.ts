@@ -17,7 +17,6 @@ beforeEach(async () => {
 afterEach(async () => {
   session.destroy();
   await fixture.stop();
-  expect(fixture.bugs).toEqual([]);
 });
 
 interface CallResult {
