@@ -31,9 +31,8 @@ function setup(tail = 0) {
     followers: [] as { readonly member: bigint; match: Index; silentTicks: number }[],
     status: () => ({ followers: raft.followers }),
   };
-  const snapshotTargets: bigint[] = [];
   const ports = {
-    snapshots: { send: (to: bigint) => snapshotTargets.push(to) },
+    snapshots: { send: () => {} },
     wal: { write: () => {}, dropUpTo: (index: Index) => dropped.push(index) },
     backend: { write: ({ appliedIndex }: { readonly appliedIndex: Index }) => written.push(appliedIndex) },
   };

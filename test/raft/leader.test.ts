@@ -64,7 +64,7 @@ describe('leader', () => {
     const count = walWriteBytesMax / appendBytesMax + 2;
     for (let i = 0; i < count; i++) propose(member, appendBytesMax);
     member.turn();
-    expect(appendsTo(member, 2n).every(({ entries }) => entries.length === 1)).toBe(true);
+    expect(new Set(appendsTo(member, 2n).map(({ entries }) => entries.length))).toEqual(new Set([1]));
     expect(member.writes.at(-1)?.entries).toHaveLength(count - 2);
     member.sync();
     member.turn();

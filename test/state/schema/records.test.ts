@@ -295,11 +295,9 @@ describe('corruption', () => {
     const batch = machine.takeBackendBatch();
     if (batch !== undefined) backend.write(batch);
     const newer = backend.records();
-    for (const [at, record] of newer.entries()) {
-      const older = records[at] as BackendRecord;
-      if (Buffer.from(record.value).equals(Buffer.from(older.value))) continue;
-      expect(findCorruption(newer.with(at, older)), `record ${at}`).toContain('digest');
-    }
+    const changed = [...newer.keys()].filter((at) => Buffer.compare(newer[at].value, records[at].value) !== 0);
+    expect(changed, 'the meta record and the lease').toHaveLength(2);
+    for (const at of changed) expect(findCorruption(newer.with(at, records[at])), `record ${at}`).toContain('digest');
   });
 
   it('is described for unknown and malformed records', () => {

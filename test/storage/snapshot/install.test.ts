@@ -153,8 +153,10 @@ describe('installing a snapshot', () => {
     await write;
     const installing = booted.storage.install(header, log);
     expect(() => booted.storage.writeLog(log, () => undefined)).toThrow('nothing must be written');
-    expect(() => booted.storage.writeBackend({ ops: [], appliedIndex: 1 }, () => undefined)).toThrow();
-    expect(() => booted.storage.dropLogUpTo(1)).toThrow();
+    expect(() => booted.storage.writeBackend({ ops: [], appliedIndex: 1 }, () => undefined)).toThrow(
+      'nothing must be written',
+    );
+    expect(() => booted.storage.dropLogUpTo(1)).toThrow('nothing must be written');
     await expect(booted.storage.stage.begin(header)).rejects.toThrow(SnapshotRejectedError);
     await installing;
     await booted.storage.close();
@@ -356,8 +358,23 @@ describe('reading a snapshot', () => {
 
   test('an abandoned stream releases its resources', async () => {
     const { booted } = await bootFollower();
-    const source = await openSnapshot(booted.storage.current.backend);
+    onTestFinished(() => booted.storage.close());
+    const { backend } = booted.storage.current;
+    const snapshot = backend.snapshot();
+    const released: string[] = [];
+    vi.spyOn(backend, 'snapshot').mockReturnValueOnce({
+      async *chunks() {
+        try {
+          yield* snapshot.chunks();
+        } finally {
+          released.push('iterator');
+        }
+      },
+      close: () => snapshot.close().then(() => void released.push('snapshot')),
+    });
+    const source = await openSnapshot(backend);
+    expect(released).toEqual([]);
     await source.close();
-    await booted.storage.close();
+    expect(released).toEqual(['iterator', 'snapshot']);
   });
 });

@@ -7,6 +7,7 @@ import { tablesInUse } from '../../../src/storage/backend/leveldb/manifest.ts';
 import type { BackendBatch } from '../../../src/storage/format/backend.ts';
 import { openSnapshotFile } from '../../../src/storage/snapshot/backup.ts';
 import { BackendUnreadableError, openSnapshot } from '../../../src/storage/snapshot/source.ts';
+import { findUnreadableTable } from '../../../src/storage/snapshot/tables.ts';
 import { scratchDirectory } from '../scratch.ts';
 import { machineAt } from '../test-member.ts';
 
@@ -101,8 +102,12 @@ test('a flipped bit is reported', async () => {
 });
 
 test('a table removed by a concurrent compaction is not damage', async () => {
-  const opening = openSnapshot(backend);
-  await write({ ops: [{ key: Uint8Array.of(200, 1), value: Uint8Array.of(1) }], appliedIndex: 600 });
-  await backend.compact();
-  await (await opening).close();
+  const compactThenRead = async (path: string): Promise<Buffer> => {
+    // The key is within the range of the table, so the compaction replaces the table.
+    await write({ ops: [{ key: Uint8Array.of(0, 1), value: Uint8Array.of(1) }], appliedIndex: 600 });
+    await backend.compact();
+    return readFile(path);
+  };
+  expect(await findUnreadableTable(backend, compactThenRead)).toBeUndefined();
+  await expect(readFile(table)).rejects.toMatchObject({ code: 'ENOENT' });
 });

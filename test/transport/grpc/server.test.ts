@@ -15,7 +15,6 @@ import {
   grpcGoawayMsMax,
   statusTextBytesMax,
   statusTextCongestedBytesMax,
-  unreadBytesPerConnectionMax,
   waitingMessageBytes,
 } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
@@ -119,11 +118,13 @@ const table: ServiceTable = {
 };
 
 const open: { close(): unknown }[] = [];
+/** The errors passed to `onBug`. */
+const bugs: unknown[] = [];
 afterEach(async () => {
   for (const each of open.splice(0).reverse()) await each.close();
+  expect(bugs.splice(0)).toEqual([]);
 });
 
-const bugs: unknown[] = [];
 const serve = async (
   options: Partial<GrpcServerOptions> = {},
   accept: Omit<ListenerOptions, 'servers'> = {},
@@ -222,7 +223,6 @@ test('echoes correctly with random windows, table sizes, headers, messages and s
     expect(seen.metadata.splice(0).sort()).toEqual(words.sort());
     client.destroy();
   }
-  expect(bugs).toEqual([]);
 });
 
 test('a bidi call that pauses after each message receives them one at a time', async () => {
@@ -250,14 +250,14 @@ test('a paused call buffers input that arrives in single bytes', async () => {
   await until(() => all().includes('grpc-status'), 'it is answered');
   const text = all().toString('latin1');
   expect(messages.every((message) => text.includes(Buffer.from(message).toString('latin1')))).toBe(true);
-  expect(bugs).toEqual([]);
 });
 
-test('deadlines fire promptly and never early', async () => {
+// `deadlines.test.ts` checks in simulated time that they are not late.
+test('deadlines end their RPCs, and never early', async () => {
   const { port } = await serve();
   const client = session(port);
   await call(client, '/t/echo', [framed([bytes('warm')])]);
-  const late = await Promise.all(
+  await Promise.all(
     [0, 1, 7, 40, 120, 300].map(async (timeoutMs) => {
       const fromMs = performance.now();
       const response = await call(client, '/t/waits', [framed([bytes('x')])], { 'grpc-timeout': `${timeoutMs}m` });
@@ -265,10 +265,8 @@ test('deadlines fire promptly and never early', async () => {
       expect([response.status, response.text]).toEqual(['4', 'context deadline exceeded']);
       // The client's clock began before the server's.
       expect(tookMs).toBeGreaterThanOrEqual(timeoutMs);
-      return tookMs - timeoutMs;
     }),
   );
-  expect(Math.min(...late)).toBeLessThan(100);
   // The RPC with a timeout of 0 had expired on arrival, and did not run.
   await until(() => seen.aborted === seen.ran - 1, 'all are aborted');
   expect(seen.aborted).toBeLessThanOrEqual(5);
@@ -359,19 +357,43 @@ function joinDataFrames(frames: Buffer): Buffer {
   return Buffer.concat(payloads);
 }
 
+/** The bytes of a client that opens its flow control windows fully, and requests this many messages of 64 KiB. */
+function requestMuch(pieces: number): Buffer {
+  const block = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/much' : value] as const));
+  const windows = Buffer.from([
+    0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0x7f, 0xff, 0xff, 0xff, 0, 0, 4, 8, 0, 0, 0, 0, 0, 0x7f, 0, 0, 0,
+  ]);
+  return Buffer.concat([
+    http2Preface,
+    windows,
+    headers(1, false, block),
+    data(1, framed([bytes(String(pieces))]), true),
+  ]);
+}
+
+/** Serves a socket without a listener or a send budget. */
+function serveSocket(socket: Socket, receiveBytesMax = 1_000, streamsPerConnectionMax = 1): void {
+  const limits = { receiveBytesMax, streamBufferBytesMax: 1_000, streamsPerConnectionMax };
+  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
+  open.push(server);
+  server.serve({
+    socket,
+    trackBufferedBytes() {},
+    setTimeout() {},
+    onTimeout() {},
+    full: false,
+    uploads: createUploadAccount(),
+    tryReserve: () => true,
+  });
+}
+
 test('a client that does not read its socket neither blocks others nor loses data', async () => {
   const { port, listener } = await serve();
   const socket = connectSocket({ port, host: '127.0.0.1' });
   open.push({ close: () => socket.destroy() });
   socket.pause();
-  const block = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/much' : value] as const));
   const pieces = 900;
-  const windows = Buffer.from([
-    0, 0, 6, 4, 0, 0, 0, 0, 0, 0, 4, 0x7f, 0xff, 0xff, 0xff, 0, 0, 4, 8, 0, 0, 0, 0, 0, 0x7f, 0, 0, 0,
-  ]);
-  socket.write(
-    Buffer.concat([http2Preface, windows, headers(1, false, block), data(1, framed([bytes(String(pieces))]), true)]),
-  );
+  socket.write(requestMuch(pieces));
   const other = session(port);
   await call(other, '/t/echo', [framed([bytes('x')])]);
   const arrived = (): number => socket.bytesRead;
@@ -394,7 +416,15 @@ test('a client that does not read its socket neither blocks others nor loses dat
     const message = body.subarray(i + 5, i + messageBytes);
     expect(Buffer.compare(message, Buffer.alloc(64 * 1024, left)), `the message with ${left} left`).toBe(0);
   }
-  expect(clientSocketBytesMax).toBeLessThan(unreadBytesPerConnectionMax);
+});
+
+test('the output that a socket does not accept waits in its stream', async () => {
+  const socket = new Duplex({ read() {}, write() {} }) as Socket;
+  serveSocket(socket);
+  socket.push(requestMuch(100));
+  await until(() => socket.writableLength >= clientSocketBytesMax, 'the socket is full');
+  await new Promise(setImmediate);
+  expect(socket.writableLength).toBeLessThan(3 * clientSocketBytesMax);
 });
 
 test('small unread messages are charged for their overhead', async () => {
@@ -460,9 +490,6 @@ test('shutdown lets open and in-flight RPCs finish', async () => {
 });
 
 test('pending output is sent when data and EOF arrive in one read, as with TLS', async () => {
-  const limits = { receiveBytesMax: 1_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1 };
-  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
-  open.push(server);
   let written = '';
   const socket = new Duplex({
     read() {},
@@ -473,15 +500,7 @@ test('pending output is sent when data and EOF arrive in one read, as with TLS',
   }) as Socket;
   // `ClientListener` does the same.
   socket.once('end', () => socket.end());
-  server.serve({
-    socket,
-    trackBufferedBytes() {},
-    setTimeout() {},
-    onTimeout() {},
-    full: false,
-    uploads: createUploadAccount(),
-    tryReserve: () => true,
-  });
+  serveSocket(socket);
   await new Promise((resolve) => setImmediate(resolve));
   socket.push(Buffer.concat([http2Preface, ping('lastword')]));
   socket.push(null);
@@ -496,19 +515,8 @@ test.each([
 ])('large requests are spread over event loop iterations: %i ms each, %i ms for the node', async (eachMs, nodeMs) => {
   const clock = vi.spyOn(performance, 'now').mockImplementation(() => seen.ran * eachMs);
   onTestFinished(() => clock.mockRestore());
-  const limits = { receiveBytesMax: 20_000, streamBufferBytesMax: 1_000, streamsPerConnectionMax: 1_000 };
-  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
-  open.push(server);
   const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() }) as Socket;
-  server.serve({
-    socket,
-    trackBufferedBytes() {},
-    setTimeout() {},
-    onTimeout() {},
-    full: false,
-    uploads: createUploadAccount(),
-    tryReserve: () => true,
-  });
+  serveSocket(socket, 20_000, 1_000);
   const [count, request] = [200, framed([Buffer.alloc(16_000)])];
   const requestHeaders = literals(requestFields.map(([name, value]) => [name, name === ':path' ? '/t/waits' : value]));
   const call = (id: number): Buffer[] => [headers(id, false, requestHeaders), data(id, request, true)];

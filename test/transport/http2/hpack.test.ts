@@ -1,7 +1,6 @@
 /** Tests HPACK with the examples of RFC 7541 appendix C, invalid input and limits. The gRPC server tests cover Node's encoder. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { headerListBytesMax } from '../../../src/base/limits.ts';
 import { FrameWriter } from '../../../src/transport/http2/frame-writer.ts';
 import { HpackDecoder } from '../../../src/transport/http2/hpack/decoder.ts';
 import { HpackEncoder } from '../../../src/transport/http2/hpack/encoder.ts';
@@ -279,7 +278,6 @@ describe('request headers', () => {
     const after = Buffer.concat([requestBlock, Buffer.of(0xbe)]);
     const next = reader.read(after, 0, after.length);
     expect([next.tooLarge, next.get('a')]).toEqual([false, value]);
-    expect(3_000 * 22).toBeGreaterThan(headerListBytesMax);
   });
 });
 
