@@ -24,6 +24,8 @@ export interface Job {
 interface LoadReport {
   readonly succeeded: number;
   readonly failed: number;
+  /** The sessions of the load's own client that ended. */
+  readonly lost: number;
   readonly abandoned: AbandonedLease | null;
 }
 
@@ -57,6 +59,7 @@ async function measure(): Promise<Measurement> {
     ...counts,
     renewalP99Ms: quantile(Float64Array.from(latenciesMs).sort(), 0.99),
     ...observed,
+    lost: counts.lost + observed.lost,
     hostPauseMs: Math.round(delays.max / 1e6),
   };
 }
@@ -88,7 +91,7 @@ async function prepareLoad(cluster: Cluster, kind: string): Promise<GoProgram> {
 async function runFaultAndLoad(
   [target, ...peers]: [Member, ...Member[]],
   load: GoProgram | undefined,
-): Promise<Pick<Measurement, 'effects' | 'abandoned'>> {
+): Promise<Pick<Measurement, 'effects' | 'abandoned' | 'lost'>> {
   const measureFault = row.fault?.(target, peers);
   load?.start();
   await sleep(seconds * 1_000);
@@ -101,7 +104,7 @@ async function runFaultAndLoad(
     await sleep(afterLoadMs);
   }
   for (const { count, unit } of effects) if (count === 0) throw new Error(`the row had no effect: 0 ${unit}`);
-  return { effects, abandoned: report?.abandoned ?? undefined };
+  return { effects, lost: report?.lost ?? 0, abandoned: report?.abandoned ?? undefined };
 }
 
 async function targetAndPeers(cluster: Cluster): Promise<[Member, ...Member[]]> {

@@ -94,6 +94,7 @@ export const rows: readonly Row[] = [
   ),
   congested('follower', 'steady', 10, 'replicate-steady', 'one put of 100 kB at each member'),
   congested('leader', 'large-put', 10, 'large-put', '200 puts of 1 MB'),
+  congested('leader', 'own-session', 50, 'large-put-session', '200 puts of 1 MB by a client that has a session too'),
   flood('txn', '3,000 transactions of 128 puts, at the leader', { name: 'flood-txn-leader', target: 'leader' }),
   flood('txn', '3,000 transactions of 128 puts, at a follower', { name: 'flood-txn-follower', target: 'follower' }),
   flood('compare', '16 transactions that compare 200,000 keys; one lease is abandoned', { seconds: 30 }),

@@ -14,6 +14,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 )
 
@@ -21,6 +22,7 @@ type load struct {
 	*clientv3.Client
 	started           chan struct{}
 	succeeded, failed atomic.Int64
+	lostSessions      atomic.Int64
 	loggedErrors      sync.Map
 	// The mutex guards the fields below.
 	mutex       sync.Mutex
@@ -29,7 +31,7 @@ type load struct {
 	abandonedAt, expiredAt time.Time
 }
 
-const abandonedTTLSeconds = 5
+const ttlSeconds = 5
 
 func runLoad(endpoints []string, kind string) {
 	l := &load{Client: connect(clientv3.Config{Endpoints: endpoints}), started: make(chan struct{})}
@@ -45,12 +47,27 @@ func runLoad(endpoints []string, kind string) {
 	for end := time.Now().Add(time.Minute); l.succeeded.Load()+l.failed.Load() == 0 && time.Now().Before(end); {
 		time.Sleep(100 * time.Millisecond)
 	}
-	report(map[string]any{"succeeded": l.succeeded.Load(), "failed": l.failed.Load(), "abandoned": l.abandonedReport()})
+	report(map[string]any{
+		"succeeded": l.succeeded.Load(),
+		"failed":    l.failed.Load(),
+		"lost":      l.lostSessions.Load(),
+		"abandoned": l.abandonedReport(),
+	})
+}
+
+// Keeps a session whose renewals share their connections with the load.
+func (l *load) holdSession() {
+	session := must(concurrency.NewSession(l.Client, concurrency.WithTTL(ttlSeconds)))
+	go func() {
+		<-session.Done()
+		log.Print("the load lost its own session")
+		l.lostSessions.Add(1)
+	}()
 }
 
 // Grants a lease that nobody renews, and watches its key.
 func (l *load) abandonLease() {
-	lease := must(l.Grant(ctx, abandonedTTLSeconds)).ID
+	lease := must(l.Grant(ctx, ttlSeconds)).ID
 	l.abandonedAt = time.Now()
 	put := must(l.Put(ctx, "abandoned", "", clientv3.WithLease(lease)))
 	events := l.Watch(ctx, "abandoned", clientv3.WithRev(put.Header.Revision+1))
@@ -76,7 +93,7 @@ func (l *load) abandonedReport() map[string]any {
 		end = time.Now()
 	}
 	return map[string]any{
-		"ttlMs":         abandonedTTLSeconds * 1000,
+		"ttlMs":         ttlSeconds * 1000,
 		"hasExpired":    !l.expiredAt.IsZero(),
 		"lifetimeMs":    end.Sub(l.abandonedAt).Milliseconds(),
 		"slowestCallMs": l.slowestCall.Milliseconds(),
@@ -87,6 +104,10 @@ func (l *load) abandonedReport() map[string]any {
 var loads = map[string]func(l *load){
 	"put":       func(l *load) { l.repeat(3000, l.put(8_000)) },
 	"large-put": func(l *load) { l.repeat(200, l.put(1_000_000)) },
+	"large-put-session": func(l *load) {
+		l.holdSession()
+		l.repeat(200, l.put(1_000_000))
+	},
 	"txn": func(l *load) {
 		ops := puts(0, 128)
 		l.repeat(3000, func() error { return errorOf(l.Txn(ctx).Then(ops...).Commit()) })
