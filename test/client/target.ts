@@ -1,4 +1,4 @@
-/** Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `LEASEHOLD_TEST_TARGET=etcd` is set. */
+/** Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `TEST_TARGET=etcd` is set. */
 
 import { startLeasehold } from '../real-clients/targets.ts';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
@@ -9,7 +9,7 @@ export interface ClientTarget extends Target {
 
 /** Resolves when all members are serving. */
 export async function startTarget({ members = 1 }: { readonly members?: number } = {}): Promise<ClientTarget> {
-  const kind = process.env['LEASEHOLD_TEST_TARGET'] === 'etcd' ? 'etcd' : 'leasehold';
+  const kind = process.env['TEST_TARGET'] === 'etcd' ? 'etcd' : 'leasehold';
   const target = kind === 'etcd' ? await EtcdCluster.start([], members) : await startLeasehold({ members });
   return {
     kind,

@@ -103,7 +103,7 @@ async function run(seed: number): Promise<{ readonly resyncs: number; readonly r
   );
 }
 
-const seeds = Number(process.env['LEASEHOLD_WATCH_SEEDS'] ?? 4);
+const seeds = Number(process.env['WATCH_SEEDS'] ?? 4);
 
 test(`watches converge under faults for ${seeds} seeds`, { timeout: 600_000 }, async () => {
   let resyncs = 0;
@@ -113,12 +113,9 @@ test(`watches converge under faults for ${seeds} seeds`, { timeout: 600_000 }, a
       resyncs += result.resyncs;
       expect(result.revisions).toBeGreaterThan(150);
     } catch (error) {
-      throw new Error(
-        `seed ${seed}: LEASEHOLD_WATCH_SEEDS=${seed} npx vitest run test/client/watch/watch-faults.test.ts`,
-        {
-          cause: error,
-        },
-      );
+      throw new Error(`seed ${seed}: WATCH_SEEDS=${seed} npx vitest run test/client/watch/watch-faults.test.ts`, {
+        cause: error,
+      });
     }
   }
   expect(resyncs).toBeGreaterThan(0);

@@ -36,16 +36,16 @@ it('no permission', { tags: ['posix'] }, () => {
   expect(process.getuid?.() === 0 ? checkAsNobody(locked) : checkDataDir(locked)).toBe(line);
 });
 
-/** Root can write anywhere, so it runs the check as `nobody`. */
+/** Root can write anywhere, so it runs the check as `nobody`. It loads the module first, because `nobody` may be unable to read this tree. */
 function checkAsNobody(path: string): string {
   const module = new URL('../../../src/ops/config/preflight.ts', import.meta.url).href;
-  const script = `const { checkDataDir } = await import(${JSON.stringify(module)}); console.log(checkDataDir(${JSON.stringify(path)}))`;
-  const args = ['--import', 'tsx', '--input-type=module', '-e', script];
-  const scratch = join(dir, 'scratch');
-  mkdirSync(scratch);
-  chmodSync(scratch, 0o777);
-  const env = { ...process.env, TMPDIR: scratch, HOME: scratch };
-  const run = spawnSync(process.execPath, args, { uid: 65_534, gid: 65_534, encoding: 'utf8', env });
+  const script = `const { checkDataDir } = await import(${JSON.stringify(module)});
+    process.setgid(65_534);
+    process.setuid(65_534);
+    console.log(checkDataDir(${JSON.stringify(path)}));`;
+  const run = spawnSync(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', script], {
+    encoding: 'utf8',
+  });
   return run.stdout.trim() || run.stderr;
 }
 
