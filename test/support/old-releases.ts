@@ -36,6 +36,13 @@ export const oldReleases: readonly OldRelease[] = [
     data: 5,
     supportsRollingUpgrade: true,
   },
+  {
+    release: '0.3.0',
+    commit: 'e20942307a9fe61d3af32086ff9f86a1e63d036f',
+    backend: 3,
+    data: 6,
+    supportsRollingUpgrade: true,
+  },
 ];
 
 /** Commits that introduced a data format between releases. `npm run upgrades` tests their data too. */

@@ -1,6 +1,6 @@
 /**
  * Later releases read stored data completely. Earlier releases either read it completely or reject it without changing it. `npm run
- * upgrades` tests every release in `test/support/old-releases.ts` with three members.
+ * upgrades` adds the format commits of `test/support/old-releases.ts`, and uses three members.
  * @module-tag slow
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -53,8 +53,7 @@ async function bumpRevision(cluster: ProcessCluster): Promise<void> {
 
 describe.skipIf(historyMissing !== undefined)('old releases', () => {
   const known = thorough ? [...oldReleases, ...formatCommits] : oldReleases;
-  const tested = thorough ? known : oldReleases.filter(({ supportsRollingUpgrade }) => !supportsRollingUpgrade);
-  test.each(tested)(
+  test.each(known)(
     'data of $release in format $data with a truncated WAL is intact after two starts of this release',
     { timeout },
     async (old) => {

@@ -1,5 +1,5 @@
 /**
- * Rolling upgrades and downgrades under load. `npm run upgrades` tests every release in `test/support/old-releases.ts`.
+ * Rolling upgrades and downgrades under load. `npm run upgrades` adds the format commits of `test/support/old-releases.ts`.
  * @module-tag slow
  */
 import { readFileSync } from 'node:fs';
