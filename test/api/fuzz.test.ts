@@ -18,7 +18,7 @@ import { randomRequest } from './random-requests.ts';
 import { bytes, Fixture } from './wire-client.ts';
 
 const seed = Number(process.env['SEED'] ?? 20_261_122);
-const count = Number(process.env['COUNT'] ?? 30_000);
+const count = Number(process.env['COUNT'] ?? 80_000);
 
 /** A call without a socket; `hangUp` ends it, as a cancellation or the end of its response does. */
 class Call implements CallContext {

@@ -8,8 +8,8 @@ export const clientCounts = [1, 100] as const;
 export type Clients = (typeof clientCounts)[number];
 
 /** Warm-up waves are not counted, which excludes one-time setup. */
-const warmWaves = 10;
-const wavesByClients: Readonly<Record<Clients, number>> = { 1: 50, 100: 5 };
+export const warmWaves = 10;
+export const wavesByClients: Readonly<Record<Clients, number>> = { 1: 50, 100: 5 };
 
 export function countedOperations(clients: Clients): number {
   return clients * wavesByClients[clients];

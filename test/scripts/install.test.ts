@@ -11,7 +11,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { freePorts } from '../../cluster/launcher/layout.ts';
 import { etcdVersion } from '../../src/ops/version.ts';
-import { thorough } from '../support/build-release.ts';
 import { cloneTo, gitMissing } from '../support/clone.ts';
 import { tempDir } from '../support/temp.ts';
 
@@ -175,7 +174,6 @@ describe.skipIf(gitMissing !== undefined)('the quick start', () => {
   });
 
   test('npm install from git produces a complete package', { timeout }, async (context) => {
-    context.skip(!thorough, 'installs the build tools and compiles for minutes, so it runs only in `npm run upgrades`');
     const { code, output } = await runShell(block('CLONE=', 'docs/develop/client.md'), clone);
     if (code !== 0 && /E(?:NOTFOUND|AI_AGAIN|CONNREFUSED|TIMEDOUT)/.test(output))
       context.skip('the npm registry is unreachable');

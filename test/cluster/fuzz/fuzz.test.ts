@@ -43,7 +43,7 @@ import {
 import { FuzzedNode, plausibleMessage } from './fuzzed-node.ts';
 import { randomFrame } from './http2-frames.ts';
 
-const inProcess = Number(process.env['FUZZ'] ?? 40_000);
+const inProcess = Number(process.env['FUZZ'] ?? 100_000);
 const overWire = Math.min(100_000, Math.floor(inProcess / 10));
 const seed = Number(process.env['SEED'] ?? 20_261_122);
 const residentBytesMax = 600 * 1024 * 1024;

@@ -7,7 +7,7 @@ import { type RaftSimResult, runRaftSimulation } from './simulation.ts';
 
 const only = process.env['SEED'];
 const first = Number(only ?? process.env['FROM'] ?? 1);
-const seeds = only === undefined ? Number(process.env['SEEDS'] ?? 150) : 1;
+const seeds = only === undefined ? Number(process.env['SEEDS'] ?? 300) : 1;
 
 function optionsFor(seed: number, changes: boolean) {
   return { seed, members: [3, 3, 5, 3, 5, 1][seed % 6] as number, faultsMs: 6_000, changes };

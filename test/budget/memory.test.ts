@@ -1,0 +1,61 @@
+/**
+ * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 20 and 26 need. Give the reason
+ * here when raising one.
+ * @module-tag slow
+ */
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { beforeAll, expect, test } from 'vitest';
+import { countedOperations } from './count.ts';
+
+/** The workload, its clients, and the bytes of heap and of buffers per operation, summed over three members. */
+const budgets = [
+  ['grant', 1, 112_600, 400],
+  ['grant', 100, 14_500, 560],
+  ['grant, follower', 1, 141_100, 450],
+  ['grant, follower', 100, 16_100, 600],
+  ['put-lease', 1, 118_600, 30_070],
+  ['put-lease', 100, 21_500, 5_340],
+  ['lock', 1, 133_100, 21_850],
+  ['lock', 100, 34_300, 5_880],
+  ['revoke', 1, 114_900, 17_630],
+  ['revoke', 100, 19_300, 2_030],
+  ['time-to-live', 1, 50_300, 190],
+  ['time-to-live', 100, 7_400, 290],
+  ['range', 1, 51_000, 550],
+  ['range', 100, 8_300, 580],
+  ['range, follower', 1, 41_300, 550],
+  ['range, follower', 100, 8_100, 580],
+  ['range, serializable', 1, 16_100, 550],
+  ['range, serializable', 100, 7_100, 580],
+  ['keep-alive', 1, 47_400, 0],
+  ['keep-alive', 100, 4_700, 150],
+  ['keep-alive, follower', 1, 61_700, 0],
+  ['keep-alive, follower', 100, 5_700, 50],
+  ['watch', 1, 598_200, 73_690],
+  ['watch', 100, 138_700, 41_710],
+];
+
+let measured = {};
+beforeAll(async () => {
+  const program = fileURLToPath(new URL('memory-process.ts', import.meta.url));
+  const flags = ['--no-opt', '--no-maglev', '--expose-gc', '--min-semi-space-size=128', '--max-semi-space-size=128'];
+  measured = JSON.parse((await promisify(execFile)(process.execPath, [...flags, '--import=tsx', program])).stdout);
+}, 600_000);
+
+test.each(budgets)(
+  '%s with %i clients allocates no more than its budget',
+  (workload, clients, heapBytes, bufferBytes) => {
+    const actual = measured[`${workload} ${clients}`];
+    expect(actual.heapBytes).toBeLessThanOrEqual(heapBytes);
+    // A collection during the measurement would hide allocations.
+    expect(actual.heapBytes).toBeGreaterThan(heapBytes / 2);
+    // Node allocates small buffers a pool at a time.
+    expect(actual.bufferBytes).toBeLessThanOrEqual(bufferBytes + (2 * Buffer.poolSize) / countedOperations(clients));
+  },
+);
+
+test('every workload has a budget', () => {
+  expect(budgets.map(([workload, clients]) => `${workload} ${clients}`)).toEqual(Object.keys(measured));
+});
