@@ -1,6 +1,6 @@
 /**
- * Provides the etcd that tests and benchmarks compare against: the one in `BENCH_ETCD`, or the latest release of a series, built once from
- * the Go module proxy into `.cache/etcd-…/`.
+ * Provides the etcd that tests and benchmarks compare against: the one in `BENCH_ETCD`, or a pinned release, built once from the
+ * Go module proxy into `.cache/etcd-…/`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
@@ -18,6 +18,7 @@ export interface Etcd {
 export class EtcdUnavailableError extends Error {}
 
 const series = '3.7';
+const pinnedVersion = `${series}.5`;
 /** The Go module of each program. */
 const modules = { etcd: 'server', etcdctl: 'etcdctl', etcdutl: 'etcdutl' } as const;
 /** Minimum version for etcd's modules. */
@@ -31,7 +32,7 @@ const alternative = `or use your own etcd with ${variable}=path`;
 
 /** Path of the built program under `cache`. */
 export function builtEtcdPath(cache: string): string {
-  return join(cache, `etcd-${series}`, 'etcd');
+  return join(cache, `etcd-${pinnedVersion}`, 'etcd');
 }
 
 /** `env` has `BENCH_ETCD` and the PATH to Go; `cache` is the parent of the build folder. */
@@ -80,7 +81,7 @@ function build(home: string, env: NodeJS.ProcessEnv): void {
   try {
     // Builds in a new module, as `go install` refuses etcd's modules because of their replacements.
     run('mod', 'init', 'measured');
-    run('get', ...Object.values(modules).map((module) => `go.etcd.io/etcd/${module}/v3@v${series}`));
+    run('get', ...Object.values(modules).map((module) => `go.etcd.io/etcd/${module}/v3@v${pinnedVersion}`));
     for (const [name, module] of Object.entries(modules)) run('build', '-o', name, `go.etcd.io/etcd/${module}/v3`);
     if (!existsSync(home)) renameSync(buildDir, home);
     // An existing folder may lack a program that was added to the list later.

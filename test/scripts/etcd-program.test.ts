@@ -24,9 +24,9 @@ function script(path: string, lines: string): string {
 
 const versionScript = (version: string): string => `echo 'etcd Version: ${version}'`;
 
-/** Returns a PATH with only a fake `go`, which records its arguments and builds programs that report version 3.7.9. */
+/** Returns a PATH with only a fake `go`, which records its arguments and builds programs that report version 3.7.5. */
 function withGo(version: string, build = ''): NodeJS.ProcessEnv {
-  const defaultBuild = `printf '#!/bin/sh\\n%s\\n' "${versionScript('3.7.9')}" >"$3"; /bin/chmod +x "$3"`;
+  const defaultBuild = `printf '#!/bin/sh\\n%s\\n' "${versionScript('3.7.5')}" >"$3"; /bin/chmod +x "$3"`;
   const calls = `echo "$@" >>${folder}/calls`;
   const dispatch = `case $1 in version) echo go version go${version} linux/amd64;; build) ${build || defaultBuild};; esac`;
   script(join(folder, 'bin', 'go'), `${calls}\n${dispatch}`);
@@ -44,15 +44,15 @@ function errorFor(env: NodeJS.ProcessEnv): string {
 }
 
 describe('the reference etcd', () => {
-  it('is built once from the latest 3.7 release', () => {
+  it('is built once from a pinned release', () => {
     const env = withGo('1.26.0');
-    const program = join(cache, 'etcd-3.7', 'etcd');
-    expect(findEtcd(env, cache)).toEqual({ program, version: '3.7.9' });
-    expect(existsSync(join(cache, 'etcd-3.7', 'etcdctl'))).toBe(true);
+    const program = join(cache, 'etcd-3.7.5', 'etcd');
+    expect(findEtcd(env, cache)).toEqual({ program, version: '3.7.5' });
+    expect(existsSync(join(cache, 'etcd-3.7.5', 'etcdctl'))).toBe(true);
     const calls = readFileSync(join(folder, 'calls'), 'utf8');
-    const modules = ['server', 'etcdctl', 'etcdutl'].map((name) => `go.etcd.io/etcd/${name}/v3@v3.7`);
+    const modules = ['server', 'etcdctl', 'etcdutl'].map((name) => `go.etcd.io/etcd/${name}/v3@v3.7.5`);
     expect(calls).toContain(`get ${modules.join(' ')}\n`);
-    expect(findEtcd({ PATH: '' }, cache)).toEqual({ program, version: '3.7.9' });
+    expect(findEtcd({ PATH: '' }, cache)).toEqual({ program, version: '3.7.5' });
     expect(readFileSync(join(folder, 'calls'), 'utf8')).toBe(calls);
   });
 
@@ -81,6 +81,6 @@ describe('the reference etcd', () => {
   it('leaves nothing behind if the build fails, and reports the reason', () => {
     const message = errorFor(withGo('2.0', 'echo no space; exit 1'));
     expect(message).toMatch(/^etcd 3.7 cannot be built: `go build -o etcd [^`]*` failed; .*BENCH_ETCD=path\nno space$/);
-    expect(existsSync(join(cache, 'etcd-3.7'))).toBe(false);
+    expect(existsSync(join(cache, 'etcd-3.7.5'))).toBe(false);
   });
 });
