@@ -11,6 +11,7 @@ import { gaps } from './compat/gaps.ts';
 import { type Result, runClient } from './compat/run.ts';
 import { countNewFailures, formatResults, type OutputFormat, outputFormats } from './compat/table.ts';
 import { cacheDir, EtcdUnavailableError, findEtcd } from './etcd/program.ts';
+import { failsOnSkip } from './skips.ts';
 import { root } from './steps.ts';
 
 const help = `Usage: npm run compat [-- client… flags]
@@ -54,7 +55,12 @@ async function main(args: readonly string[]): Promise<number> {
     const results: Result[] = [];
     for (const client of options.clients) results.push(await runClient(client, sides, gaps, options.outputs));
     process.stdout.write(formatResults(results, options.format));
-    return countNewFailures(results) === 0 ? 0 : 1;
+    const failed = results.filter(
+      (result) => countNewFailures([result]) > 0 || (failsOnSkip && result.skipped !== undefined),
+    );
+    if (failed.length === 0) return 0;
+    process.stderr.write(`to repeat: npm run compat -- ${failed.map(({ client }) => client).join(' ')}\n`);
+    return 1;
   } catch (error) {
     if (!(error instanceof EtcdUnavailableError)) throw error;
     process.stderr.write(`compat: ${error.message}\n`);

@@ -124,4 +124,6 @@ process.stdout.write(
   ),
 );
 process.stderr.write(machineLine());
-process.exitCode = results.some(isFailure) ? 1 : 0;
+const failedRows = new Set(results.filter(isFailure).map(({ row }) => row.name));
+if (failedRows.size > 0) process.stderr.write(`to repeat: npm run chaos:matrix -- ${[...failedRows].join(' ')}\n`);
+process.exitCode = failedRows.size > 0 ? 1 : 0;

@@ -21,9 +21,13 @@ function installNode(release: string): string {
   process.exit(1);
 }
 
-const requested = process.argv.slice(2);
+const isSlow = process.argv.includes('--slow');
+const requested = process.argv.slice(2).filter((each) => each !== '--slow');
 if (requested.length === 0 || requested.some((each) => each.startsWith('-'))) {
-  process.stdout.write('npm run nodes -- NODE…\n  npm test on each: a release such as 22, or a path to a program\n');
+  process.stdout.write(
+    'npm run nodes -- [--slow] NODE…\n  npm test, or the slow suite, on each: a release such as 22, or a path to a program\n',
+  );
+  process.exitCode = requested.includes('--help') ? 0 : 2;
 } else {
   for (const each of requested) {
     const node = /^[\d.]+$/.test(each) ? installNode(each) : resolve(each);
@@ -32,6 +36,7 @@ if (requested.length === 0 || requested.some((each) => each.startsWith('-'))) {
     const env = { ...process.env, PATH };
     const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
     process.stdout.write(`Node ${version}\n`);
-    if (spawnSync('npm', ['test'], { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
+    const args = isSlow ? ['test', '--', '--slow'] : ['test'];
+    if (spawnSync('npm', args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
   }
 }

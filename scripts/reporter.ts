@@ -5,6 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node';
+import { failsOnSkip, isPermittedSkip } from './skips.ts';
 import { root } from './steps.ts';
 import { suiteOf, testTags } from './test-tags.ts';
 import { countsVariable, suiteVariable } from './vitest-run.ts';
@@ -30,6 +31,10 @@ export default class LineReporter implements Reporter {
       if (result.state === 'passed') passed++;
       else if (result.state === 'failed')
         failures.push(`${path} > ${test.fullName}\n${result.errors.map(errorText).join('\n')}`);
+      else if (failsOnSkip && !isPermittedSkip(path, skipReason(test)))
+        failures.push(
+          `${path} > ${test.fullName}\n       skipped, which scripts/skips.ts does not permit: ${skipReason(test)}`,
+        );
       else skips.push(`${path} > ${test.fullName}: ${skipReason(test)}`);
     }
     this.#passed += passed;

@@ -27,11 +27,5 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the tests of upgrades build older releases
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 26
-      - uses: actions/setup-go@v5
-        with:
-          go-version: stable
-          cache: false
-      - run: sudo -E env "PATH=$PATH" .ci/run # installs Debian packages
+      - uses: ./.github/actions/tools
+      - run: sudo -E env "PATH=$PATH" .ci/run

@@ -1,4 +1,5 @@
-/** Builds the reference etcd if it is missing. If that fails, the tests that need it are reported as skipped. */
+/** Builds the reference etcd if it is missing. If that fails, the tests that need it are skipped. */
+import { failsOnSkip } from '../skips.ts';
 import { cacheDir, EtcdUnavailableError, findEtcd } from './program.ts';
 
 try {
@@ -6,4 +7,5 @@ try {
 } catch (error) {
   if (!(error instanceof EtcdUnavailableError)) throw error;
   process.stdout.write(`${error.message}\n`);
+  if (failsOnSkip) process.exitCode = 1;
 }

@@ -1,0 +1,26 @@
+name: verify
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  verify:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the tests of upgrades build older releases
+      - uses: ./.github/actions/tools
+      - run: sudo -E env "PATH=$PATH" sh -c '.ci/install --verify && npm run verify'
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          include-hidden-files: true
+          path: |
+            .cache/verify
+            .cache/matrix
+            repro-*
