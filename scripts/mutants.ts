@@ -50,12 +50,12 @@ process.exitCode = flags.has('clean') ? await runClean() : await runMutants();
 
 async function runMutants(): Promise<number> {
   const runner = new MutantRunner();
-  let failures = 0;
+  const failed: string[] = [];
   printLine(formatRow('mutant', 'verdict', 'by', 'seeds', 'seconds', 'search', 'description'));
   try {
     for (const mutant of selected) {
       const verdict = await runner.test(mutant, limits);
-      if (!verdict.good) failures++;
+      if (!verdict.good) failed.push(mutant.id);
       if (format === 'json') process.stdout.write(`${JSON.stringify(verdict)}\n`);
       else if (format === 'markdown') process.stdout.write(`${formatMarkdown(mutant, verdict)}\n`);
       else printVerdict(mutant, verdict);
@@ -63,8 +63,9 @@ async function runMutants(): Promise<number> {
   } finally {
     runner.close();
   }
-  printLine(`${selected.length - failures} of ${selected.length} mutants had the expected result`);
-  return failures === 0 ? 0 : 1;
+  printLine(`${selected.length - failed.length} of ${selected.length} mutants had the expected result`);
+  if (failed.length > 0) printLine(`to repeat: npm run mutants -- --only=${failed.join()}`);
+  return failed.length === 0 ? 0 : 1;
 }
 
 async function runClean(): Promise<number> {
