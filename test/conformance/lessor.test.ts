@@ -1,7 +1,6 @@
 /**
  * Conformance tests of the primary lessor and the state machine in virtual time. They use a single primary, a node with scripted peers, the
  * three-member lease model, or the state machine alone. Titles begin with the case number.
- * @module-tag slow
  */
 
 import { expect, test } from 'vitest';
@@ -146,7 +145,10 @@ function liveBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-test('C46 a million leases granted and revoked: a follower’s tables and memory stay flat', () => {
+test('C46 a million leases granted and revoked: a follower’s tables and memory stay flat', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, () => {
   const machine = new StateMachine();
   const driver = new MachineDriver(machine);
   const batch = 1_000;
@@ -166,9 +168,11 @@ test('C46 a million leases granted and revoked: a follower’s tables and memory
   // No more slots than were ever alive at once.
   expect(machine.lessor.slotCount).toBeLessThanOrEqual(2 * batch);
   expect(after - before).toBeLessThan(8 * 1024 * 1024);
-}, 120_000);
+});
 
-test('C47 a new leader promotes a million leases in slices, so that heartbeats are not delayed', () => {
+test('C47 a new leader promotes a million leases in slices, so that heartbeats are not delayed', {
+  tags: ['slow'],
+}, () => {
   const harness = new PrimaryHarness();
   const noopObserver = { onGranted: () => {}, onRevoked: () => {}, onCheckpointed: () => {}, onCleared: () => {} };
   for (let i = 1; i <= 1_000_000; i++)

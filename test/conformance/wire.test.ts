@@ -1,7 +1,6 @@
 /**
  * Conformance tests from a client's point of view, against three member processes. Status codes and error texts are etcd's. Titles begin
  * with the case number.
- * @module-tag slow
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -303,7 +302,9 @@ test('C21 ignore_lease keeps the lease, ignore_value moves the key to another, a
   expect((await firstCaller().timeToLive(first.id)).keys).toEqual([]);
 });
 
-test('C24 a keep-alive concurrent with a 10,000-key revoke returns TTL 0 or a revision before the revoke', async () => {
+test('C24 a keep-alive concurrent with a 10,000-key revoke returns TTL 0 or a revision before the revoke', {
+  tags: ['slow'],
+}, async () => {
   const { id } = await grant(firstCaller(), 120n);
   await attachKeys(firstCaller(), 'c24/', 10_000, 10, id);
   const responses = await renewWhile(id, () => revoke(callerAt(1), id));
@@ -470,7 +471,9 @@ test('C75 a retried revoke returns NotFound, and a retried grant with an explici
   await firstCaller().revoke(7_575n);
 });
 
-test('C76 after compacting at a revoke’s revision, earlier watches are canceled and earlier reads are rejected', async () => {
+test('C76 after compacting at a revoke’s revision, earlier watches are canceled and earlier reads are rejected', {
+  tags: ['slow'],
+}, async () => {
   const { id } = await grant(firstCaller(), 60n);
   await callerAt(1).put('c76/a', 'x', id);
   await callerAt(2).put('c76/b', 'x', id);
@@ -497,7 +500,9 @@ test('C76 after compacting at a revoke’s revision, earlier watches are cancele
   }
 });
 
-test('C77 revoking 20,000 keys sends fragments of one revision, and reads see all keys or none', async () => {
+test('C77 revoking 20,000 keys sends fragments of one revision, and reads see all keys or none', {
+  tags: ['slow'],
+}, async () => {
   const count = 20_000;
   const { id } = await grant(firstCaller(), 300n);
   await attachKeys(firstCaller(), 'c77/', count, 200, id);
@@ -627,7 +632,9 @@ test('C71 candidates are elected in order, former leaders have no effect, and Ob
   for (const lease of [first, second]) await firstCaller().revoke(lease);
 });
 
-test('C50 NOSPACE rejects grants and puts but allows deletes, revokes and keep-alives; CORRUPT rejects all writes', async () => {
+test('C50 NOSPACE rejects grants and puts but allows deletes, revokes and keep-alives; CORRUPT rejects all writes', {
+  tags: ['slow'],
+}, async () => {
   const alarm = (action: number, kind: number) =>
     firstCaller().client.call('/etcdserverpb.Maintenance/Alarm', wire.AlarmRequest, wire.AlarmResponse, {
       action,
@@ -669,7 +676,9 @@ test('C50 NOSPACE rejects grants and puts but allows deletes, revokes and keep-a
 
 // ── faults and overload ──
 
-test('C16 during leader changes, each keep-alive succeeds or fails with a retryable code', async () => {
+test('C16 during leader changes, each keep-alive succeeds or fails with a retryable code', {
+  tags: ['slow'],
+}, async () => {
   const { id } = await grant(firstCaller(), 20n);
   const outcomes: string[] = [];
   let moving = true;
@@ -710,7 +719,9 @@ async function moveLeader(leader: MemberProcess): Promise<void> {
   await callerAt(from).client.call(move, wire.MoveLeaderRequest, wire.MoveLeaderResponse, request);
 }
 
-test('C49 a 1 MiB POST to /leases on the peer port closes the connection without leaking memory', async () => {
+test('C49 a 1 MiB POST to /leases on the peer port closes the connection without leaking memory', {
+  tags: ['slow'],
+}, async () => {
   const member = cluster.members[0] as MemberProcess;
   const before = residentBytes(member.pid);
   for (let times = 0; times < 20; times++) {
@@ -723,7 +734,10 @@ test('C49 a 1 MiB POST to /leases on the peer port closes the connection without
   await firstCaller().put('c49/k');
 });
 
-test('C52 the member releases 10,000 keep-alive streams within a minute of losing their connections', async () => {
+test('C52 the member releases 10,000 keep-alive streams within a minute of losing their connections', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const member = cluster.members[1] as MemberProcess;
   const openStreams = async (): Promise<number> => {
     const page = await (await fetch(`http://${member.endpoint}/metrics`)).text();
@@ -755,7 +769,7 @@ test('C52 the member releases 10,000 keep-alive streams within a minute of losin
   }
   for (const connection of many) connection.close();
   await proxy.close();
-}, 120_000);
+});
 
 test('C68 after the preceding tests, all members have the same state, also after a log replay', async () => {
   const [digest, ...others] = await settledDigests(cluster);
@@ -768,7 +782,10 @@ test('C68 after the preceding tests, all members have the same state, also after
   expect(digest).toMatch(/^[0-9a-f]+$/);
 }, 120_000);
 
-test('C5 leases with negative ids survive a full restart with their keys, and can be revoked', async () => {
+test('C5 leases with negative ids survive a full restart with their keys, and can be revoked', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   for (const id of [-1n, int64Min]) {
     await retry(() => firstCaller().grant(600, id));
     await retry(() => firstCaller().put(`c5/${id}`, 'x', id));
@@ -787,9 +804,12 @@ test('C5 leases with negative ids survive a full restart with their keys, and ca
   }
   for (const id of [-1n, int64Min]) await retry(() => callerAt(1).revoke(id));
   expect(await retry(() => firstCaller().count('c5/', 'c50'))).toBe(0);
-}, 120_000);
+});
 
-test('C59 without a leader, hasleader streams fail with "no leader" after 3 election timeouts, and others stay open', async () => {
+test('C59 without a leader, hasleader streams fail with "no leader" after 3 election timeouts, and others stay open', {
+  tags: ['slow'],
+  timeout: 120_000,
+}, async () => {
   const hasLeader = { hasleader: 'true' };
   const [survivor, ...others] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
   const { client } = firstCaller();
@@ -818,4 +838,4 @@ test('C59 without a leader, hasleader streams fail with "no leader" after 3 elec
   expect(survivor.running).toBe(true);
   await retry(() => callerAt(1).put('c59', 'x'));
   expect((await ordinary.watch.next()).events).toHaveLength(1);
-}, 120_000);
+});

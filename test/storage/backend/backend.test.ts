@@ -1,4 +1,3 @@
-/** @module-tag slow */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -222,7 +221,7 @@ describe('a batch that is written in parts', () => {
   });
 });
 
-test('a reader that stops early leaks no memory', async () => {
+test('a reader that stops early leaks no memory', { tags: ['slow'] }, async () => {
   const backend = await DiskBackend.create(join(await scratchDirectory(), 'backend'));
   const value = Buffer.alloc(4 * 1024, 7);
   const ops = Array.from({ length: 250 }, (_, n) => ({ key: Buffer.from(String(n)), value }));

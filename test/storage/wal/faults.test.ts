@@ -1,7 +1,6 @@
 /**
  * Every kind of damage to the WAL's files, including M19, causes an error that names the file. Only an invalid last group is dropped
  * instead. There is never a silent gap.
- * @module-tag slow
  */
 import { cp, readdir, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -360,7 +359,7 @@ describe('faults in the WAL files', () => {
   });
 });
 
-describe('every byte of a small log flipped, one at a time', () => {
+describe('every byte of a small log flipped, one at a time', { tags: ['slow'] }, () => {
   it('yields the full log, the log without its last group, or an error', async () => {
     const path = join(tempDir(), 'log');
     const { models, groups } = await writeLog(path, identity.memberId, 8);

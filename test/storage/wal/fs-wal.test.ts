@@ -1,4 +1,3 @@
-/** @module-tag slow */
 import { constants } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -107,7 +106,7 @@ describe('FsWal', () => {
     directory = tempDir();
   });
 
-  it('preallocates the current and the spare segment with owner-only permissions', async () => {
+  it('preallocates the current and the spare segment with owner-only permissions', { tags: ['posix'] }, async () => {
     const wal = await FsWal.create(join(directory, 'log'), {
       identity,
       base: start,

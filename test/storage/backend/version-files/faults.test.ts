@@ -1,6 +1,5 @@
 /**
  * Version files under crashes, damage and disk errors (S1, S2, S4, D3).
- * @module-tag slow
  */
 
 import { appendFileSync, cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -101,7 +100,7 @@ test('every flipped bit of a run is found before any of its records is read', as
   expect(() => new RunReader('file', wholeFile(Buffer.alloc(4_096))).next()).toThrow(VersionFileError);
 });
 
-test('startup detects every flipped byte through the digest, and names the file', async () => {
+test('startup detects every flipped byte through the digest, and names the file', { tags: ['slow'] }, async () => {
   const fixture = await BackendFixture.create();
   fixture.driver.entry(put('a', '1'), put('b', '2'));
   await fixture.write();
