@@ -149,6 +149,7 @@ export class RunningMember {
     metrics.access.observeCertificates(() => deps.credentials.expiryTimesMs());
     metrics.peers.observe(memberId, () => peerPort.peers.counters());
     peerPort.peers.onRoundTrip = (member, ms) => metrics.peers.roundTrip(member, ms);
+    peerPort.peers.onPeerRemoved = (member) => metrics.peers.forget(member);
     // The backend's component name in the log is "image".
     const maintenanceDeps = { ...booted, integrity: this.#integrity, metrics: metrics.disk, log: log.child('image') };
     this.#member = new LocalMember(this.#node, {

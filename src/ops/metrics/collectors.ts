@@ -160,7 +160,7 @@ export class HistogramVec {
   readonly name: string;
   readonly #help: string;
   readonly #bounds: readonly number[];
-  readonly #series: HistogramSeries[] = [];
+  readonly #series = new Set<HistogramSeries>();
 
   constructor(name: string, help: string, bounds: readonly number[]) {
     this.name = name;
@@ -170,12 +170,16 @@ export class HistogramVec {
 
   series(labels: Labels): HistogramSeries {
     const series = new HistogramSeries(this.#bounds, labels);
-    this.#series.push(series);
+    this.#series.add(series);
     return series;
   }
 
+  remove(series: HistogramSeries): void {
+    this.#series.delete(series);
+  }
+
   get(): Promise<CollectedMetric> {
-    const visible = this.#series.filter(({ labels, count }) => count > 0 || Object.keys(labels).length === 0);
+    const visible = [...this.#series].filter(({ labels, count }) => count > 0 || Object.keys(labels).length === 0);
     const values = visible.flatMap((series) => this.#lines(series));
     return Promise.resolve({ name: this.name, help: this.#help, type: 'histogram', values });
   }

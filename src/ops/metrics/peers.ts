@@ -31,6 +31,14 @@ export class PeerMetrics {
     this.lastRoundTrips.set(member, ms);
   }
 
+  /** Drops the round trips of a removed member. The other series are read from the current peers at each scrape. */
+  forget(member: bigint): void {
+    const series = this.#byMember.get(member);
+    if (series !== undefined) this.#roundTrips.remove(series);
+    this.#byMember.delete(member);
+    this.lastRoundTrips.delete(member);
+  }
+
   /** Registers the function that reads the traffic counters at each scrape. Call once. */
   observe(self: bigint, readStats: () => readonly PeerStats[]): void {
     const counter = (name: string, help: string, label: 'To' | 'From', read: (peer: PeerStats) => number): void => {

@@ -139,9 +139,10 @@ export class Acceptor {
     return this.#incoming.get(member)?.hasSecret === true && this.#context.secrets()?.known.has(member) === true;
   }
 
-  /** Closes the connections of a removed member. */
+  /** Closes the connections of a removed member, and forgets its counters. */
   drop(member: MemberId): void {
     this.#incoming.get(member)?.channel.destroy('no longer a member');
+    this.#earlierBytes.delete(member);
   }
 
   /** Closes all connections at once. */
@@ -279,7 +280,8 @@ export class Acceptor {
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, listNumber);
     void channel.stopped.then(() => {
-      this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
+      if (this.#context.local.isMember(member))
+        this.#earlierBytes.set(member, (this.#earlierBytes.get(member) ?? 0) + channel.receivedBytes);
       if (this.#incoming.get(member)?.channel !== channel) return;
       this.#incoming.delete(member);
       if (!this.#closed) this.#options.events.onLinkLost(member);

@@ -78,6 +78,8 @@ export class Peers implements PeersPort {
   onDiskDamage: (member: MemberId) => void = () => undefined;
   /** For metrics: called with each ping's round trip. */
   onRoundTrip: ((member: MemberId, ms: number) => void) | undefined;
+  /** For metrics: called when a member has left the list of peers. No round trip of that member follows. */
+  onPeerRemoved: ((member: MemberId) => void) | undefined;
   readonly #options: PeersOptions;
   readonly #context: PeerContext;
   readonly #acceptor: Acceptor;
@@ -253,7 +255,9 @@ export class Peers implements PeersPort {
       if (endpoints === link.peer) continue;
       this.#links.delete(member);
       void link.close();
-      if (endpoints === undefined) this.#acceptor.drop(member);
+      if (endpoints !== undefined) continue;
+      this.#acceptor.drop(member);
+      this.onPeerRemoved?.(member);
     }
     this.#openLinks();
   }
@@ -275,7 +279,10 @@ export class Peers implements PeersPort {
         const who = by === 'peer' ? 'us' : 'them';
         this.#notifyRejected({ ...rejection, text, who, member, address: url, fatal: isFinal && isAuthenticated });
       },
-      onRoundTrip: (ms) => this.onRoundTrip?.(member, ms),
+      onRoundTrip: (ms) => {
+        // A link that is closing may still receive a pong.
+        if (this.#endpoints.has(member)) this.onRoundTrip?.(member, ms);
+      },
     });
   }
 

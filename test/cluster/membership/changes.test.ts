@@ -8,13 +8,15 @@ import { afterEach, expect, test, vi } from 'vitest';
 import {
   addMember,
   DynamicCluster,
+  findMemberId,
   listMembers,
   promoteMember,
   retryChange,
   waitForExit,
 } from '../../../cluster/launcher/dynamic-cluster.ts';
 import { createMemberSpec, freePorts, peerUrl } from '../../../cluster/launcher/layout.ts';
-import { isReady, MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { fetchPage, isReady, MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];
@@ -153,4 +155,18 @@ test('a learner is promoted by retrying until it is in sync, as kubeadm does', {
   const all = await retryChange(() => promoteMember(two, id));
   expect(all.filter(({ isLearner }) => isLearner)).toEqual([]);
   await cluster.waitUntilVoter(one, fresh);
+});
+
+test('no metric of the remaining members names a removed member', async () => {
+  const cluster = await startCluster();
+  const [one, two, removed] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+  const label = `"${BigInt(await findMemberId(one, removed)).toString(16)}"`;
+  const readSeries = async (member: MemberProcess): Promise<string[]> => {
+    const page = await until(() => fetchPage(member, 'metrics'));
+    return (await page.text()).split('\n').filter((line) => line.includes(label));
+  };
+  for (const member of [one, two])
+    await until(async () => (await readSeries(member)).some((line) => line.includes('round_trip')));
+  await cluster.shrink(one, removed);
+  for (const member of [one, two]) await retry(async () => expect(await readSeries(member)).toEqual([]), 10_000);
 });

@@ -245,3 +245,13 @@ test('the first of two concurrent scrapes reports an event loop stall', async ()
   const [first] = await Promise.all([metrics.page(), new Promise(setImmediate).then(() => metrics.page())]);
   expect(Number(/^nodejs_eventloop_lag_max_seconds (\S+)/m.exec(first.text)?.[1])).toBeGreaterThan(0.25);
 });
+
+test('the round trips of a removed peer are forgotten, and those of other peers stay', async () => {
+  const metrics = new Metrics();
+  for (const member of [0xabcn, 0xdefn]) metrics.peers.roundTrip(member, 0.3);
+  metrics.peers.forget(0xabcn);
+  const { text } = await metrics.page();
+  expect(text).not.toContain('"abc"');
+  expect(text).toContain('etcd_network_peer_round_trip_time_seconds_count{To="def"} 1');
+  expect([...metrics.peers.lastRoundTrips.keys()]).toEqual([0xdefn]);
+});

@@ -277,3 +277,15 @@ test('a peer list that changes opens and closes links', async () => {
   a.sendNumber(2n, 1);
   expect(() => a.peers.setPeers([{ member: 4n, url: 'ftp://127.0.0.1:1' }])).toThrow(/use http/);
 });
+
+test('a removed peer is reported once, and its byte count is forgotten', async () => {
+  const { a, b } = await startPair();
+  const removed: bigint[] = [];
+  a.peers.onPeerRemoved = (member) => removed.push(member);
+  await until('bytes have arrived', () => a.peers.counters()[0]!.incoming.receivedBytes > 0 && b.outgoing(1n).up);
+  a.peers.setPeers([]);
+  await until('its connection has ended', () => a.lost.includes(2n));
+  a.peers.setPeers([b.address]);
+  expect(a.peers.counters()[0]!.incoming.receivedBytes).toBe(0);
+  expect(removed).toEqual([2n]);
+});
