@@ -4,6 +4,7 @@
  * Invariants (docs/internals/invariants.md): L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
+import { isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
 import { encodeCommand, packCommands } from '../state/commands/codec.ts';
 import type { Command, Origin } from '../state/commands/command.ts';
@@ -40,7 +41,7 @@ export class Proposer {
   readonly #proposals: Proposals;
   readonly #leaseQueries: LeaseQueries;
   /** The commands that followers have forwarded to this leader. */
-  readonly forwards = new ForwardQueue();
+  readonly forwards = new ForwardQueue((member) => isMember(this.#raft.configuration, member));
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, { proposals, leaseQueries }: ClientRequests) {
     this.#member = options.member;

@@ -34,6 +34,12 @@ export class ForwardQueue {
   readonly #seen = new Map<MemberId, SeenBatches>();
   #queue: OutgoingCommand[] = [];
   #queuedBytes = 0;
+  readonly #isMember: (member: MemberId) => boolean;
+
+  /** `isMember` tells whether a member is in the current configuration. */
+  constructor(isMember: (member: MemberId) => boolean) {
+    this.#isMember = isMember;
+  }
 
   /** Commands to propose, in order of arrival. */
   queued(): readonly OutgoingCommand[] {
@@ -81,9 +87,16 @@ export class ForwardQueue {
       .map((reason) => ({ type: 'forwardRejection', from: self, to, term, boot, reason, seqs: rejected[reason] }));
   }
 
-  /** Records the batch. Returns false for a repeated batch, one of an older boot, or one below the remembered window. */
+  /**
+   * Records the batch. Returns false for a repeated batch, one of an older boot, or one below the remembered window. Removed members are
+   * forgotten when a new sender appears. Any later batch of theirs could be a repeated one.
+   */
   #markSeen({ from, boot, batch }: ForwardCommands): boolean {
     let seen = this.#seen.get(from);
+    if (seen === undefined) {
+      if (!this.#isMember(from)) return false;
+      for (const member of this.#seen.keys()) if (!this.#isMember(member)) this.#seen.delete(member);
+    }
     if (seen === undefined || boot > seen.boot) {
       seen = { boot, highest: 0, batches: new Set() };
       this.#seen.set(from, seen);

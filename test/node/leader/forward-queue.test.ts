@@ -9,6 +9,7 @@ const self = 1n;
 const from = 2n;
 const revoke: Command = { type: 'revoke', id: 9n };
 const neverFull = (): boolean => false;
+const isMember = (): boolean => true;
 
 function batch(
   number: number,
@@ -21,7 +22,7 @@ function batch(
 }
 
 test('each batch is accepted once, and only by the leader of its term', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   expect(forwards.accept(batch(1), self, undefined, neverFull)).toEqual([]);
   expect(forwards.accept(batch(1), self, 6, neverFull)).toEqual([]);
   expect(forwards.queued()).toHaveLength(0);
@@ -39,7 +40,7 @@ test('each batch is accepted once, and only by the leader of its term', () => {
 });
 
 test('a duplicate older than the window of remembered batches is ignored', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   for (let number = 1; number <= 3 * forwardBatchesRememberedMax; number++)
     forwards.accept(batch(number), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
@@ -48,8 +49,20 @@ test('a duplicate older than the window of remembered batches is ignored', () =>
   expect(forwards.queued()).toHaveLength(3 * forwardBatchesRememberedMax);
 });
 
+test('a removed member is forgotten when a new one forwards, and its duplicates stay ignored', () => {
+  const members = new Set([from]);
+  const forwards = new ForwardQueue((member) => members.has(member));
+  forwards.accept(batch(1), self, 5, neverFull);
+  members.delete(from);
+  members.add(3n);
+  forwards.accept(batch(1, { from: 3n, commands: [] }), self, 5, neverFull);
+  // While a member is remembered, its new batches are accepted.
+  for (const number of [1, 2]) forwards.accept(batch(number), self, 5, neverFull);
+  expect(forwards.queued()).toHaveLength(1);
+});
+
 test('commands of another origin, leader-only commands and garbage are ignored', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   const foreign = encodeCommand({ origin: { member: 3n, boot: 1, seq: 1 }, command: revoke });
   const otherBoot = encodeCommand({ origin: { member: from, boot: 2, seq: 1 }, command: revoke });
   const leaderOnly = encodeCommand({
@@ -63,7 +76,7 @@ test('commands of another origin, leader-only commands and garbage are ignored',
 });
 
 test('commands beyond the count limit are rejected by sequence number', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   const seqs = Array.from({ length: forwardedCommandsMax + 2 }, (_, i) => i + 1);
   const rejections = forwards.accept(batch(1, {}, seqs), self, 5, neverFull);
   expect(forwards.queued()).toHaveLength(forwardedCommandsMax);
@@ -75,7 +88,7 @@ test('commands beyond the count limit are rejected by sequence number', () => {
 });
 
 test('commands beyond the byte limit are rejected until others are proposed', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   const large = (seq: number): ForwardCommands => {
     const origin = { member: from, boot: 1, seq };
     const [key, value] = [Buffer.from('k'), Buffer.alloc(1024 * 1024)];
@@ -96,7 +109,7 @@ test('commands beyond the byte limit are rejected until others are proposed', ()
 });
 
 test('S5: commands that lack space are rejected, and the rest of the batch is accepted', () => {
-  const forwards = new ForwardQueue();
+  const forwards = new ForwardQueue(isMember);
   const grant: Command = { type: 'grant', id: 3n, ttlMs: 1_000 };
   const commands = [grant, revoke].map((command, i) =>
     encodeCommand({ origin: { member: from, boot: 1, seq: i + 1 }, command }),
