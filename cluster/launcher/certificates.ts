@@ -32,3 +32,14 @@ export function certificateFlags(path: string, name: string): readonly string[] 
     `--trusted-ca-file=${file('clients-ca.crt')}`,
   ];
 }
+
+/** Flags with which a member uses TLS on both of its ports. */
+export function allCertificateFlags(path: string, name: string): readonly string[] {
+  const file = (each: string): string => join(path, name, each);
+  return [
+    ...certificateFlags(path, name),
+    `--peer-cert-file=${file('peer.crt')}`,
+    `--peer-key-file=${file('peer.key')}`,
+    `--peer-trusted-ca-file=${file('members-ca.crt')}`,
+  ];
+}

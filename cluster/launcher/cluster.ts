@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { removePath } from '../../src/platform/files.ts';
-import { type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
+import { allCertificateFlags, type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
 import { buildMemberFlags, freeLayout } from './layout.ts';
 import { isReady, MemberProcess, metric } from './member-process.ts';
 import { PeerLinks } from './peer-links.ts';
@@ -99,6 +99,8 @@ export interface ClusterSettings {
   readonly dataDirs?: string;
   /** Whether the client ports also accept TLS. */
   readonly tls?: boolean;
+  /** Makes both ports require TLS, and sets the password of `root`. `DynamicCluster.start` creates that user and enables authentication. */
+  readonly rootPassword?: string;
   /** Faults to inject into every member on its first start. See `MemberProcess.start`. */
   readonly faultEnv?: Readonly<Record<string, string>>;
   /** The `leasehold.js` of the first start; by default that of this tree. */
@@ -134,14 +136,25 @@ export class ProcessCluster extends Cluster {
     const links = await PeerLinks.between(settings.proxied === false ? [] : specs);
     const certs = join(directory, 'certs');
     const names = specs.map(({ name }) => name);
-    const certificate = settings.tls === true ? ensureCertificates(certs, names) : undefined;
+    const { rootPassword, program, flags = [] } = settings;
+    const certificate =
+      settings.tls === true || rootPassword !== undefined ? ensureCertificates(certs, names) : undefined;
     const members = specs.map((spec) => {
       const options = { token: directory, dialPorts: links.dialPorts(spec.name) };
+      if (rootPassword !== undefined) {
+        const urlFlags = buildMemberFlags(spec, specs, { ...options, scheme: 'https', peerScheme: 'https' });
+        const tlsFlags = allCertificateFlags(certs, spec.name);
+        return new MemberProcess(spec, [...urlFlags, ...tlsFlags, ...flags], {
+          program,
+          tls: certificate?.pem,
+          rootPassword,
+        });
+      }
       const baseFlags =
         certificate === undefined
           ? buildMemberFlags(spec, specs, options)
           : [...buildMemberFlags(spec, specs, { ...options, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
-      return new MemberProcess(spec, [...baseFlags, ...(settings.flags ?? [])], { program: settings.program });
+      return new MemberProcess(spec, [...baseFlags, ...flags], { program });
     });
     return new ProcessCluster(members, { directory, certificate, links }, settings.faultEnv);
   }

@@ -4,9 +4,11 @@
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { allCertificateFlags, ensureCertificates } from './certificates.ts';
 import { type ClusterSettings, ProcessCluster } from './cluster.ts';
-import { createMemberSpec, type MemberSpec, peerUrl } from './layout.ts';
-import { MemberProcess, metric } from './member-process.ts';
+import { callApi } from './http.ts';
+import { createMemberSpec, type MemberSpec, peerUrl, type Scheme } from './layout.ts';
+import { isLeader, MemberProcess } from './member-process.ts';
 import { retry } from './poll.ts';
 
 /** A member as the cluster lists it. */
@@ -29,15 +31,19 @@ interface MemberJson {
 /** Tests remove members that have only just joined. */
 const notStrict = '--strict-reconfig-check=false';
 
-type Ports = Pick<MemberSpec, 'clientPort' | 'peerPort'>;
+export type Ports = Pick<MemberSpec, 'clientPort' | 'peerPort'>;
 
 export class DynamicCluster {
   /** The members that were started and not removed, whether or not they are running. */
   members: readonly MemberProcess[];
   readonly initial: ProcessCluster;
   readonly #joined: MemberProcess[] = [];
+  readonly #settings: ClusterSettings;
+  readonly #scheme: Scheme;
 
-  private constructor(initial: ProcessCluster) {
+  private constructor(initial: ProcessCluster, settings: ClusterSettings) {
+    this.#settings = settings;
+    this.#scheme = settings.rootPassword === undefined ? 'http' : 'https';
     this.initial = initial;
     this.members = initial.members;
   }
@@ -46,11 +52,14 @@ export class DynamicCluster {
   static async start(settings: ClusterSettings = {}): Promise<DynamicCluster> {
     const flags = [notStrict, ...(settings.flags ?? [])];
     const initial = await ProcessCluster.start({ proxied: false, ...settings, flags });
-    await initial.ready(60_000).catch(async (error: unknown) => {
+    try {
+      await initial.ready(60_000);
+      if (settings.rootPassword !== undefined) await enableAuthentication(await initial.leader());
+    } catch (error) {
       await initial.stop();
       throw error;
-    });
-    return new DynamicCluster(initial);
+    }
+    return new DynamicCluster(initial, settings);
   }
 
   async stop(): Promise<void> {
@@ -58,10 +67,14 @@ export class DynamicCluster {
     await this.initial.stop();
   }
 
+  /** The members that were ever started, including removed ones. */
+  get allMembers(): readonly MemberProcess[] {
+    return [...this.initial.members, ...this.#joined];
+  }
+
   async leader(timeoutMs = 30_000): Promise<MemberProcess> {
     for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(20))
-      for (const member of this.members)
-        if (member.running && (await metric(member, 'etcd_server_is_leader')) === 1) return member;
+      for (const member of this.members) if (member.running && (await isLeader(member))) return member;
     throw new Error(`no leader after ${timeoutMs} ms`);
   }
 
@@ -69,9 +82,12 @@ export class DynamicCluster {
   async join(ports: Ports): Promise<MemberProcess> {
     const name = `n${this.initial.members.length + this.#joined.length + 1}`;
     const dataDir = join(this.initial.directory, name);
-    const [client, peer] = [`http://127.0.0.1:${ports.clientPort}`, peerUrl(ports)];
-    const others = this.members.map((member) => `${member.name}=${peerUrl(member)}`);
-    const member = new MemberProcess(createMemberSpec(name, ports.clientPort, ports.peerPort, dataDir), [
+    const [client, peer] = [`${this.#scheme}://127.0.0.1:${ports.clientPort}`, peerUrl(ports, this.#scheme)];
+    const others = this.members.map((member) => `${member.name}=${peerUrl(member, this.#scheme)}`);
+    const { rootPassword, flags: sharedFlags = [] } = this.#settings;
+    const certs = join(this.initial.directory, 'certs');
+    const tls = rootPassword === undefined ? undefined : ensureCertificates(certs, [name]).pem;
+    const flags = [
       `--name=${name}`,
       `--data-dir=${dataDir}`,
       `--listen-client-urls=${client}`,
@@ -81,7 +97,13 @@ export class DynamicCluster {
       `--initial-cluster=${[...others, `${name}=${peer}`].join(',')}`,
       '--initial-cluster-state=existing',
       notStrict,
-    ]);
+      ...(tls === undefined ? [] : allCertificateFlags(certs, name)),
+      ...sharedFlags,
+    ];
+    const member = new MemberProcess(createMemberSpec(name, ports.clientPort, ports.peerPort, dataDir), flags, {
+      tls,
+      rootPassword,
+    });
     this.#joined.push(member);
     this.members = [...this.members, member];
     member.start();
@@ -90,7 +112,7 @@ export class DynamicCluster {
 
   /** Adds a member at free ports, starts it, and waits until it votes. */
   async grow(via: MemberProcess, ports: Ports): Promise<MemberProcess> {
-    await retryChange(() => addMember(via, peerUrl(ports)));
+    await retryChange(() => addMember(via, peerUrl(ports, this.#scheme)));
     const member = await this.join(ports);
     await this.waitUntilVoter(via, member);
     return member;
@@ -110,9 +132,12 @@ export class DynamicCluster {
     const via = this.members.find((member) => member.running);
     if (via === undefined) throw new Error('no member runs');
     await this.shrink(via, dead);
-    await retryChange(() => addMember(via, peerUrl(dead)));
+    await retryChange(() => addMember(via, peerUrl(dead, this.#scheme)));
     const spec = createMemberSpec(dead.name, dead.clientPort, dead.peerPort, dead.dataDir);
-    const member = new MemberProcess(spec, [...dead.flags, '--initial-cluster-state=existing']);
+    const member = new MemberProcess(spec, [...dead.flags, '--initial-cluster-state=existing'], {
+      tls: dead.tls,
+      rootPassword: dead.rootPassword,
+    });
     this.#joined.push(member);
     this.members = [...this.members, member];
     member.start(faultEnv);
@@ -127,6 +152,12 @@ export class DynamicCluster {
       if (listed === undefined || listed.isLearner) throw new Error(`${member.name} does not vote yet`);
     });
   }
+}
+
+async function enableAuthentication({ endpoint, tls, rootPassword: password }: MemberProcess): Promise<void> {
+  await callApi({ endpoint, tls }, 'auth/user/add', { name: 'root', password });
+  await callApi({ endpoint, tls }, 'auth/user/grant', { user: 'root', role: 'root' });
+  await callApi({ endpoint, tls }, 'auth/enable', {});
 }
 
 /** Reads the member list linearizably. */
@@ -180,13 +211,7 @@ async function postMemberRequest(
   change: string,
   request: object,
 ): Promise<readonly ListedMember[]> {
-  const response = await fetch(`http://${via.endpoint}/v3/cluster/member/${change}`, {
-    method: 'POST',
-    body: JSON.stringify(request),
-    signal: AbortSignal.timeout(10_000),
-  });
-  const { message, members = [] } = (await response.json()) as { message?: string; members?: readonly MemberJson[] };
-  if (!response.ok) throw new Error(message);
+  const { members = [] } = await callApi<{ members?: readonly MemberJson[] }>(via, `cluster/member/${change}`, request);
   return members.map(({ ID, name = '', peerURLs, isLearner = false }) => ({
     id: ID,
     name,

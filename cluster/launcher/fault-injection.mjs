@@ -8,11 +8,14 @@
  * FAULT_BOOT_HANG=1           renaming a file to IDENTITY never finishes
  * FAULT_DNS_SERVER=host:port  SRV records come from this name server
  * FAULT_WALL_CLOCK_MS=ms      the wall clock starts at this Unix time
+ * FAULT_GC_REPORT=path        SIGUSR2 forces a full garbage collection, and writes the bytes of heap that remain in use to `path`
  */
 import dns from 'node:dns/promises';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { pathToFileURL } from 'node:url';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 const {
   FAULT_WAL_HANG: hangPath,
@@ -22,6 +25,7 @@ const {
   FAULT_BOOT_HANG: bootHang,
   FAULT_DNS_SERVER: dnsServer,
   FAULT_WALL_CLOCK_MS: nowMs,
+  FAULT_GC_REPORT: gcReportPath,
 } = process.env;
 
 if (dnsServer !== undefined) {
@@ -125,6 +129,17 @@ if (nowMs !== undefined) {
       return RealDate.now() + shiftMs;
     }
   };
+}
+
+if (gcReportPath !== undefined) {
+  let collectGarbage;
+  process.on('SIGUSR2', () => {
+    // Not at the start, because a changed flag invalidates the code cache.
+    setFlagsFromString('--expose-gc');
+    collectGarbage ??= runInNewContext('gc');
+    collectGarbage();
+    fs.writeFileSync(gcReportPath, String(process.memoryUsage().heapUsed));
+  });
 }
 
 syncBuiltinESMExports();

@@ -55,12 +55,16 @@ function memberNames(members: number): readonly string[] {
   return Array.from({ length: members }, (_, i) => `n${i + 1}`);
 }
 
+export type Scheme = 'http' | 'https';
+
 export interface MemberFlagOptions {
   readonly token?: string;
   /** The port of the proxy through which to reach each other member, by name. */
   readonly dialPorts?: ReadonlyMap<string, number> | undefined;
   /** The scheme of the client URLs. The default is `http`. */
-  readonly scheme?: 'http' | 'https' | 'both';
+  readonly scheme?: Scheme | 'both';
+  /** The scheme of the peer URLs. The default is `http`. */
+  readonly peerScheme?: Scheme;
 }
 
 /**
@@ -70,16 +74,20 @@ export interface MemberFlagOptions {
 export function buildMemberFlags(
   spec: MemberSpec,
   all: readonly MemberSpec[],
-  { token = 'leasehold-local', dialPorts, scheme = 'http' }: MemberFlagOptions = {},
+  { token = 'leasehold-local', dialPorts, scheme = 'http', peerScheme = 'http' }: MemberFlagOptions = {},
 ): readonly string[] {
   const schemes = scheme === 'both' ? ['http', 'https'] : [scheme];
   const client = schemes.map((each) => `${each}://${clientTarget(spec)}`).join(',');
-  const listedUrl = (peer: MemberSpec): string => peerUrl({ ...peer, peerPort: peer.knownPeerPort ?? peer.peerPort });
+  const listedUrl = (peer: MemberSpec): string =>
+    peerUrl({ ...peer, peerPort: peer.knownPeerPort ?? peer.peerPort }, peerScheme);
   const overrides = all
     .filter((peer) => peer !== spec)
     .map((peer) => {
       const proxyPort = dialPorts?.get(peer.name);
-      return { peer, url: proxyPort === undefined ? peerUrl(peer) : `http://${ownAddress}:${proxyPort}` };
+      return {
+        peer,
+        url: proxyPort === undefined ? peerUrl(peer, peerScheme) : `${peerScheme}://${ownAddress}:${proxyPort}`,
+      };
     })
     .filter(({ peer, url }) => peer.knownPeerPort === undefined || url !== listedUrl(peer));
   return [
@@ -87,7 +95,7 @@ export function buildMemberFlags(
     `--data-dir=${spec.dataDir}`,
     `--listen-client-urls=${client}`,
     `--advertise-client-urls=${client}`,
-    `--listen-peer-urls=${peerUrl(spec)}`,
+    `--listen-peer-urls=${peerUrl(spec, peerScheme)}`,
     `--initial-advertise-peer-urls=${listedUrl(spec)}`,
     `--initial-cluster=${all.map((peer) => `${peer.name}=${listedUrl(peer)}`).join(',')}`,
     `--initial-cluster-token=${token}`,
@@ -102,8 +110,11 @@ export function clientTarget({ name, clientPort }: Pick<MemberSpec, 'clientPort'
   return `${memberAddress(name)}:${clientPort}`;
 }
 
-export function peerUrl({ name, peerPort }: Pick<MemberSpec, 'peerPort'> & Partial<MemberSpec>): string {
-  return `http://${memberAddress(name)}:${peerPort}`;
+export function peerUrl(
+  { name, peerPort }: Pick<MemberSpec, 'peerPort'> & Partial<MemberSpec>,
+  scheme: Scheme = 'http',
+): string {
+  return `${scheme}://${memberAddress(name)}:${peerPort}`;
 }
 
 /** An error text for the first port in use; undefined if all are free. */

@@ -4,11 +4,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { get as httpGet } from 'node:http';
-import { get as httpsGet } from 'node:https';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { sendSignal, shutdownStdio } from '../../src/platform/shutdown.ts';
+import { type HttpTarget, type PemFiles, sendAsRoot, sendRequest } from './http.ts';
 import { clientTarget, type MemberSpec } from './layout.ts';
 import { inNamespace } from './namespaces.ts';
 
@@ -24,13 +23,8 @@ export interface ProcessSettings {
   readonly ownGroup?: boolean;
   /** The credentials for HTTP requests to the member, if its client port uses TLS. */
   readonly tls?: PemFiles | undefined;
-}
-
-/** PEM texts. */
-export interface PemFiles {
-  readonly ca: string;
-  readonly cert: string;
-  readonly key: string;
+  /** The password of `root` for those requests, if authentication is enabled. */
+  readonly rootPassword?: string | undefined;
 }
 
 /** A member's process, which can be started repeatedly. */
@@ -48,6 +42,7 @@ export class MemberProcess {
   /** Resolves with the exit reason when the latest process exits. */
   exited: Promise<string> = Promise.resolve('not started');
   readonly tls: PemFiles | undefined;
+  readonly rootPassword: string | undefined;
   readonly #ownGroup: boolean;
   #child: ChildProcess | undefined;
   #running = false;
@@ -55,7 +50,7 @@ export class MemberProcess {
   constructor(
     spec: MemberSpec,
     flags: readonly string[],
-    { program = defaultProgram, ownGroup = false, tls }: ProcessSettings = {},
+    { program = defaultProgram, ownGroup = false, tls, rootPassword }: ProcessSettings = {},
   ) {
     this.name = spec.name;
     this.clientPort = spec.clientPort;
@@ -65,6 +60,7 @@ export class MemberProcess {
     this.flags = flags;
     this.program = program;
     this.tls = tls;
+    this.rootPassword = rootPassword;
     this.#ownGroup = ownGroup;
   }
 
@@ -136,8 +132,8 @@ function preloadFlags(faultEnv: Readonly<Record<string, string>>): string[] {
 }
 
 /** Returns one value from /metrics, or undefined if the member does not respond. */
-export async function metric(member: HttpTarget, name: string): Promise<number | undefined> {
-  const text = await (await fetchPage(member, 'metrics'))?.text().catch(() => undefined);
+export async function metric(member: HttpTarget, name: string, timeoutMs?: number): Promise<number | undefined> {
+  const text = await (await fetchPage(member, 'metrics', timeoutMs))?.text().catch(() => undefined);
   const line = text?.split('\n').find((each) => each.startsWith(`${name} `));
   return line === undefined ? undefined : Number(line.slice(name.length + 1));
 }
@@ -146,8 +142,18 @@ export async function metric(member: HttpTarget, name: string): Promise<number |
 export async function fetchState(
   member: MemberProcess,
 ): Promise<{ readonly index: number; readonly digest: string } | undefined> {
-  const response = await fetchPage(member, 'state');
+  const response = await sendAsRoot(member, 'state', { timeoutMs: 1_000 }).catch(() => undefined);
   return (await response?.json().catch(() => undefined)) as { index: number; digest: string } | undefined;
+}
+
+/** Whether the member reports that it leads. Its status is much cheaper than /metrics, which can time out on a busy machine. */
+export async function isLeader(member: MemberProcess): Promise<boolean> {
+  const response = await sendAsRoot(member, 'v3/maintenance/status', { timeoutMs: 1_000, body: {} }).catch(
+    () => undefined,
+  );
+  if (response?.ok !== true) return false;
+  const { header, leader } = (await response.json()) as { header: { member_id: string }; leader?: string };
+  return leader === header.member_id;
 }
 
 /** Whether /readyz returns 200, which means that the member has a leader and no corruption alarm. */
@@ -155,21 +161,7 @@ export async function isReady(member: MemberProcess): Promise<boolean> {
   return (await fetchPage(member, 'readyz'))?.ok === true;
 }
 
-interface HttpTarget {
-  readonly endpoint: string;
-  readonly tls?: PemFiles | undefined;
-}
-
 /** Sends a GET request. Resolves with undefined if the member does not respond. */
-export function fetchPage({ endpoint, tls }: HttpTarget, path: string): Promise<Response | undefined> {
-  const signal = AbortSignal.timeout(1_000);
-  const [get, scheme] = tls === undefined ? [httpGet, 'http'] : [httpsGet, 'https'];
-  return new Promise((resolve) => {
-    get(`${scheme}://${endpoint}/${path}`, { ...tls, signal, agent: false }, (response) => {
-      const chunks: Buffer[] = [];
-      response.on('data', (chunk: Buffer) => chunks.push(chunk));
-      response.on('error', () => resolve(undefined));
-      response.on('end', () => resolve(new Response(Buffer.concat(chunks), { status: response.statusCode ?? 500 })));
-    }).on('error', () => resolve(undefined));
-  });
+export function fetchPage(member: HttpTarget, path: string, timeoutMs = 1_000): Promise<Response | undefined> {
+  return sendRequest(member, path, { timeoutMs }).catch(() => undefined);
 }

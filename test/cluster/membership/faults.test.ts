@@ -172,6 +172,6 @@ test('the cluster keeps serving after two peer URLs are mistyped, and they can b
     await retryChange(() => updateMember(leader, id, peerUrl(member)));
   }
   const urls = (await listMembers(leader)).flatMap(({ peerUrls }) => peerUrls);
-  expect(urls.sort()).toEqual(cluster.members.map(peerUrl).sort());
+  expect(urls.sort()).toEqual(cluster.members.map((member) => peerUrl(member)).sort());
   await cluster.initial.ready(30_000);
 });
