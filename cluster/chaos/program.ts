@@ -10,6 +10,8 @@ import { checkNamespaceSupport, runWithNamespaces, usesNamespaces } from '../lau
 import { type ChaosFault, chaosFaults } from './faults.ts';
 import { renderReport } from './report.ts';
 import { type ChaosOptions, type ChaosReport, runChaos } from './run.ts';
+import { describeTrend } from './soak/growth.ts';
+import { runSoak } from './soak/run.ts';
 
 const help = `Usage: npm run chaos -- [flags]
 
@@ -28,6 +30,9 @@ others must expire in time, every acknowledged put must exist, and all members m
                      far             20 to 100 ms between members, as in three zones; the leader is killed meanwhile
                      slow-disk       synced writes of a member take up to 1 s for 5 s, or fail
                      full-disk       a member's disk is full for 5 s; needs root, as a small disk is mounted
+  --soak           instead of these faults: add, remove, restart and damage members under light traffic, with TLS and authentication.
+                   Also fails if the heap, files or metric series of a member grow, or on a client error that the running operation
+                   does not explain. Takes --minutes (default 15), --leases (default 50), --seed and -w
   --rounds=N       rounds of each fault                              (default 20)
   --leases=N       leases kept alive, and as many that nobody renews (default 1000)
   --ttl=SECONDS    TTL of the renewed leases                         (default 15)
@@ -62,11 +67,14 @@ if (args.includes('--help') || args.includes('-h')) {
 }
 const json = args.join(' ').includes('-w json') || args.includes('-w=json');
 for (const arg of args) {
-  if (arg === '-w' || arg === 'json' || arg === '-w=json') continue;
+  if (arg === '-w' || arg === 'json' || arg === '-w=json' || arg === '--soak') continue;
   if (!knownFlags.some((name) => arg.startsWith(`--${name}=`)))
     exitWithUsageError(`${arg} is not a flag; --help lists all`);
 }
-const minutes = Number(flag('minutes', '0'));
+const isSoak = args.includes('--soak');
+const faultFlag = args.find((arg) => /^--(fault|rounds|ttl|heartbeat-interval|election-timeout)=/.test(arg));
+if (isSoak && faultFlag !== undefined) exitWithUsageError(`--soak and ${faultFlag.split('=')[0]} exclude each other`);
+const minutes = Number(flag('minutes', '15'));
 const isTimed = args.some((arg) => arg.startsWith('--minutes='));
 if (isTimed && !(minutes > 0 && minutes <= 1_440))
   exitWithUsageError('--minutes must be a number above 0, and 1440 at most');
@@ -80,7 +88,10 @@ const seed = BigInt(seedText);
 const log = (line: string): void => {
   if (!json) process.stdout.write(`${line}\n`);
 };
-const leases = positiveFlag('leases', '1000');
+const leases = positiveFlag('leases', isSoak ? '50' : '1000');
+const folder = fileURLToPath(new URL(`../../.cache/chaos/${seedText}/`, import.meta.url));
+const repeatedFlags = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
+const repeat = `npm run chaos -- ${[...repeatedFlags, `--seed=${seedText}`].join(' ')}`;
 const options: Omit<ChaosOptions, 'faults' | 'duration'> = {
   seed,
   log,
@@ -93,7 +104,7 @@ const options: Omit<ChaosOptions, 'faults' | 'duration'> = {
   expiringTtlSecondsMax: 60,
 };
 
-if (selectedFaults.includes('machine') && !usesNamespaces) {
+if (!isSoak && selectedFaults.includes('machine') && !usesNamespaces) {
   const reason = checkNamespaceSupport();
   if (reason === undefined) process.exit(await runWithNamespaces());
   log(`machine is left out: ${reason}`);
@@ -103,7 +114,7 @@ if (selectedFaults.includes('machine') && !usesNamespaces) {
 
 // Exit normally, so that cleanup such as unmounting the small disk runs.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
-const violationCount = isTimed ? await runTimed() : await runRounds();
+const violationCount = await (isSoak ? runSoakScenario() : isTimed ? runTimed() : runRounds());
 log(`seed ${seedText}: ${violationCount === 0 ? 'no violations' : `${violationCount} violations`}`);
 process.exit(violationCount === 0 ? 0 : 1);
 
@@ -121,7 +132,6 @@ async function runRounds(): Promise<number> {
 
 async function runTimed(): Promise<number> {
   log(`chaos for ${minutes} minutes with ${selectedFaults.join(', ')}; seed ${seedText}`);
-  const folder = fileURLToPath(new URL(`../../.cache/chaos/${seedText}/`, import.meta.url));
   const lasts = { seconds: 60 * minutes };
   // The run waits for the last leases to expire, so a short run uses short TTLs.
   const silentTtlSecondsMax = Math.max(6, Math.min(30, Math.round(20 * minutes)));
@@ -132,8 +142,6 @@ async function runTimed(): Promise<number> {
     expiringTtlSecondsMax: silentTtlSecondsMax,
     logDirectory: folder,
   });
-  const flags = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
-  const repeat = `npm run chaos -- ${[...flags, `--seed=${seedText}`].join(' ')}`;
   const page = join(folder, 'report.html');
   mkdirSync(folder, { recursive: true });
   writeFileSync(page, renderReport(report, repeat));
@@ -141,6 +149,19 @@ async function runTimed(): Promise<number> {
   else print(report);
   log(`  repeat it with: ${repeat}`);
   log(`  report: ${page}`);
+  return report.violations.length;
+}
+
+async function runSoakScenario(): Promise<number> {
+  log(`soak for ${minutes} minutes; seed ${seedText}`);
+  const report = await runSoak({ seconds: 60 * minutes, leases, seed, log, logDirectory: folder });
+  if (json) process.stdout.write(`${JSON.stringify({ ...report, repeat })}\n`);
+  log(`  ${report.operations} operations in ${report.seconds.toFixed(0)} s; ${report.membersAdded} members added`);
+  log(`  ${report.putsAcknowledged} puts acknowledged, ${report.renewals} renewals, ${report.sessions} short sessions`);
+  log(`  ${report.clientErrors} client errors, including connections to stopped members`);
+  for (const trend of report.trends) log(`  ${describeTrend(trend)}`);
+  for (const violation of report.violations.slice(0, 20)) log(`  VIOLATION ${violation}`);
+  log(`  repeat it with: ${repeat}`);
   return report.violations.length;
 }
 

@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Prng } from '../../src/base/prng.ts';
 import { waitUntilAllReady } from '../launcher/cluster.ts';
 import { DynamicCluster } from '../launcher/dynamic-cluster.ts';
+import type { MemberProcess } from '../launcher/member-process.ts';
 import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs, type LeaderChange } from './checks.ts';
 import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
 import { RoleTracker } from './roles.ts';
@@ -172,7 +173,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
     await Promise.all([expiring.stop(), puts.stop(), poller.stop()]);
     for (const loss of renewed.losses) violations.push(`renewed lease lost: ${loss}`);
     renewed.release();
-    if (violations.all.length > 0) saveLogs(cluster, options);
+    if (violations.all.length > 0) saveLogs(cluster.members, options);
     const outagesMs = strikes.map(({ awayMs }) => awayMs).sort((a, b) => a - b);
     return {
       fault: options.faults.join(','),
@@ -226,10 +227,13 @@ async function* rounds(
   }
 }
 
-function saveLogs(cluster: DynamicCluster, { logDirectory, log }: ChaosOptions): void {
+export function saveLogs(
+  members: readonly MemberProcess[],
+  { logDirectory, log }: Pick<ChaosOptions, 'logDirectory' | 'log'>,
+): void {
   if (logDirectory === undefined) return;
   mkdirSync(logDirectory, { recursive: true });
-  for (const { name, logFile } of cluster.members)
+  for (const { name, logFile } of members)
     if (existsSync(logFile)) copyFileSync(logFile, join(logDirectory, `${name}.log`));
   log(`the members' logs are in ${logDirectory}`);
 }

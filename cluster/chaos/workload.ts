@@ -3,7 +3,7 @@
  * this host's monotonic clock, read before sending.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Etcd3, type Lease } from 'etcd3';
+import { Etcd3, type IOptions, type Lease } from 'etcd3';
 
 export const nowMs = (): number => performance.now();
 
@@ -175,8 +175,9 @@ export class PutStream implements PutBatch {
     return Math.max(this.#longestMs, nowMs() - this.#lastMs);
   }
 
-  start(client: Etcd3, concurrency: number): void {
-    for (let worker = 0; worker < concurrency; worker++) this.#workers.push(this.#run(client, worker));
+  /** Each worker waits for `intervalMs` after a put. */
+  start(client: Etcd3, concurrency: number, intervalMs = 0): void {
+    for (let worker = 0; worker < concurrency; worker++) this.#workers.push(this.#run(client, worker, intervalMs));
   }
 
   async stop(): Promise<void> {
@@ -184,7 +185,7 @@ export class PutStream implements PutBatch {
     await Promise.all(this.#workers);
   }
 
-  async #run(client: Etcd3, worker: number): Promise<void> {
+  async #run(client: Etcd3, worker: number, intervalMs: number): Promise<void> {
     for (let n = 0; this.#running; n++) {
       this.#inFlightBatches[worker] = this.#batch;
       const key = `${this.prefix}${this.#batch}/${worker}/${n}`;
@@ -197,6 +198,7 @@ export class PutStream implements PutBatch {
         this.#lastMs = nowMs();
         this.#onAcknowledged(this.#lastMs, this.#lastMs - sentMs);
         if (sentMs > this.#markMs) this.#afterMark ??= nowMs();
+        if (intervalMs > 0) await pause(intervalMs);
       } catch {
         this.unknown++;
         await pause(20);
@@ -250,11 +252,12 @@ export class KeyPoller {
 }
 
 /** Creates a client that quickly fails over from an unresponsive member. */
-export function createEtcd3Client(endpoints: readonly string[]): Etcd3 {
+export function createEtcd3Client(endpoints: readonly string[], options: Partial<IOptions> = {}): Etcd3 {
   return new Etcd3({
     hosts: [...endpoints],
     dialTimeout: 2_000,
     defaultCallOptions: ({ isStream }) => (isStream ? {} : { deadline: Date.now() + 8_000 }),
+    ...options,
   });
 }
 

@@ -27,10 +27,15 @@ export async function untilScrubbed(member: MemberProcess): Promise<void> {
     await waitFor(
       member,
       'a scrub',
-      async () => ((await metric(member, 'leasehold_disk_scrub_last_completed_timestamp_seconds')) ?? 0) > now,
+      async () =>
+        ((await metric(member, 'leasehold_disk_scrub_last_completed_timestamp_seconds', timeoutMs)) ?? 0) > now,
     );
   }
-  await waitFor(member, 'the end of its repair', async () => (await metric(member, 'leasehold_disk_damaged')) === 0);
+  await waitFor(
+    member,
+    'the end of its repair',
+    async () => (await metric(member, 'leasehold_disk_damaged', timeoutMs)) === 0,
+  );
 }
 
 /** The member's current generation, or a later one. */

@@ -40,6 +40,29 @@ export async function runDamage(options: DamageOptions): Promise<DamageReport> {
   }
 }
 
+/** Damages a random data file of a running member, and waits until the member has scrubbed its files and repaired them. */
+export async function damageAndAwaitRepair(
+  member: MemberProcess,
+  prng: Prng,
+  log: (line: string) => void,
+): Promise<void> {
+  await waitFor(member, 'a file was damaged', () => {
+    try {
+      // Lock files and LevelDB's diagnostic log hold no data.
+      const name = prng.pick(listFiles(member.dataDir).filter((each) => !/LOCK|LOG/.test(each)));
+      const [faultName, inject] = prng.pick(Object.entries(fileFaults));
+      inject(join(member.dataDir, name), prng);
+      log(`  ${member.name}: ${name} ${faultName}`);
+      return true;
+    } catch (error) {
+      // The member has just deleted the file itself.
+      if (isNotFoundError(error)) return false;
+      throw error;
+    }
+  });
+  await untilScrubbed(member);
+}
+
 class DamageRun {
   readonly report: DamageReport = { acknowledged: 0, damagedFiles: 0, repairs: 0, interruptedRepairs: 0 };
   readonly #cluster: ProcessCluster;
@@ -92,8 +115,7 @@ class DamageRun {
   }
 
   async #damage(member: MemberProcess): Promise<void> {
-    await waitFor(member, 'a file was damaged', () => this.#damageRandomFile(member));
-    await untilScrubbed(member);
+    await damageAndAwaitRepair(member, this.#prng, this.#options.log);
     this.report.damagedFiles++;
   }
 
@@ -106,21 +128,6 @@ class DamageRun {
     this.report.repairs += repairs;
     // Damage to unused bytes needs no repair.
     if (repairs !== Number(isVictim)) this.#options.log(`  ${member.name}: ${repairs} repairs`);
-  }
-
-  /** Returns false if the member has just deleted the file itself. */
-  #damageRandomFile(member: MemberProcess): boolean {
-    try {
-      // Lock files and LevelDB's diagnostic log hold no data.
-      const name = this.#prng.pick(listFiles(member.dataDir).filter((each) => !/LOCK|LOG/.test(each)));
-      const [faultName, inject] = this.#prng.pick(Object.entries(fileFaults));
-      inject(join(member.dataDir, name), this.#prng);
-      this.#options.log(`  ${member.name}: ${name} ${faultName}`);
-      return true;
-    } catch (error) {
-      if (isNotFoundError(error)) return false;
-      throw error;
-    }
   }
 
   /**

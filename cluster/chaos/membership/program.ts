@@ -2,7 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { parseArgs } from 'node:util';
 import { median, quantile } from '../../../src/base/quantile.ts';
-import { runChanges, type Step, steps } from './run.ts';
+import { type Step, steps } from './actions.ts';
+import { runChanges } from './run.ts';
 
 const help = `Usage: npm run members -- [flags]
 
