@@ -1,24 +1,23 @@
-/** A member restarts with about six seconds of entries to apply, while a client reads from it. */
+/** A member restarts and needs about six seconds to receive the entries that it missed, while a client reads from it. */
 import { Prng } from '../../../src/base/prng.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { Violation } from '../violation.ts';
 import { Cluster } from './cluster.ts';
-import { faults, writeScannedKeys } from './faults.ts';
-import { emptyHistory } from './history.ts';
 import { Stub } from './stub.ts';
 
 const key = Buffer.from('missed');
+const bytesPerMs = 125;
 
 /** Reads a key that was written while the member was down, until the member responds. */
 async function readAfterRestart(cluster: Cluster): Promise<void> {
-  const random = new Prng(1n);
-  const stub = new Stub(cluster, random);
-  await writeScannedKeys(stub);
-  const leader = cluster.primary as TestMember;
-  const member = cluster.others(leader)[0] as TestMember;
+  const stub = new Stub(cluster, new Prng(1n));
+  const large = { key: Buffer.from('large'), value: Buffer.alloc(25_000) };
+  await stub.callUntilDone('put', large);
+  const member = cluster.others(cluster.primary as TestMember)[0] as TestMember;
   cluster.kill(member);
-  await faults['expensive-requests']({ cluster, random, history: emptyHistory(), stubs: [], member: leader }, 6_000);
+  for (let count = 0; count < 30; count++) await stub.callUntilDone('put', large);
   await stub.callUntilDone('put', { key });
+  cluster.setBandwidth(member, bytesPerMs);
   cluster.start(member);
   const startMs = cluster.nowMs;
   const options = { member: cluster.members.indexOf(member) };
