@@ -142,3 +142,8 @@ export interface History {
   readonly committedLog: readonly CommittedEntry[];
   readonly watches: readonly WatchRecord[];
 }
+
+/** Whether a command that returns only a count, such as a compaction or a bump, changed the state. */
+export function hasEffect(outcome: Outcome): boolean {
+  return outcome.ok && outcome.result.type === 'done' && outcome.result.touched > 0;
+}

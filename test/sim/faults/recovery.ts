@@ -1,4 +1,5 @@
 /** What a member does after a restore or a forced recovery: it bumps the revision, which compacts all history. */
+import { hasEffect } from '../history.ts';
 import type { FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';
 
@@ -13,7 +14,7 @@ export const recoveryFaults: FaultHandlers<Extract<FaultKind, 'bump'>> = {
       command: { type: 'bump', revision: param('revision', 1.8e15), onlyIfPending: false },
       timeoutMs: requestTimeoutMs,
       reply: (response) => {
-        if (response.type === 'outcome') markInjected();
+        if (response.type === 'outcome' && hasEffect(response.outcome)) markInjected();
       },
     });
   },

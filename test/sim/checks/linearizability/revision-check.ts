@@ -9,11 +9,11 @@
  */
 import { encodeCommand } from '../../../../src/state/commands/codec.ts';
 import type { Command } from '../../../../src/state/commands/command.ts';
-import type { AppliedCommand, Outcome } from '../../../../src/state/commands/outcome.ts';
+import type { AppliedCommand } from '../../../../src/state/commands/outcome.ts';
 import type { MemberId } from '../../../../src/storage/format/entry.ts';
 import type { Model } from '../../../state/support/model.ts';
 import { toModelResult } from '../../../state/support/model-format.ts';
-import type { CallRecord, CallResult, CommittedEntry } from '../../history.ts';
+import { type CallRecord, type CallResult, type CommittedEntry, hasEffect } from '../../history.ts';
 import { isEqual, show } from '../equal.ts';
 import { fail } from '../fail.ts';
 
@@ -255,10 +255,6 @@ class Revisions {
   lastOf(revision: number): number {
     return this.#last.get(revision) ?? this.#first.get(revision)?.position ?? -1;
   }
-}
-
-function hasEffect(outcome: Outcome): boolean {
-  return outcome.ok && outcome.result.type === 'done' && outcome.result.touched > 0;
 }
 
 function isWrite(record: CallRecord): record is WriteCall {
