@@ -1,4 +1,4 @@
-/** Finds the stored inputs that once failed: simulator schedules, fuzz inputs and seeds. `catalog/regressions.ts` pairs each with its bug. */
+/** Finds the stored schedules, fuzz inputs and seeds that once failed. `catalog/regressions.ts` pairs each with its bug. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { parse } from 'node:path';
 import { generatePlan } from '../client/faults/plan.ts';
