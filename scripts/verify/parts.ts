@@ -27,6 +27,7 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
     npmPart('mutants', 'mutants', '--minutes=10'),
     npmPart('matrix', 'chaos:matrix', '--product=leasehold'),
     npmPart('chaos', 'chaos', `--minutes=10 --seed=${seed}`),
+    npmPart('soak', 'chaos', `--soak --minutes=15 --seed=${seed}`),
     npmPart('members', 'members', `--rounds=5 --seed=${seed}`),
     npmPart('damage', 'damage', `--seed=${seed}`),
     npmPart('fuzz', 'fuzz'),
