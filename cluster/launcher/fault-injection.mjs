@@ -8,13 +8,13 @@
  * FAULT_BOOT_HANG=1           renaming a file to IDENTITY never finishes
  * FAULT_DNS_SERVER=host:port  SRV records come from this name server
  * FAULT_WALL_CLOCK_MS=ms      the wall clock starts at this Unix time
- * FAULT_GC_REPORT=path        SIGUSR2 forces a full garbage collection, and writes the bytes of heap that remain in use to `path`
+ * FAULT_GC_REPORT=path        SIGUSR2 forces a full garbage collection, and writes the heap's size without compiled code to `path`
  */
 import dns from 'node:dns/promises';
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { setFlagsFromString } from 'node:v8';
+import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 const {
@@ -138,7 +138,8 @@ if (gcReportPath !== undefined) {
     setFlagsFromString('--expose-gc');
     collectGarbage ??= runInNewContext('gc');
     collectGarbage();
-    fs.writeFileSync(gcReportPath, String(process.memoryUsage().heapUsed));
+    const { code_and_metadata_size: code, bytecode_and_metadata_size: bytecode } = getHeapCodeStatistics();
+    fs.writeFileSync(gcReportPath, String(process.memoryUsage().heapUsed - code - bytecode));
   });
 }
 
