@@ -126,9 +126,11 @@ export class CatchUp {
     if (this.#isBarrierPending) return;
     this.#isBarrierPending = true;
     const timeoutMs = timeoutsMax.barrier * this.#member.options.electionTimeoutMs;
+    const startMs = this.#member.clock.nowMs();
     const finish = (isReached: boolean): void => {
       this.#isBarrierPending = false;
-      if (isReached) this.#enter('current');
+      // The timeout is suspended while the member applies a long command, so a barrier can also succeed late.
+      if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) this.#enter('current');
     };
     this.#member.barrier({ timeoutMs, signal: new AbortController().signal }).then(
       () => finish(true),

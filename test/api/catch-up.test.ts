@@ -19,6 +19,8 @@ class LaggingMember {
   isCutOff = false;
   suspendReason: Member['suspendReason'];
   lagMs = Number.POSITIVE_INFINITY;
+  /** A member suspends its request timeouts while it applies a long command (V3). */
+  suspendsTimeouts = false;
   #nowMs = 0;
   #pollBarrier: (() => void) | undefined;
 
@@ -31,7 +33,7 @@ class LaggingMember {
     return new Promise((resolve, reject) => {
       this.#pollBarrier = () => {
         if (this.#nowMs - startMs >= this.lagMs) resolve();
-        else if (this.#nowMs - startMs >= timeoutMs) reject(new UnavailableError('timedOut'));
+        else if (this.#nowMs - startMs >= timeoutMs && !this.suspendsTimeouts) reject(new UnavailableError('timedOut'));
       };
     });
   }
@@ -85,6 +87,13 @@ test.each([
   [3_500, 'behind'],
 ])('a follower that stays %i ms behind under sustained writes is %s', async (lagMs, phase) => {
   expect(await started({ lagMs }).after(60_000)).toBe(phase);
+});
+
+test('a barrier that completes late does not count, even if it has not timed out', async () => {
+  const member = started({ lagMs: 10_000, suspendsTimeouts: true });
+  expect(await member.after(60_000)).toBe('behind');
+  member.lagMs = 0;
+  expect(await member.after(200)).toBe('current');
 });
 
 test.each([

@@ -48,7 +48,7 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N6',
     what: 'a member counts as caught up when its read barrier times out',
-    edits: [edit(catchUp, '() => finish(false)', '() => finish(true)')],
+    edits: [edit(catchUp, 'isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)', 'true')],
     caughtBy: ['K5'],
     searches: ['scenario:restarted-member'],
   },
