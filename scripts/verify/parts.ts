@@ -15,12 +15,19 @@ function npmPart(name: string, script: string, flags = ''): Part {
   return { name, command: `npm run ${script}${flags === '' ? '' : ` -- ${flags}`}` };
 }
 
+/** Profiles that are alike would have the same faults with the same seed, so each gets its own range. */
+function simParts(names: readonly string[], count: number, seed: number, jobs: number): readonly Part[] {
+  return names.map((name, index) =>
+    npmPart(`sim:${name}`, 'sim', `--profile=${name} --seeds=${count} --seed=${seed + index * count} --jobs=${jobs}`),
+  );
+}
+
 /** Everything that `.ci/run` leaves out. `jobs` is the number of processes for the simulations. */
 export function allParts(seed: number, jobs: number): readonly Part[] {
   const seedFlags = `--seed=${seed} --jobs=${jobs}`;
   return [
     npmPart('model', 'model'),
-    ...Object.keys(profiles).map((name) => npmPart(`sim:${name}`, 'sim', `--profile=${name} --seeds=20 ${seedFlags}`)),
+    ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),
     npmPart('holders:simulated', 'holders', `--rounds=2000 ${seedFlags}`),
     npmPart('holders:real', 'holders', `--real --rounds=20 --seed=${seed}`),
@@ -45,15 +52,12 @@ export function sampleParts(seed: number, jobs: number): readonly Part[] {
     while (chosen.size < count) chosen.add(random.pick(names));
     return [...chosen];
   };
-  const seedFlags = `--seed=${seed} --jobs=${jobs}`;
   // The search for a harmless bug ends only at its time limit.
   const harmful = mutants.flatMap(({ id, equivalent }) => (equivalent === undefined ? [id] : []));
   const rows = selectRows([]).map(({ name }) => name);
   return [
-    ...choose(3, Object.keys(profiles)).map((name) =>
-      npmPart(`sim:${name}`, 'sim', `--profile=${name} --seeds=2 ${seedFlags}`),
-    ),
-    npmPart('api-sim', 'sim:api', `--seeds=20 ${seedFlags}`),
+    ...simParts(choose(3, Object.keys(profiles)), 2, seed, jobs),
+    npmPart('api-sim', 'sim:api', `--seeds=20 --seed=${seed} --jobs=${jobs}`),
     npmPart('mutants', 'mutants', `--only=${choose(5, harmful).join()}`),
     npmPart('matrix', 'chaos:matrix', `--product=leasehold ${choose(2, rows).join(' ')}`),
   ];

@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatTable } from '../../src/cli/output/table.ts';
 import { root } from '../steps.ts';
 import type { Part } from './parts.ts';
 
@@ -72,6 +71,11 @@ export function formatReport(parts: readonly Part[], { source, results }: Report
     return [`${part.name} failed. Its output is in ${logPath(folder, part)}. To repeat it: ${result.command}\n`];
   });
   const passedCount = rows.filter(([, result]) => result === 'passed').length;
-  const table = formatTable(['PART', 'RESULT', 'TIME', 'COMMAND'], rows);
+  const table = [['part', 'result', 'time', 'command'], ...rows]
+    .map(
+      ([name = '', result = '', time = '', command]) =>
+        `${name.padEnd(24)}${result.padEnd(8)}${time.padStart(6)}  ${command}\n`,
+    )
+    .join('');
   return `${table}${failures.join('')}${passedCount} of ${parts.length} parts have passed on ${source}\n`;
 }

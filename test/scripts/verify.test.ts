@@ -25,7 +25,7 @@ test('runs the parts after a failure, keeps their output, and names the command 
   expect(readFileSync(join(folder, 'a-bad.log'), 'utf8')).toBe('broken\n');
   expect(readReport(folder, 'another commit')).toBeUndefined();
   const text = formatReport(parts, readReport(folder, 'abc'), folder);
-  expect(text).toMatch(/a:bad \| +FAILED \|.*\n.* b \| +passed \|.*\n.* c \| +not run \|/);
+  expect(text).toMatch(/^a:bad +FAILED .*\nb +passed .*\nc +not run +true$/m);
   expect(text).toContain('To repeat it: echo broken >&2; exit 3\n1 of 3 parts have passed on abc\n');
 });
 

@@ -5,14 +5,13 @@
 import { expect, test } from 'vitest';
 import { runSoak } from '../../../cluster/chaos/soak/run.ts';
 
-test.runIf(process.platform === 'linux')(
-  'one round of operations with TLS and authentication causes only explained errors',
-  { timeout: 300_000 },
-  async () => {
-    const report = await runSoak({ seconds: 0, leases: 10, seed: 1n, log: () => undefined });
-    expect(report.violations).toEqual([expect.stringContaining('growth is unchecked')]);
-    expect(report).toMatchObject({ operations: 6, membersAdded: 3, sessions: 6 });
-    expect(report.clientErrors).toBeGreaterThan(0);
-    expect(report.putsAcknowledged).toBeGreaterThan(10);
-  },
-);
+test('one round of operations with TLS and authentication causes only explained errors', {
+  tags: ['linux'],
+  timeout: 300_000,
+}, async () => {
+  const report = await runSoak({ seconds: 0, leases: 10, seed: 1n, log: () => undefined });
+  expect(report.violations).toEqual([expect.stringContaining('growth is unchecked')]);
+  expect(report).toMatchObject({ operations: 6, membersAdded: 3, sessions: 6 });
+  expect(report.clientErrors).toBeGreaterThan(0);
+  expect(report.putsAcknowledged).toBeGreaterThan(10);
+});
