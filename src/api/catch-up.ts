@@ -3,6 +3,7 @@
  * when a snapshot arrives. It has caught up once a read barrier completes in time. `guardCatchUp` (interceptors/catch-up.ts) delays or
  * refuses requests meanwhile. Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
+import type { Problem } from '../node/health/health.ts';
 import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { HostClock } from './host-clock.ts';
 
@@ -29,7 +30,8 @@ const timeoutsMax = {
 /** The parts of `Member` (member.ts) that show its progress. */
 interface TrackedMember {
   barrier(ctx: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
-  status(): { readonly leader: MemberId; readonly isLeader: boolean; readonly commitIndex: number };
+  status(): { readonly leader: MemberId; readonly isLeader: boolean };
+  problems(): readonly Problem[];
   readonly isCutOff: boolean;
   readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
   readonly clock: Pick<HostClock, 'nowMs'>;
@@ -44,7 +46,6 @@ export class CatchUp {
   /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
   #firstContactMs: number | undefined;
   #lastContactMs = 0;
-  #commitIndex = 0;
   #isBarrierPending = false;
 
   constructor(member: TrackedMember) {
@@ -79,7 +80,6 @@ export class CatchUp {
     this.#beganMs = this.#member.clock.nowMs();
     this.#firstContactMs = undefined;
     this.#lastContactMs = this.#beganMs;
-    this.#commitIndex = this.#member.status().commitIndex;
     this.#enter('checking');
     this.#requestBarrier();
   }
@@ -103,10 +103,10 @@ export class CatchUp {
 
   #advance(): void {
     const member = this.#member;
-    const { leader, isLeader, commitIndex } = member.status();
+    const { leader, isLeader } = member.status();
     // Replication can fill a slow link, so that the member counts as cut off although it makes progress.
-    const hasContact = (leader !== NO_MEMBER && !member.isCutOff) || commitIndex > this.#commitIndex;
-    this.#commitIndex = commitIndex;
+    const isUnheard = member.problems().some((problem) => problem.member === leader && problem.kind === 'one_way_link');
+    const hasContact = leader !== NO_MEMBER && !isUnheard;
     if (isLeader) {
       this.#lastContactMs = member.clock.nowMs();
       this.#enter(this.#hasPassed(timeoutsMax.leading, this.#beganMs) ? 'current' : 'checking');

@@ -15,7 +15,7 @@ class LaggingMember {
   readonly catchUp = new CatchUp(this);
   leader = 7n;
   isLeader = false;
-  commitIndex = 1;
+  leaderLink = undefined;
   isCutOff = false;
   suspendReason: Member['suspendReason'];
   lagMs = Number.POSITIVE_INFINITY;
@@ -25,7 +25,11 @@ class LaggingMember {
   #pollBarrier: (() => void) | undefined;
 
   status(): ReturnType<Member['status']> {
-    return { ...template.status(), leader: this.leader, isLeader: this.isLeader, commitIndex: this.commitIndex };
+    return { ...template.status(), leader: this.leader, isLeader: this.isLeader };
+  }
+
+  problems() {
+    return this.leaderLink === undefined ? [] : [{ member: this.leader, kind: this.leaderLink }];
   }
 
   barrier({ timeoutMs = 7_000 }: RequestContext): Promise<void> {
@@ -98,7 +102,7 @@ test('a barrier that completes late does not count, even if it has not timed out
 
 test.each([
   ['has no leader', { leader: 0n }],
-  ['hears a leader but is cut off', { isCutOff: true }],
+  ['hears a leader but cannot reach it', { isCutOff: true, leaderLink: 'one_way_link' }],
 ])('a member that %s serves its own state after three election timeouts', async (_, fault) => {
   const starting = started(fault);
   expect([await starting.after(2_900), await starting.after(100), await starting.after(60_000)]).toEqual([
@@ -113,8 +117,8 @@ test.each([
 });
 
 test('a member stays behind while replication fills its link and makes it count as cut off', async () => {
-  const member = started({ isCutOff: true });
-  expect(await member.after(10_000, () => member.commitIndex++)).toBe('behind');
+  const member = started({ isCutOff: true, leaderLink: 'slow_link' });
+  expect([await member.after(1_200), await member.after(60_000)]).toEqual(['behind', 'behind']);
   expect(await member.after(10_000, () => member.catchUp.onSnapshotData())).toBe('behind');
 });
 

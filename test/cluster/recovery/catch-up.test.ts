@@ -129,11 +129,11 @@ test('a member that returns from a partition costs its connected clients no requ
   expect(await collectErrors(client)).toEqual([]);
 }, 120_000);
 
-test('a member that catches up costs TLS clients no request', async () => {
+test('a member that catches up costs TLS clients no request, even on a link so slow that it counts as cut off', async () => {
   const { cluster, leader, late } = await startCluster({ tls: true });
   await late.stop('SIGTERM');
   await fill(leader, 15);
-  cluster.limitInbound(late.name, bytesPerSecond);
+  cluster.limitInbound(late.name, 40_000);
   const { ca, key, cert } = cluster.certificate.pem;
   const client = connect(
     cluster.endpoints,
