@@ -72,7 +72,7 @@ describe('DiskBackend', () => {
 
   test('opening a missing backend fails without creating one', async () => {
     const directory = join(await scratchDirectory(), 'backend');
-    await expect(DiskBackend.open(directory)).rejects.toThrow();
+    await expect(DiskBackend.open(directory)).rejects.toThrow('Database failed to open');
     const names = await readdir(directory).catch(() => []);
     expect(names.filter((name) => name === 'CURRENT' || name.startsWith('MANIFEST'))).toEqual([]);
   });
@@ -84,7 +84,7 @@ describe('DiskBackend', () => {
       backend.write({ ops: [{ key: Buffer.from('a'), value: Buffer.from('1') }], appliedIndex: 1 }, () => resolve()),
     );
     await backend.close();
-    await expect(DiskBackend.create(directory)).rejects.toThrow();
+    await expect(DiskBackend.create(directory)).rejects.toThrow('Database failed to open');
     const reopened = await DiskBackend.open(directory);
     expect(await collect(reopened.scan())).toHaveLength(1);
     await reopened.close();
@@ -271,7 +271,7 @@ test('a slow reader gets the error when it reaches the damage, without an unhand
       await pause(50);
     }
   };
-  await expect(readSlowly()).rejects.toThrow();
+  await expect(readSlowly()).rejects.toThrow('Corruption');
   process.off('unhandledRejection', onUnhandled);
   await backend.close();
   expect(records).toBeGreaterThan(500);
