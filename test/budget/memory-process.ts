@@ -32,9 +32,5 @@ async function measure({ workload, clients }) {
 }
 
 const results = {};
-for (const budget of budgets) {
-  // V8's own work can inflate a whole measurement, especially the first.
-  const [first, second] = [await measure(budget), await measure(budget)];
-  results[`${budget.workload} ${budget.clients}`] = first.heapBytes < second.heapBytes ? first : second;
-}
+for (const budget of budgets) results[`${budget.workload} ${budget.clients}`] = await measure(budget);
 process.stdout.write(JSON.stringify(results));
