@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { filesInLane, type Lane } from './lanes.ts';
 import { root, runStaticSteps, runStep, staticSteps } from './steps.ts';
-import { type Suite, tagsFilterOf } from './test-tags.ts';
+import { tagsFilterOf } from './test-tags.ts';
 
 /** Number of tests by result. */
 export interface Counts {
@@ -66,7 +66,13 @@ export async function runSlowSuite(): Promise<Counts> {
   return sum(await Promise.all([afterEtcd('isolated', 2), third()]));
 }
 
-function runLane(suite: Suite, lane: Lane, workers = 2): Promise<Counts> {
+/** Each file gets its own process, whatever its lane. */
+export function runExtendedSuite(): Promise<Counts> {
+  const files = (Object.keys(laneFlags) as Lane[]).flatMap((lane) => filesInLane('extended', lane));
+  return runVitest([...longTimeouts, ...files]);
+}
+
+function runLane(suite: 'quick' | 'slow', lane: Lane, workers = 2): Promise<Counts> {
   const flags = [...laneFlags[lane], `--maxWorkers=${workers}`, `--tagsFilter=${tagsFilterOf(suite)}`];
   return runVitest([...flags, ...filesInLane(suite, lane)], { [suiteVariable]: suite });
 }

@@ -26,6 +26,7 @@ function simParts(names: readonly string[], count: number, seed: number, jobs: n
 export function allParts(seed: number, jobs: number): readonly Part[] {
   const seedFlags = `--seed=${seed} --jobs=${jobs}`;
   return [
+    npmPart('tests', 'test', '--extended'),
     npmPart('model', 'model'),
     ...simParts(Object.keys(profiles), 20, seed, jobs),
     npmPart('api-sim', 'sim:api', `--seeds=1000 ${seedFlags}`),

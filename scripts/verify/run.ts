@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { delimiter, join } from 'node:path';
 import { root } from '../steps.ts';
 import type { Part } from './parts.ts';
 
@@ -49,7 +49,9 @@ export async function runParts(
 async function runPart({ command }: Part, path: string, print: (text: Uint8Array) => void): Promise<PartResult> {
   const startMs = performance.now();
   const log = createWriteStream(path);
-  const env = { ...process.env, FAIL_ON_SKIP: '1' };
+  // `.ci/install` puts Helm and Kubernetes there.
+  const PATH = `${join(root, '.cache/kubernetes/bin')}${delimiter}${process.env['PATH']}`;
+  const env = { ...process.env, PATH, FAIL_ON_SKIP: '1' };
   const child = spawn(command, { shell: true, cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   for (const output of [child.stdout, child.stderr]) output.on('data', print).pipe(log, { end: false });
   const [code] = await once(child, 'close');

@@ -1,6 +1,6 @@
 /**
  * Smoke tests for `npm run bench`, and the lease guarantees that two benchmarks check on real processes.
- * @module-tag slow
+ * @module-tag extended
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';

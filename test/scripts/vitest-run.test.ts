@@ -42,8 +42,9 @@ it.each([
   ["test('a', { tags: ['linux'] }, () => {})", ['quick']],
   ["test('a', { timeout: 1, tags: ['linux', 'slow'] }, () => {})", ['quick', 'slow']],
   [`/** @${'module-tag'} etcd */`, ['slow']],
+  [`/** @${'module-tag'} extended */`, ['extended']],
 ])('a file with %s is loaded by the suites %j', (text, suites) => {
-  expect(['quick', 'slow'].filter((suite) => hasTestsOf(suite, text))).toEqual(suites);
+  expect(['quick', 'slow', 'extended'].filter((suite) => hasTestsOf(suite, text))).toEqual(suites);
 });
 
 describe('lanes', () => {
@@ -59,7 +60,7 @@ describe('lanes', () => {
     const args = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly'];
     const known = (await runStep({ name: 'list', args })).output.trim().split('\n');
     const filters = ['isolated', 'shared', 'deterministic'].flatMap((lane) => [
-      ...new Set([...filesInLane('quick', lane), ...filesInLane('slow', lane)]),
+      ...new Set(['quick', 'slow', 'extended'].flatMap((suite) => filesInLane(suite, lane))),
     ]);
     expect(known.length).toBeGreaterThan(400);
     expect(known.filter((file) => filters.filter((filter) => file.includes(filter)).length !== 1)).toEqual([]);

@@ -1,6 +1,6 @@
 /**
  * The Helm chart on a real Kubernetes control plane. The test reports the pods' readiness in place of a kubelet.
- * @module-tag slow
+ * @module-tag extended
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { retry } from '../../../cluster/launcher/poll.ts';

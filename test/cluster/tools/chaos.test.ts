@@ -1,6 +1,6 @@
 /**
  * Short runs of `npm run chaos` under lease and put load: a killed leader, a partitioned leader, and a mix of faults.
- * @module-tag slow
+ * @module-tag extended
  */
 import { execFile } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';

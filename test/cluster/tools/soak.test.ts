@@ -1,6 +1,6 @@
 /**
  * One round of `npm run chaos -- --soak`.
- * @module-tag slow
+ * @module-tag extended
  */
 import { expect, test } from 'vitest';
 import { runSoak } from '../../../cluster/chaos/soak/run.ts';
