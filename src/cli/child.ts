@@ -60,8 +60,8 @@ const startErrors: Readonly<Record<string, string>> = {
 };
 
 function startFailure(executable: string, { code = '', message }: NodeJS.ErrnoException): ChildFailure {
-  // Only a name without a directory is looked up in $PATH.
-  const isNotInPath = code === 'ENOENT' && basename(executable) === executable;
+  // Only a name without a directory is looked up in $PATH. That search ends with EACCES if any directory in $PATH is unreadable.
+  const isNotInPath = ['ENOENT', 'EACCES'].includes(code) && basename(executable) === executable;
   const reason = isNotInPath ? 'executable file not found in $PATH' : (startErrors[code] ?? message);
   return { text: `exec: ${JSON.stringify(executable)}: ${reason}`, code: 1 };
 }
