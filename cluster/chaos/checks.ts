@@ -2,18 +2,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import { fetchState, type MemberProcess } from '../launcher/member-process.ts';
+import type { LeaderChange } from './leader-changes.ts';
 import { type ExpiringLease, type ExpiringLeases, nowMs, type PutBatch, type RenewedLeases } from './workload.ts';
 
 export interface ViolationSink {
   push(text: string): unknown;
-}
-
-/** A fault, and how long writes were unavailable after it. */
-export interface LeaderChange {
-  readonly atMs: number;
-  readonly leaderlessMs: number;
-  /** The members' `--election-timeout`. */
-  readonly electionMs: number;
 }
 
 /** Checks one read of all leased keys for leases that expired early, and records the expiries. */
@@ -28,7 +21,11 @@ export function checkLeasedKeys(
   for (const key of renewed.keys)
     if (!keys.has(key)) violations.push(`S1/L1: ${key} was deleted although its lease was renewed`);
   for (const lease of expiring.live) {
-    if (keys.has(lease.key) || sentMs < lease.visibleMs) continue;
+    if (sentMs < lease.visibleMs) continue;
+    if (keys.has(lease.key)) {
+      lease.lastSeenMs = sentMs;
+      continue;
+    }
     lease.expiredMs = receivedMs;
     if (receivedMs < lease.earliestExpiryMs)
       violations.push(
@@ -84,7 +81,10 @@ export function deadlineMs(lease: ExpiringLease, changes: readonly LeaderChange[
   return boundMs;
 }
 
-/** Checks that every lease expired in time. Returns the worst lag in ms, beyond the allowance for leader changes. */
+/**
+ * Checks that every lease expired, and that no read found it after its deadline. A late response without the key does not show when the
+ * lease expired. Returns the worst lag that a client saw, in ms beyond the allowance for leader changes.
+ */
 export function checkExpiries(
   expiring: ExpiringLeases,
   changes: readonly LeaderChange[],
@@ -96,9 +96,9 @@ export function checkExpiries(
     if (lease.expiredMs === undefined) violations.push(`L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) never expired`);
     else {
       worst = Math.max(worst, lease.expiredMs - (boundMs - 2_000));
-      if (lease.expiredMs > boundMs)
+      if (lease.lastSeenMs > boundMs)
         violations.push(
-          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.expiredMs - boundMs).toFixed(0)} ms late`,
+          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.lastSeenMs - boundMs).toFixed(0)} ms late`,
         );
     }
   }

@@ -169,6 +169,7 @@ function print(report: ChaosReport): void {
   log(`  ${report.rounds} rounds in ${report.seconds.toFixed(0)} s; ${report.renewals} renewals by etcd3`);
   const lagSeconds = (report.worstLagMs / 1_000).toFixed(2);
   log(`  ${report.silentEnded} leases expired, worst lag ${lagSeconds} s excluding leader changes`);
+  log(`  ${report.unplannedElections} elections besides one for each fault`);
   log(`  ${report.putsAcknowledged} puts acknowledged, ${report.putsUnknown} unknown`);
   log(`  ${report.cutRenewalsAcknowledged} renewals acknowledged by a member whose peer links were cut`);
   log(

@@ -10,8 +10,9 @@ import { Prng } from '../../src/base/prng.ts';
 import { waitUntilAllReady } from '../launcher/cluster.ts';
 import { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
-import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs, type LeaderChange } from './checks.ts';
+import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs } from './checks.ts';
 import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
+import { LeaderChanges } from './leader-changes.ts';
 import { RoleTracker } from './roles.ts';
 import { mountSmallDisk, unmount } from './small-disk.ts';
 import { expiryLags, type FaultEvent, formatClock, type Timeline, TimeSeries, Violations } from './timeline.ts';
@@ -54,6 +55,8 @@ export interface ChaosReport {
   readonly silentEnded: number;
   /** The worst expiry lag of an unrenewed lease, beyond the allowance for leader changes. */
   readonly worstLagMs: number;
+  /** The number of elections besides one for each fault. */
+  readonly unplannedElections: number;
   readonly putsAcknowledged: number;
   readonly putsUnknown: number;
   readonly cutRenewalsAcknowledged: number;
@@ -69,6 +72,8 @@ const smallDiskMember = 'n3';
 const proxiedFaults: readonly ChaosFault[] = ['cut', 'drop', 'far'];
 /** Puts that were checked are deleted, and their history need not fill the quota. */
 const memberFlags = ['--auto-compaction-mode=revision', '--auto-compaction-retention=1000'];
+/** How long reads continue after the last deadline. This does not extend any deadline. */
+const lastReadTimeoutMs = 30_000;
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const dataDirs = mkdtempSync(join(tmpdir(), 'leasehold-chaos-'));
@@ -113,9 +118,11 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
     const latencies = new TimeSeries();
     const puts = new PutStream((atMs, latencyMs) => latencies.add(atMs - startedMs, latencyMs));
     const roles = new RoleTracker(startedMs, cluster.members);
-    const poller = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs) =>
-      checkLeasedKeys(keys, sentMs, receivedMs, renewed, expiring, violations),
-    );
+    const changes = new LeaderChanges(electionMs);
+    const poller = new KeyPoller(client, 'leased/', (keys, sentMs, receivedMs, term) => {
+      changes.addRead(term, sentMs, receivedMs);
+      checkLeasedKeys(keys, sentMs, receivedMs, renewed, expiring, violations);
+    });
     // The poller starts first, because the first leases may expire before the last ones are granted.
     await expiring.start().catch(async (error: unknown) => {
       await Promise.all([poller.stop(), roles.stop()]);
@@ -124,17 +131,17 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
     log(`${renewed.keys.length} leases kept alive, ${expiring.leases.length} left to expire`);
     puts.start(client, 8);
 
-    const changes: LeaderChange[] = [];
     const strikes: FaultEvent[] = [];
     let worstLagMs = 0;
     const disrupt = async (step: () => Promise<unknown>): Promise<void> => {
       const atMs = puts.mark();
       await step();
-      changes.push({ atMs, leaderlessMs: (await puts.afterMark()) - atMs, electionMs });
+      const leaderlessMs = (await puts.afterMark()) - atMs;
+      changes.addFault(atMs, leaderlessMs, nowMs());
     };
     const round = async (fault: ChaosFault, prng: Prng): Promise<FaultEvent> => {
       const fromMs = nowMs() - startedMs;
-      const before = changes.length;
+      const before = changes.faults.length;
       const hurt = await injectFault(fault, {
         cluster,
         expiring,
@@ -149,17 +156,18 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       const batch = await puts.nextBatch();
       await withRetries(() => checkPuts(client, batch, violations));
       await withRetries(() => client.delete().prefix(batch.prefix).exec());
-      const awayMs = Math.max(...changes.slice(before).map(({ leaderlessMs }) => leaderlessMs));
+      const awayMs = Math.max(...changes.faults.slice(before).map(({ leaderlessMs }) => leaderlessMs));
       return { fault, hurt, fromMs, toMs, awayMs };
     };
     const settle = async (): Promise<void> => {
       await expiring.stop();
       log(`no more faults; ${expiring.live.length} leases have yet to expire`);
-      const endMs = Math.max(0, ...expiring.live.map((lease) => deadlineMs(lease, changes))) + 1_000;
+      const { all } = changes;
+      const endMs = Math.max(0, ...expiring.live.map((lease) => deadlineMs(lease, all))) + lastReadTimeoutMs;
       while (expiring.live.length > 0 && nowMs() < endMs) await pause(100);
       await puts.stop();
       await poller.stop();
-      worstLagMs = checkExpiries(expiring, changes, violations);
+      worstLagMs = checkExpiries(expiring, changes.all, violations);
       await checkPuts(client, puts, violations);
       await checkStates(cluster.members, violations);
     };
@@ -183,6 +191,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       renewals: renewed.renewals,
       silentEnded: expiring.leases.length - expiring.live.length,
       worstLagMs,
+      unplannedElections: changes.unplanned.length,
       putsAcknowledged: puts.count,
       putsUnknown: puts.unknown,
       cutRenewalsAcknowledged: expiring.renewals,

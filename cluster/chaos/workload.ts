@@ -16,7 +16,12 @@ export class RenewedLeases {
 
   async start(client: Etcd3, count: number, ttlSeconds: number): Promise<void> {
     await inParallel(count, 50, async (i) => {
-      const lease = client.lease(ttlSeconds, { autoKeepAlive: true });
+      // etcd3 does not repeat a failed grant, so each attempt needs a new lease.
+      const lease = await withRetries(async () => {
+        const attempt = client.lease(ttlSeconds, { autoKeepAlive: true });
+        await attempt.grant();
+        return attempt;
+      });
       const key = `leased/kept/${i}`;
       lease.on('keepaliveSucceeded', () => this.renewals++);
       lease.on('lost', (error) => this.losses.push(`${key} at ${nowMs().toFixed(0)}: ${error.message}`));
@@ -42,6 +47,9 @@ export interface ExpiringLease {
   earliestExpiryMs: number;
   /** When the latest renewal, or else the grant, was acknowledged. */
   renewedMs: number;
+  /** When the latest request that found the lease was sent. */
+  lastSeenMs: number;
+  /** When the first response without the key arrived. */
   expiredMs: number | undefined;
 }
 
@@ -105,6 +113,7 @@ export class ExpiringLeases {
       visibleMs,
       earliestExpiryMs,
       renewedMs: grantedMs,
+      lastSeenMs: grantedMs,
       expiredMs: undefined,
     });
   }
@@ -208,6 +217,8 @@ export class PutStream implements PutBatch {
   }
 }
 
+type ReadListener = (keys: ReadonlySet<string>, sentMs: number, receivedMs: number, term: number) => void;
+
 /**
  * Polls all keys under a prefix with linearizable reads. A missing key was deleted before the response arrived, and a returned key was not
  * yet deleted when the request was sent.
@@ -215,16 +226,12 @@ export class PutStream implements PutBatch {
 export class KeyPoller {
   readonly #client: Etcd3;
   readonly #prefix: string;
-  readonly #onRead: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void;
+  readonly #onRead: ReadListener;
   #running = true;
   readonly #loop: Promise<void>;
   reads = 0;
 
-  constructor(
-    client: Etcd3,
-    prefix: string,
-    onRead: (keys: ReadonlySet<string>, sentMs: number, receivedMs: number) => void,
-  ) {
+  constructor(client: Etcd3, prefix: string, onRead: ReadListener) {
     this.#client = client;
     this.#prefix = prefix;
     this.#onRead = onRead;
@@ -240,9 +247,9 @@ export class KeyPoller {
     while (this.#running) {
       const sentMs = nowMs();
       try {
-        const keys = await this.#client.getAll().prefix(this.#prefix).keys();
+        const { kvs, header } = await this.#client.getAll().prefix(this.#prefix).exec();
         this.reads++;
-        this.#onRead(new Set(keys), sentMs, nowMs());
+        this.#onRead(new Set(kvs.map(({ key }) => key.toString())), sentMs, nowMs(), Number(header.raft_term));
       } catch {
         // A failed read proves nothing; the next one follows.
       }

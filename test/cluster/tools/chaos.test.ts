@@ -11,6 +11,7 @@ import { expect, test } from 'vitest';
 import { type ChaosReport, runChaos } from '../../../cluster/chaos/run.ts';
 
 const seed = BigInt(process.env['SEED'] ?? 20261122);
+const logDirectory = fileURLToPath(new URL('../../../.cache/chaos/test', import.meta.url));
 
 test('killing and partitioning the leader loses no acknowledged write, and no lease expires early or late', async () => {
   const report = await runChaos({
@@ -23,8 +24,9 @@ test('killing and partitioning the leader loses no acknowledged write, and no le
     expiringTtlSecondsMin: 5,
     expiringTtlSecondsMax: 12,
     log: () => undefined,
+    logDirectory,
   });
-  expect(report.violations).toEqual([]);
+  expect(report.violations, `the members' logs are in ${logDirectory}`).toEqual([]);
   expect(report.silentEnded).toBeGreaterThanOrEqual(100);
   expect(report.renewals).toBeGreaterThan(100);
   expect(report.putsAcknowledged).toBeGreaterThan(100);

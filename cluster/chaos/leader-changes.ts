@@ -1,0 +1,55 @@
+/**
+ * The leader changes of a chaos run, each of which may delay expiry. An injected fault counts as one. Other elections, which an overloaded
+ * machine can cause, are found from the Raft terms of linearizable reads.
+ */
+
+/** A possible leader change, and how long the cluster was unavailable after it. */
+export interface LeaderChange {
+  readonly atMs: number;
+  readonly leaderlessMs: number;
+  /** The members' `--election-timeout`. */
+  readonly electionMs: number;
+}
+
+export class LeaderChanges {
+  /** `endMs` is when the fault had been undone and a write had succeeded. */
+  readonly faults: (LeaderChange & { readonly endMs: number })[] = [];
+  readonly #elections: LeaderChange[] = [];
+  readonly #electionMs: number;
+  /** The latest read with the highest term. */
+  #lastRead: { readonly term: number; readonly sentMs: number } | undefined;
+
+  constructor(electionMs: number) {
+    this.#electionMs = electionMs;
+  }
+
+  addFault(atMs: number, leaderlessMs: number, endMs: number): void {
+    this.faults.push({ atMs, leaderlessMs, endMs, electionMs: this.#electionMs });
+  }
+
+  /** Call for each successful read, in order. */
+  addRead(term: number, sentMs: number, receivedMs: number): void {
+    const last = this.#lastRead;
+    if (last !== undefined && term < last.term) return;
+    if (last !== undefined && term > last.term)
+      this.#elections.push({ atMs: last.sentMs, leaderlessMs: receivedMs - last.sentMs, electionMs: this.#electionMs });
+    this.#lastRead = { term, sentMs };
+  }
+
+  /** All elections except the first during each fault. */
+  get unplanned(): readonly LeaderChange[] {
+    const elections = [...this.#elections];
+    for (const fault of this.faults) {
+      const index = elections.findIndex(
+        ({ atMs, leaderlessMs }) => atMs <= fault.endMs && atMs + leaderlessMs >= fault.atMs,
+      );
+      if (index >= 0) elections.splice(index, 1);
+    }
+    return elections;
+  }
+
+  /** In time order. */
+  get all(): readonly LeaderChange[] {
+    return [...this.faults, ...this.unplanned].sort((a, b) => a.atMs - b.atMs);
+  }
+}

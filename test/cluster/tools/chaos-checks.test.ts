@@ -1,0 +1,59 @@
+/** The expiry checks of `npm run chaos`, on scripted reads of a lease of 5 s that is granted at time 0. */
+import { expect, test } from 'vitest';
+import { checkExpiries, checkLeasedKeys } from '../../../cluster/chaos/checks.ts';
+import { LeaderChanges } from '../../../cluster/chaos/leader-changes.ts';
+import { ExpiringLeases, RenewedLeases } from '../../../cluster/chaos/workload.ts';
+
+const present = (sentMs, term = 2) => ({ keys: new Set(['a']), sentMs, term });
+const absent = (sentMs, term = 2) => ({ keys: new Set(), sentMs, term });
+
+function check(reads, faults = []) {
+  const expiring = new ExpiringLeases(undefined, 1, () => 5);
+  const times = { sentMs: 0, visibleMs: 0, renewedMs: 0, lastSeenMs: 0, earliestExpiryMs: 5_000 };
+  expiring.leases.push({ key: 'a', ttlSeconds: 5, ...times });
+  const changes = new LeaderChanges(1_000);
+  const violations = [];
+  for (const { atMs, leaderlessMs, endMs } of faults) changes.addFault(atMs, leaderlessMs, endMs);
+  for (const { keys, sentMs, term } of reads) {
+    changes.addRead(term, sentMs, sentMs + 10);
+    checkLeasedKeys(keys, sentMs, sentMs + 10, new RenewedLeases(), expiring, violations);
+  }
+  checkExpiries(expiring, changes.all, violations);
+  return { violations, unplanned: changes.unplanned.length };
+}
+
+test('a lease is early if a read misses its key within the TTL', () => {
+  expect(check([absent(4_000)]).violations).toEqual(['L1: a (TTL 5 s) expired 990 ms early']);
+});
+
+test('a lease is late if a read that is sent after the bound returns its key', () => {
+  expect(check([present(7_110), absent(7_200)]).violations).toEqual(['L4/L7: a (TTL 5 s) expired 100 ms late']);
+});
+
+test('a lease is not late because the next read is', () => {
+  expect(check([present(4_000), absent(11_000)]).violations).toEqual([]);
+});
+
+test('a lease whose key no read misses has not expired', () => {
+  expect(check([present(4_000)]).violations).toEqual(['L4/L7: a (TTL 5 s) never expired']);
+});
+
+test('an election without a fault may restart the TTL once, and is reported', () => {
+  const election = [present(2_000), present(4_000, 3)];
+  expect(check([...election, present(9_400, 3), absent(9_500, 3)])).toEqual({ violations: [], unplanned: 1 });
+  expect(check([...election, present(16_000, 3), absent(16_100, 3)]).violations).toHaveLength(1);
+});
+
+test('an election after the bound does not excuse a late lease', () => {
+  expect(check([present(8_000), absent(9_000, 3)]).violations).toHaveLength(1);
+});
+
+test('a fault and its election count as one leader change, and a second election as another', () => {
+  const faults = [{ atMs: 2_020, leaderlessMs: 1_000, endMs: 7_000 }];
+  const election = [present(2_000), present(3_000, 3), present(5_000, 3)];
+  expect(check([...election, present(15_000, 3), absent(15_100, 3)], faults)).toEqual({
+    violations: ['L4/L7: a (TTL 5 s) expired 990 ms late'],
+    unplanned: 0,
+  });
+  expect(check([...election, present(6_000, 4), absent(9_000, 4)], faults).unplanned).toBe(1);
+});
