@@ -1,7 +1,10 @@
 /** Tests how leasectl starts and stops a user's program. */
 import { ChildProcess } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startChild } from '../../src/cli/child.ts';
+import { tempDir } from '../support/temp.ts';
 
 test('a program that cannot be signalled ends only when it exits', async () => {
   // This is how Node reports that the system denied the signal, as for a setuid program.
@@ -23,4 +26,17 @@ test.each([
     text: `exec: "${executable}": ${reason}`,
     code: 1,
   });
+});
+
+// The search fails with EACCES, as it does if $PATH has an unreadable directory, which root cannot test.
+test('a file without execute permission is not found in $PATH, as in etcdctl, and is denied by its path', {
+  tags: ['posix'],
+}, async () => {
+  const PATH = tempDir('child-');
+  writeFileSync(join(PATH, 'job'), '#!/bin/sh\n', { mode: 0o644 });
+  expect(await startChild(['job'], { PATH }).ended).toEqual({
+    text: 'exec: "job": executable file not found in $PATH',
+    code: 1,
+  });
+  expect((await startChild([join(PATH, 'job')], { PATH }).ended)?.text).toMatch(/: permission denied$/);
 });
