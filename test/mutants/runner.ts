@@ -53,6 +53,8 @@ interface SearchTotals {
 /** Tests mutants one at a time in a copy of the source tree. */
 export class MutantRunner {
   readonly #tree = new TreeCopy();
+  /** The searches and seeds that the unmodified code has passed. Many mutants are caught by the same seed. */
+  readonly #cleanSeeds = new Set<string>();
 
   async test(mutant: Mutant, limits: SearchLimits): Promise<MutantResult> {
     const startMs = performance.now();
@@ -105,8 +107,7 @@ export class MutantRunner {
       totals.seeds += events.find(({ type }) => type === 'end')?.seeds ?? 0;
       if (last !== undefined) totals.line = firstLine(last.message ?? '');
       if (caught?.seed === undefined) return undefined;
-      const clean = await this.run(search, { firstSeed: caught.seed, seeds: 1, seconds: 60 });
-      if (clean.every(({ type }) => type === 'end')) {
+      if (await this.#passesUnmodified(search, caught.seed)) {
         totals.violation = caught;
         return undefined;
       }
@@ -115,6 +116,15 @@ export class MutantRunner {
       firstSeed = caught.seed + 1;
     }
     return undefined;
+  }
+
+  async #passesUnmodified(search: SearchName, seed: number): Promise<boolean> {
+    const key = `${search} ${seed}`;
+    if (this.#cleanSeeds.has(key)) return true;
+    const events = await this.run(search, { firstSeed: seed, seeds: 1, seconds: 60 });
+    if (events.some(({ type }) => type !== 'end')) return false;
+    this.#cleanSeeds.add(key);
+    return true;
   }
 
   /** Runs a search on the current contents of the copy. */
