@@ -44,9 +44,11 @@ import {
   abandonedUnderLoad,
   followerAppliesFirst,
   renewalOutwaitsTtl,
+  renewedAfterEachCheckpoint,
   renewedBehindCheckpoint,
   renewedDuringLongCommand,
 } from '../sim/scenarios/renewal.ts';
+import { corruptGroupBeforeOthers, powerFailsDuringWrites } from '../sim/scenarios/wal.ts';
 import { checkLeaseCacheInvalidation, runAuthModel } from '../state/auth/fixture.ts';
 import { checkTxnLeases } from '../state/support/leased-txns.ts';
 import { checkLeaseListing } from '../state/support/listed-leases.ts';
@@ -66,6 +68,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'renewed-in-the-last-second': renewedInTheLastSecond,
   'renewed-during-long-command': renewedDuringLongCommand,
   'renewed-behind-checkpoint': renewedBehindCheckpoint,
+  'renewed-after-each-checkpoint': renewedAfterEachCheckpoint,
   'follower-applies-first': followerAppliesFirst,
   'abandoned-under-load': abandonedUnderLoad,
   'renewal-outwaits-ttl': renewalOutwaitsTtl,
@@ -94,6 +97,8 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'removal-after-election': removalRightAfterElection,
   'shorter-append': shorterAppend,
   'conflicting-appends': checkConflictingAppends,
+  'corrupt-group-before-others': corruptGroupBeforeOthers,
+  'power-fails-during-writes': powerFailsDuringWrites,
   'newer-backend-preserved': newerBackendIsPreserved,
   'format-raised-first': formatIsRaisedFirst,
   'frozen-across-leaders': checkFreezeAcrossLeaders,

@@ -91,7 +91,7 @@ export const renewalMutants: readonly Mutant[] = [
     what: 'the first renewal after a clear is applied is not checked again',
     edits: noRecheckAfterClear,
     caughtBy: ['L1', 'L2', 'L6'],
-    searches: ['sim:leases'],
+    searches: ['scenario:renewed-after-each-checkpoint', 'sim:leases'],
   },
   {
     id: 'M41b',

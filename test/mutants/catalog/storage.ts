@@ -54,7 +54,7 @@ export const storageMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['R13', 'S1', 'R4', 'R7', 'R5'],
-    searches: ['sim:disks', 'sim:usual'],
+    searches: ['scenario:corrupt-group-before-others', 'sim:disks', 'sim:usual'],
   },
   {
     id: 'M20',

@@ -16,7 +16,7 @@ export const walMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['R13', 'S1', 'R6', 'R4', 'R7'],
-    searches: ['sim:disks', 'sim:usual'],
+    searches: ['scenario:power-fails-during-writes', 'sim:disks', 'sim:usual'],
   },
   {
     id: 'M49',
@@ -29,6 +29,6 @@ export const walMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['R13', 'S1', 'R6', 'R4', 'R7'],
-    searches: ['sim:disks', 'sim:usual'],
+    searches: ['scenario:power-fails-during-writes', 'sim:disks', 'sim:usual'],
   },
 ];

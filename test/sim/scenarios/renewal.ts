@@ -182,3 +182,31 @@ export function renewalOutwaitsTtl(seed: number): void {
     throw new Violation('L12', `a lease expires because its renewal through ${member.name} had to wait`);
   if (!sim.runUntil(() => !cluster.hasLease(1n), ttlMs + 100)) throw new Violation('L4', 'the lease no longer expires');
 }
+
+/**
+ * A late renewal is acknowledged before its clear is applied. The next renewal is late too, and needs a clear of its own, or the next
+ * leader would continue from the second checkpoint (L6, L1).
+ */
+export function renewedAfterEachCheckpoint(seed: number): void {
+  const cluster = new Cluster(seed);
+  const { sim, leader } = cluster;
+  const waitForCheckpoint = (exists: boolean): void => {
+    if (!sim.runUntil(() => cluster.hasCheckpoint(1n) === exists, ttlMs))
+      throw new Error(`invalid scenario: no ${exists ? 'checkpoint' : 'clear'}`);
+  };
+  const renew = (): void => {
+    if (!isAlive(callAndWait(sim, leader, renewal(1n)))) throw new Violation('L1', 'a renewal within the TTL fails');
+  };
+  grant(sim, leader, 1n, ttlMs);
+  waitForCheckpoint(true);
+  cluster.slowDown('all', 1_000);
+  cluster.send(bulkDelete);
+  sim.run(100);
+  renew();
+  if (!cluster.hasCheckpoint(1n)) throw new Violation('L19', 'a renewal waits until its clear is applied');
+  waitForCheckpoint(false);
+  waitForCheckpoint(true);
+  renew();
+  leader.crash();
+  sim.run(2 * ttlMs);
+}
