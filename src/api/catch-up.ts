@@ -42,7 +42,9 @@ export class CatchUp {
   readonly #member: TrackedMember;
   readonly #listeners = new Set<() => void>();
   #phase: CatchUpPhase = 'current';
-  #beganMs = 0;
+  #phaseSinceMs = 0;
+  /** Whether a barrier has completed in time since `begin`. Only a leader can be `current` without that. */
+  #hasCaughtUp = true;
   /** The first contact with another member as the leader since `begin`, and the latest contact with any leader. */
   #firstContactMs: number | undefined;
   #lastContactMs = 0;
@@ -77,9 +79,9 @@ export class CatchUp {
   /** Call before the client ports open. Does nothing while the member is already catching up. */
   begin(): void {
     if (this.isInProgress) return;
-    this.#beganMs = this.#member.clock.nowMs();
+    this.#hasCaughtUp = false;
     this.#firstContactMs = undefined;
-    this.#lastContactMs = this.#beganMs;
+    this.#lastContactMs = this.#member.clock.nowMs();
     this.#enter('checking');
     this.#requestBarrier();
   }
@@ -97,8 +99,23 @@ export class CatchUp {
     // The clients of a corrupt member must see that error.
     if (suspendReason === 'corrupt') this.#enter('isolated');
     else if (this.isInProgress) this.#advance();
-    else if (isCutOff) this.#enter('isolated');
-    else if (this.#phase === 'isolated' && this.#member.status().leader !== NO_MEMBER) this.begin();
+    else if (this.#phase === 'isolated') {
+      if (this.#canCatchUp()) this.begin();
+    } else if (isCutOff) this.#enter('isolated');
+    else if (!this.#hasCaughtUp) {
+      if (this.#member.status().isLeader) this.#requestBarrier();
+      else this.begin();
+    }
+  }
+
+  /** A follower whose link works again, but slowly, still counts as cut off while it receives the log. */
+  #canCatchUp(): boolean {
+    const { leader, isLeader } = this.#member.status();
+    if (leader === NO_MEMBER) return false;
+    if (!this.#member.isCutOff) return true;
+    const preventsReplication = ({ member, kind }: Problem): boolean =>
+      kind === 'hung_disk' || (member === leader && (kind === 'unreachable' || kind === 'one_way_link'));
+    return !isLeader && !this.#member.problems().some(preventsReplication);
   }
 
   #advance(): void {
@@ -109,7 +126,8 @@ export class CatchUp {
     const hasContact = leader !== NO_MEMBER && !isUnheard;
     if (isLeader) {
       this.#lastContactMs = member.clock.nowMs();
-      this.#enter(this.#hasPassed(timeoutsMax.leading, this.#beganMs) ? 'current' : 'checking');
+      this.#enter('checking');
+      if (this.#hasPassed(timeoutsMax.leading, this.#phaseSinceMs)) this.#enter('current');
     } else if (hasContact) this.#recordContact();
     else if (this.#hasPassed(timeoutsMax.leaderless, this.#lastContactMs)) this.#enter('isolated');
     if (this.isInProgress) this.#requestBarrier();
@@ -130,7 +148,10 @@ export class CatchUp {
     const finish = (isReached: boolean): void => {
       this.#isBarrierPending = false;
       // The timeout is suspended while the member applies a long command, so a barrier can also succeed late.
-      if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) this.#enter('current');
+      if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) {
+        this.#hasCaughtUp = true;
+        this.#enter('current');
+      }
     };
     this.#member.barrier({ timeoutMs, signal: new AbortController().signal }).then(
       () => finish(true),
@@ -145,6 +166,7 @@ export class CatchUp {
   #enter(phase: CatchUpPhase): void {
     if (phase === this.#phase) return;
     this.#phase = phase;
+    this.#phaseSinceMs = this.#member.clock.nowMs();
     for (const listener of [...this.#listeners]) listener();
   }
 }

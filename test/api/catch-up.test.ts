@@ -135,6 +135,45 @@ test('a member that was cut off catches up when it is connected again', async ()
   expect([await member.after(100), await member.after(1_200)]).toEqual(['checking', 'behind']);
 });
 
+test('a member that returns over a slow link catches up while it still counts as cut off', async () => {
+  const member = Object.assign(await running(), { isCutOff: true, leaderLink: 'unreachable' });
+  expect([await member.after(200), await member.after(1_000)]).toEqual(['isolated', 'isolated']);
+  member.leaderLink = 'slow_link';
+  expect([await member.after(100), await member.after(1_200)]).toEqual(['checking', 'behind']);
+});
+
+test.each([
+  ['whose disk hangs', { problems: () => [{ member: 1n, kind: 'hung_disk' }] }],
+  ['that leads without a quorum', { isLeader: true }],
+])('a member %s keeps serving its own state', async (_, fault) => {
+  const member = Object.assign(await running(), { isCutOff: true }, fault);
+  expect([await member.after(200), await member.after(2_000)]).toEqual(['isolated', 'isolated']);
+});
+
+test('a member that has long been behind does not serve because it leads for a moment', async () => {
+  const member = started();
+  await member.after(20_000);
+  member.isLeader = true;
+  expect(await member.after(400)).toBe('checking');
+  member.isLeader = false;
+  expect(await member.after(100)).toBe('behind');
+});
+
+test.each([
+  [Number.POSITIVE_INFINITY, 'behind'],
+  [0, 'current'],
+])(
+  'a leader that served before it had caught up, and then lagged by %d ms, is %s as a follower',
+  async (lagMs, phase) => {
+    const member = started({ isLeader: true });
+    expect(await member.after(20_000)).toBe('current');
+    member.lagMs = lagMs;
+    await member.after(200);
+    Object.assign(member, { isLeader: false, lagMs: Number.POSITIVE_INFINITY });
+    expect(await member.after(1_300)).toBe(phase);
+  },
+);
+
 test('a running member catches up when a snapshot arrives, but not after an election or because it is slow', async () => {
   const member = await running();
   member.leader = 0n;

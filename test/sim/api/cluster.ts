@@ -122,6 +122,11 @@ export class Cluster {
     this.#onLinksChanged();
   }
 
+  /** Delays the messages that a member sends to its peers, until its links are next healed. */
+  delay(member: TestMember, ms: number): void {
+    for (const other of this.others(member)) this.#network.link(member.host, other.host).slow(ms);
+  }
+
   /** Resets the member's peer connections, which loses the messages in flight. They are opened again at once. */
   resetConnections(member: TestMember): void {
     if (!member.up) return;

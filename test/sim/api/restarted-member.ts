@@ -1,4 +1,4 @@
-/** A member restarts and needs about six seconds to receive the entries that it missed, while a client reads from it. */
+/** A member returns after a restart or a partition, and needs six seconds or more for the entries that it missed. A client reads from it. */
 import { Prng } from '../../../src/base/prng.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
 import { Violation } from '../violation.ts';
@@ -8,17 +8,32 @@ import { Stub } from './stub.ts';
 const key = Buffer.from('missed');
 const bytesPerMs = 125;
 
-/** Reads a key that was written while the member was down, until the member responds. */
-async function readAfterRestart(cluster: Cluster): Promise<void> {
+type Absence = 'restart' | 'partition';
+
+/** Reads a key that was written while the member was absent, until the member responds. */
+async function readAfterReturn(cluster: Cluster, absence: Absence): Promise<void> {
   const stub = new Stub(cluster, new Prng(1n));
   const large = { key: Buffer.from('large'), value: Buffer.alloc(25_000) };
   await stub.callUntilDone('put', large);
+  await cluster.sleep(2_000);
   const member = cluster.others(cluster.primary as TestMember)[0] as TestMember;
-  cluster.kill(member);
+  const setCut = (isCut: boolean): void => {
+    for (const other of cluster.others(member)) cluster.setCut(member, other, isCut);
+  };
+  if (absence === 'restart') cluster.kill(member);
+  else setCut(true);
   for (let count = 0; count < 30; count++) await stub.callUntilDone('put', large);
   await stub.callUntilDone('put', { key });
   cluster.setBandwidth(member, bytesPerMs);
-  cluster.start(member);
+  if (absence === 'restart') cluster.start(member);
+  else {
+    await cluster.sleep(3_000);
+    cluster.resetConnections(member);
+    setCut(false);
+    cluster.delay(member, 300);
+    // Until it has exchanged messages with the leader, the member serves as one without a quorum.
+    await cluster.sleep(1_000);
+  }
   const startMs = cluster.nowMs;
   const options = { member: cluster.members.indexOf(member) };
   for (; cluster.nowMs < startMs + 30_000; await cluster.sleep(100)) {
@@ -26,18 +41,18 @@ async function readAfterRestart(cluster: Cluster): Promise<void> {
     if (response === undefined) continue;
     const elapsedMs = cluster.nowMs - startMs;
     if (response.kvs.length === 0)
-      throw new Violation('K5', `a member that is catching up serves a read ${elapsedMs} ms after its start`);
+      throw new Violation('K5', `a member that is catching up serves a read ${elapsedMs} ms after its return`);
     if (elapsedMs < 4_000) throw new Error('invalid scenario: the member was not far behind');
     return;
   }
-  throw new Violation('V1', 'a member serves no reads 30 s after its start');
+  throw new Violation('V1', 'a member serves no reads 30 s after its return');
 }
 
 /** Throws if the member serves the read before it has caught up (K5), or never (V1). */
-export async function checkRestartedMember(seed: number): Promise<void> {
+export async function checkRestartedMember(seed: number, absence: Absence = 'restart'): Promise<void> {
   const cluster = new Cluster(BigInt(seed), 3);
   try {
-    await cluster.driver.until(readAfterRestart(cluster), 120_000);
+    await cluster.driver.until(readAfterReturn(cluster, absence), 120_000);
   } finally {
     cluster.stop();
   }

@@ -32,3 +32,9 @@ test('V13: a new leader that is behind in applying hands over to a member that c
 test('K5: a restarted member serves reads only once it has caught up', { tags: ['slow'] }, () =>
   checkRestartedMember(1),
 );
+
+test('K5: a member that returns over a slow link serves reads only once it has caught up', {
+  tags: ['slow'],
+}, async () => {
+  for (let seed = 1; seed <= 4; seed++) await checkRestartedMember(seed, 'partition');
+});
