@@ -69,7 +69,7 @@ export class SnapshotInstaller {
     if (backendWriting || this.#loaded === undefined || this.#raft.writeOutstanding) return;
     const { header, machine } = this.#loaded;
     const conflict = this.#raft.needsSnapshot ? undefined : findSnapshotConflict(current, machine);
-    if (conflict !== undefined) this.#raft.reportInvalid('conflict', header.from, conflict);
+    if (conflict !== undefined) this.#raft.reportSnapshotConflict(header, conflict);
     const log = conflict === undefined ? this.#raft.beginInstall(header) : undefined;
     if (log === undefined) this.#ports.snapshots.discard();
     else {

@@ -77,7 +77,7 @@ import {
   takeTicketsLost,
   tickReadIndex,
 } from './read-index.ts';
-import { beginInstall, discardState, finishInstall, peerHasState } from './snapshot.ts';
+import { beginInstall, discardState, finishInstall, peerHasState, reportSnapshotConflict } from './snapshot.ts';
 import { getStatus, type RaftStatus } from './status.ts';
 import { beginTransfer } from './transfer.ts';
 import type {
@@ -183,6 +183,11 @@ export class Raft {
   /** Counts a message that the node has dropped because of its contents, which are opaque to Raft. */
   reportInvalid(kind: InvalidKind, from: MemberId, reason: string): void {
     this.#core.dropInvalid(kind, from, reason);
+  }
+
+  /** Reports a snapshot whose contents do not continue our state. */
+  reportSnapshotConflict(header: SnapshotHeader, reason: string): void {
+    reportSnapshotConflict(this.#core, header, reason);
   }
 
   /** Takes the next report of a dropped message, if there is one. */

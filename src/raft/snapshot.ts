@@ -43,6 +43,12 @@ export function beginInstall(core: Core, header: SnapshotHeader): WriteGroup | u
   return { hardState: core.beginInstall(header, Math.max(commit, index)), entries };
 }
 
+/** Only the current leader's snapshot shows that our history has diverged. A deposed leader may be the one whose history has (R17). */
+export function reportSnapshotConflict(core: Core, { from, term }: SnapshotHeader, reason: string): void {
+  const isFromLeader = term > core.term || (term === core.term && !hasOtherLeader(core, from));
+  core.dropInvalid(isFromLeader ? 'conflict' : 'contradiction', from, reason);
+}
+
 /** Whether another member has a valid state: our leader, or a follower that could take over from us. */
 export function peerHasState(core: Core): boolean {
   const { leadership } = core;

@@ -57,6 +57,18 @@ test.each([
   expect(harness.node.machine.appliedIndex).toBe(3);
 });
 
+test.each([
+  ['an earlier term', 4],
+  ['a second leader of our term', 3],
+])('a conflicting snapshot of %s is reported, but suspends nothing', (_, term) => {
+  const harness = survivor()
+    .follow(term, [put(4, term, 'D')], 4, 3n)
+    .finishBackendWrite();
+  stage(harness, [...fork, put(4, 3, 'C'), put(5, 3, 'C')]);
+  expect(harness.diagnostics).toMatchObject([{ type: 'invalidMessage', kind: 'contradiction', from: 2n }]);
+  expect([harness.node.machine.appliedIndex, harness.node.corruptionChecker.suspendReason]).toEqual([4, undefined]);
+});
+
 test('a snapshot that continues our state is installed', () => {
   const harness = survivor();
   stage(harness, [put(3, 2, 'A'), put(4, 3, 'C')]);
