@@ -37,3 +37,6 @@ export type Log = (text: string) => void;
 
 /** The client cannot be built or run on this machine. It counts as skipped, not as failed. */
 export class MissingPrerequisite extends Error {}
+
+/** The name of the failed check that reports a client's crash. */
+export const completionCheck = 'runs to its end';

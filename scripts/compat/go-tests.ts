@@ -1,6 +1,6 @@
 /** Runs compiled Go tests and reads their results. */
 import { spawn } from 'node:child_process';
-import type { Check, Log } from './client.ts';
+import { type Check, completionCheck, type Log } from './client.ts';
 
 export interface GoTests {
   readonly program: string;
@@ -29,7 +29,7 @@ export function runGoTests({ program, cwd, args, env = {} }: GoTests, log: Log):
       const checks = parseGoTestOutput(out);
       const hasFailure = checks.some(({ failed }) => failed !== undefined);
       resolve(
-        code === 0 || hasFailure ? checks : [...checks, { name: 'runs to its end', failed: `exit ${code ?? signal}` }],
+        code === 0 || hasFailure ? checks : [...checks, { name: completionCheck, failed: `exit ${code ?? signal}` }],
       );
     });
   });

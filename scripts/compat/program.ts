@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { killOnExit } from './child-processes.ts';
-import type { Check, Log } from './client.ts';
+import { type Check, completionCheck, type Log } from './client.ts';
 import type { Cluster } from './cluster.ts';
 
 export interface Program {
@@ -42,7 +42,7 @@ export async function runProgram(program: Program, cluster: Cluster, log: Log): 
       }
     }
     const exitError = await exited;
-    if (exitError !== '') checks.push({ name: 'runs to its end', failed: exitError });
+    if (exitError !== '') checks.push({ name: completionCheck, failed: exitError });
     return checks;
   } finally {
     clearTimeout(killTimer);

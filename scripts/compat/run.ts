@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { progress } from '../bench/report.ts';
-import { type Check, type Client, MissingPrerequisite, type Run } from './client.ts';
+import { type Check, type Client, completionCheck, MissingPrerequisite, type Run } from './client.ts';
 import { Cluster, type Server } from './cluster.ts';
 import { compareChecks, type Gap, type Verdict } from './verdict.ts';
 
@@ -66,7 +66,7 @@ async function runOn(server: Server, client: Client, run: Run): Promise<{ checks
   try {
     checks = await run(cluster, (text) => void printed.push(text));
   } catch (error) {
-    checks = [{ name: 'runs to its end', failed: error instanceof Error ? error.message : String(error) }];
+    checks = [{ name: completionCheck, failed: error instanceof Error ? error.message : String(error) }];
   } finally {
     printed.push(`\n${cluster.logTails()}\n`);
     await cluster.stop();

@@ -1,5 +1,5 @@
 /** Compares a client's checks on leasehold with those on etcd. */
-import type { Check } from './client.ts';
+import { type Check, completionCheck } from './client.ts';
 
 /** A known difference and its reason. */
 export interface Gap {
@@ -44,12 +44,14 @@ export function compareChecks(
     const known = gaps.find((gap) => gap.client.test(client) && gap.check.test(theirs.name))?.reason;
     return [{ check: theirs.name, why, ...(known === undefined ? {} : { known }) }];
   });
-  // Failures reported only on leasehold's side, such as a program that crashed.
+  // Failures reported only on leasehold's side count too. So does a crash on both sides, which leaves the remaining checks undone.
   for (const { name, failed } of ours)
-    if (failed !== undefined && !etcd.some((theirs) => theirs.name === name))
+    if (failed !== undefined && (name === completionCheck || !etcd.some((theirs) => theirs.name === name)))
       failures.push({ check: name, why: failed });
   const names = new Set([...ours, ...etcd].map(({ name }) => name));
   const passed = (checks: readonly Check[]): number => checks.filter(({ failed }) => failed === undefined).length;
+  if (failures.length === 0 && passed(ours) === 0)
+    failures.push({ check: completionCheck, why: 'no check passed on either server' });
   const differing = failures.filter(({ check }) => ours.some((one) => one.name === check && one.failed === undefined));
   return {
     ours: { passed: passed(ours) - differing.length, of: names.size },

@@ -36,6 +36,14 @@ test('a client that crashes only on leasehold counts as a failure', () => {
   expect(failures).toEqual([{ check: 'runs to its end', why: 'it ended with 2' }]);
 });
 
+test.each([
+  ['reports no check', []],
+  ['fails every check', [{ name: 'put', failed: 'no such module' }]],
+  ['crashes after its first check', [{ name: 'put' }, { name: 'runs to its end', failed: 'it ended with 2' }]],
+])('a client that %s on both servers counts as a failure', (_, checks) => {
+  expect(compareChecks('one', checks, checks, gaps).failures).toHaveLength(1);
+});
+
 test('prints every format; known gaps and skipped clients do not fail the run', () => {
   const about = { version: '1.0', what: 'puts' };
   const known = compareChecks('one', [{ name: 'users', failed: 'x' }], [{ name: 'users' }], gaps);
