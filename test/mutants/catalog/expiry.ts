@@ -10,6 +10,21 @@ const deadlines = 'src/lessor/primary/deadlines.ts';
 const leaderTasks = 'src/node/leader/leader-tasks.ts';
 const proposer = 'src/node/proposer.ts';
 
+/** Stops the expiry clock during a long command. */
+const heldClock = [
+  edit(clock, '  #dueMs = 0;\n', '  #dueMs = 0;\n  isHeld = false;\n'),
+  edit(
+    clock,
+    'this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());',
+    'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs());',
+  ),
+  edit(
+    'src/node/node.ts',
+    '    const { busy } = this.#applier;\n',
+    '    const { busy } = this.#applier;\n    this.#clock.isHeld = busy;\n',
+  ),
+];
+
 export const expiryMutants: readonly Mutant[] = [
   {
     id: 'M24',
@@ -210,21 +225,16 @@ export const expiryMutants: readonly Mutant[] = [
   {
     id: 'E1',
     what: 'the expiry clock stops while a long command is applied, and then catches up gradually',
-    edits: [
-      edit(clock, '  #dueMs = 0;\n', '  #dueMs = 0;\n  isHeld = false;\n'),
-      edit(
-        clock,
-        'this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());',
-        'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs());',
-      ),
-      edit(
-        'src/node/node.ts',
-        '    const { busy } = this.#applier;\n',
-        '    const { busy } = this.#applier;\n    this.#clock.isHeld = busy;\n',
-      ),
-    ],
+    edits: heldClock,
     caughtBy: ['L4'],
     searches: ['sim:backlog', 'scenario:abandoned-under-load'],
+  },
+  {
+    id: 'E1b',
+    what: 'as E1, seen only by clients of the API',
+    edits: heldClock,
+    caughtBy: ['L4'],
+    searches: ['api'],
   },
   {
     id: 'E2',

@@ -46,7 +46,7 @@ export const leaseStateMutants: readonly Mutant[] = [
         "  assert(kv.revisions.current >= revision, 'K2: revisions grow');\n",
       ),
     ],
-    caughtBy: ['L5', 'W4', 'K2', 'K1'],
+    caughtBy: ['L5', 'W4', 'K2', 'K1', 'D1'],
     searches: ['sim:usual'],
     without: 'the assert that one revoke is one revision',
   },
