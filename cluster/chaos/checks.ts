@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
 import { fetchState, type MemberProcess } from '../launcher/member-process.ts';
-import type { LeaderChange } from './leader-changes.ts';
+import type { LeaderChange, LeaderChanges } from './leader-changes.ts';
 import { type ExpiringLease, type ExpiringLeases, nowMs, type PutBatch, type RenewedLeases } from './workload.ts';
 
 export interface ViolationSink {
@@ -61,6 +61,14 @@ export async function checkStates(members: readonly MemberProcess[], violations:
     }
     await pause(50);
   }
+}
+
+/** Each election extends the leases' deadlines, so leadership that keeps changing would hide any late expiry. */
+export function checkElections({ faults, unplanned }: LeaderChanges, violations: ViolationSink): void {
+  if (unplanned.length > faults.length)
+    violations.push(
+      `V1: ${unplanned.length} elections besides those of ${faults.length} faults; leadership is unstable, or the machine overloaded`,
+    );
 }
 
 /**

@@ -10,7 +10,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { waitUntilAllReady } from '../launcher/cluster.ts';
 import { DynamicCluster } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
-import { checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs } from './checks.ts';
+import { checkElections, checkExpiries, checkLeasedKeys, checkPuts, checkStates, deadlineMs } from './checks.ts';
 import { type ChaosFault, injectFault, slowDiskEnv } from './faults.ts';
 import { LeaderChanges } from './leader-changes.ts';
 import { RoleTracker } from './roles.ts';
@@ -168,6 +168,7 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
       await puts.stop();
       await poller.stop();
       worstLagMs = checkExpiries(expiring, changes.all, violations);
+      checkElections(changes, violations);
       await checkPuts(client, puts, violations);
       await checkStates(cluster.members, violations);
     };

@@ -1,6 +1,6 @@
 /** The expiry checks of `npm run chaos`, on scripted reads of a lease of 5 s that is granted at time 0. */
 import { expect, test } from 'vitest';
-import { checkExpiries, checkLeasedKeys } from '../../../cluster/chaos/checks.ts';
+import { checkElections, checkExpiries, checkLeasedKeys } from '../../../cluster/chaos/checks.ts';
 import { LeaderChanges } from '../../../cluster/chaos/leader-changes.ts';
 import { ExpiringLeases, RenewedLeases } from '../../../cluster/chaos/workload.ts';
 
@@ -46,6 +46,18 @@ test('an election without a fault may restart the TTL once, and is reported', ()
 
 test('an election after the bound does not excuse a late lease', () => {
   expect(check([present(8_000), absent(9_000, 3)]).violations).toHaveLength(1);
+});
+
+test.each([
+  [2, 0],
+  [3, 1],
+])('one fault with %i elections gives %i violations', (elections, count) => {
+  const changes = new LeaderChanges(1_000);
+  changes.addFault(500, 1_000, 1_500);
+  for (let n = 0; n <= elections; n++) changes.addRead(2 + n, 2_000 * n, 2_000 * n + 10);
+  const violations = [];
+  checkElections(changes, violations);
+  expect(violations).toHaveLength(count);
 });
 
 test('a fault and its election count as one leader change, and a second election as another', () => {
