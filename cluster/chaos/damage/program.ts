@@ -7,7 +7,8 @@ import { runDamage } from './rounds.ts';
 const help = `Usage: npm run damage -- [flags]
 
 Starts three members under a write load. Each round damages or deletes a random data file on one, two or all three
-of them, lets them scrub, then kills and restarts all. Every member must have every acknowledged write.
+of them, lets them scrub, then kills and restarts all. Every member must have every acknowledged write. Only a damaged LevelDB
+table may end a member, rarely, and the member must then recover.
 
   --rounds=N      number of such rounds (default 100)
   --kills=N       further rounds that kill members during a repair (default 20)
@@ -36,6 +37,7 @@ async function main(): Promise<void> {
   log(
     `${report.damagedFiles} files damaged, ${report.repairs} repairs, ${report.interruptedRepairs} kills during a repair`,
   );
+  log(`${report.tableCrashes} of ${report.damagedTables} damaged tables ended a member, which then recovered`);
   log(`every member has all ${report.acknowledged} acknowledged writes`);
 }
 

@@ -1,10 +1,10 @@
 /** Damages the files of running members under load, restarts all members, and checks that each has every acknowledged write. S10, S11. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Prng } from '../../../src/base/prng.ts';
 import { isNotFoundError } from '../../../src/storage/fs/errors.ts';
-import { ProcessCluster } from '../../launcher/cluster.ts';
+import { ProcessCluster, waitUntilAllReady } from '../../launcher/cluster.ts';
 import { type MemberProcess, metric } from '../../launcher/member-process.ts';
 import { createEtcd3Client, withRetries } from '../workload.ts';
 import { fileFaults, listFiles } from './file-faults.ts';
@@ -22,34 +22,46 @@ export interface DamageOptions {
 export interface DamageReport {
   acknowledged: number;
   damagedFiles: number;
+  damagedTables: number;
+  /** How often LevelDB ended a member by reading a damaged table. */
+  tableCrashes: number;
   repairs: number;
   /** Kills that left two generations on disk. */
   interruptedRepairs: number;
 }
 
-/** Rejects if a member exits, cannot start, or lacks a write. */
+/** A table that is damaged while the member runs can make LevelDB end the process with these signals (docs/decisions/0008). */
+const tableCrashSignals = ['SIGBUS', 'SIGABRT'];
+export const isTable = (name: string): boolean => name.endsWith('.ldb');
+
+/** Rejects if a member cannot start, lacks a write, or exits for any reason but an occasional damaged table. */
 export async function runDamage(options: DamageOptions): Promise<DamageReport> {
   const cluster = await ProcessCluster.start({ proxied: false, flags: ['--scrub-interval=500ms'] });
   try {
     await cluster.ready(60_000);
     const run = new DamageRun(cluster, options);
     for (let round = 1; round <= options.rounds + options.kills; round++) await run.round(round);
+    const { tableCrashes, damagedTables } = run.report;
+    if (tableCrashes > 1 + damagedTables / 4)
+      throw new Error(`${tableCrashes} of ${damagedTables} damaged tables ended a member before a scrub found them`);
     return run.report;
   } finally {
     await cluster.stop();
   }
 }
 
-/** Damages a random data file of a running member, and waits until the member has scrubbed its files and repaired them. */
-export async function damageAndAwaitRepair(
+/** Damages a random data file of a running member, and returns its relative path. */
+export async function damageRandomFile(
   member: MemberProcess,
   prng: Prng,
   log: (line: string) => void,
-): Promise<void> {
+  isSpared: (name: string) => boolean = () => false,
+): Promise<string> {
+  let name = '';
   await waitFor(member, 'a file was damaged', () => {
     try {
       // Lock files and LevelDB's diagnostic log hold no data.
-      const name = prng.pick(listFiles(member.dataDir).filter((each) => !/LOCK|LOG/.test(each)));
+      name = prng.pick(listFiles(member.dataDir).filter((each) => !/LOCK|LOG/.test(each) && !isSpared(each)));
       const [faultName, inject] = prng.pick(Object.entries(fileFaults));
       inject(join(member.dataDir, name), prng);
       log(`  ${member.name}: ${name} ${faultName}`);
@@ -60,11 +72,18 @@ export async function damageAndAwaitRepair(
       throw error;
     }
   });
-  await untilScrubbed(member);
+  return name;
 }
 
 class DamageRun {
-  readonly report: DamageReport = { acknowledged: 0, damagedFiles: 0, repairs: 0, interruptedRepairs: 0 };
+  readonly report: DamageReport = {
+    acknowledged: 0,
+    damagedFiles: 0,
+    damagedTables: 0,
+    tableCrashes: 0,
+    repairs: 0,
+    interruptedRepairs: 0,
+  };
   readonly #cluster: ProcessCluster;
   readonly #options: DamageOptions;
   readonly #prng: Prng;
@@ -80,18 +99,24 @@ class DamageRun {
     const { members } = this.#cluster;
     const first = this.#prng.below(members.length);
     const victims = [...members, ...members].slice(first, first + 1 + (round % members.length));
+    const isKill = round > this.#options.rounds;
     this.#options.log(`round ${round}`);
     await this.#underLoad(round, async () => {
-      const isKill = round > this.#options.rounds;
       await Promise.all(
         victims.map((member) => (isKill ? this.#killDuringRepair(member, victims.length) : this.#damage(member))),
       );
       if (!isKill) for (const member of members) await this.#countRepairs(member, victims.includes(member));
       await Promise.all(members.map((member) => member.stop('SIGKILL')));
     });
+    const logOffsets = new Map(members.map((member) => [member, statSync(member.logFile).size]));
     for (const member of members) member.start();
     await this.#cluster.ready(60_000);
-    for (const member of members) await this.#verify(member, round > this.#options.rounds);
+    for (const [member, offset] of logOffsets) {
+      const log = readFileSync(member.logFile).subarray(offset).toString();
+      // A snapshot from a peer would hide a failed repair.
+      if (!isKill && log.includes('is lost')) throw new Error(`${member.name} started with damage:\n${log}`);
+      await this.#verify(member);
+    }
     this.report.acknowledged = this.#acknowledged.length;
   }
 
@@ -115,8 +140,20 @@ class DamageRun {
   }
 
   async #damage(member: MemberProcess): Promise<void> {
-    await damageAndAwaitRepair(member, this.#prng, this.#options.log);
+    const name = await damageRandomFile(member, this.#prng, this.#options.log);
     this.report.damagedFiles++;
+    if (isTable(name)) this.report.damagedTables++;
+    try {
+      await untilScrubbed(member);
+    } catch (error) {
+      const exit = String(member.exits.at(-1));
+      if (member.running || !isTable(name) || !tableCrashSignals.includes(exit)) throw error;
+      this.#options.log(`  ${member.name}: ended with ${exit}, and must recover at its next start`);
+      this.report.tableCrashes++;
+      member.start();
+      await waitUntilAllReady([member], 60_000);
+      await untilScrubbed(member);
+    }
   }
 
   async #countRepairs(member: MemberProcess, isVictim: boolean): Promise<void> {
@@ -150,10 +187,7 @@ class DamageRun {
     this.#options.log(`  ${member.name}: killed ${existsSync(current.directory) ? 'during' : 'after'} its repair`);
   }
 
-  async #verify(member: MemberProcess, mayHaveLostBackend: boolean): Promise<void> {
-    // A snapshot from a peer would hide a failed repair.
-    if (!mayHaveLostBackend && member.logTail(200).includes('is lost'))
-      throw new Error(`${member.name} started with damage:\n${member.logTail(200)}`);
+  async #verify(member: MemberProcess): Promise<void> {
     const client = createEtcd3Client([member.endpoint]);
     const stored = await withRetries(() => client.getAll().prefix('key/').strings()).finally(() => client.close());
     const lost = this.#acknowledged.filter((key) => stored[key] !== key);

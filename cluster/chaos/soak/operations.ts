@@ -2,7 +2,8 @@
 import { findMemberId, retryChange } from '../../launcher/dynamic-cluster.ts';
 import { callApi } from '../../launcher/http.ts';
 import type { MemberProcess } from '../../launcher/member-process.ts';
-import { damageAndAwaitRepair } from '../damage/rounds.ts';
+import { untilScrubbed } from '../damage/observe.ts';
+import { damageRandomFile, isTable } from '../damage/rounds.ts';
 import { type ActionContext, actions, waitUntilServing } from '../membership/actions.ts';
 
 export interface OperationContext extends ActionContext {
@@ -27,7 +28,10 @@ export const operations = {
   },
 
   async damage({ cluster, prng, log }: OperationContext): Promise<void> {
-    await damageAndAwaitRepair(prng.pick(cluster.members), prng, log);
+    const member = prng.pick(cluster.members);
+    // A damaged table can end the member. `npm run damage` covers that.
+    await damageRandomFile(member, prng, log, isTable);
+    await untilScrubbed(member);
   },
 
   /** Makes the permanent member the leader, so that the state of a leader is measured too. */
