@@ -84,7 +84,7 @@ export const compactionMutants: readonly Mutant[] = [
         'range.revision > 0 && range.revision <= revisions.compacted)',
       ),
     ],
-    caughtBy: ['K6', 'D1'],
+    caughtBy: ['K6', 'D1', 'L9'],
     searches: ['sim:usual'],
   },
   {

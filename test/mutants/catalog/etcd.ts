@@ -124,6 +124,7 @@ export const etcdMutants: readonly Mutant[] = [
     what: 'a leader acknowledges keep-alives until CheckQuorum fails, even across a transfer',
     edits: [
       noRound,
+      edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', ''),
       edit(
         'src/lessor/primary/primary.ts',
         'renewalDeadlineMs(nowMs + this.#options.graceMs,',
@@ -132,7 +133,7 @@ export const etcdMutants: readonly Mutant[] = [
     ],
     caughtBy: ['L1', 'R12', 'L2'],
     searches: ['scenario:transfer-while-partitioned', 'scenario:model-1', 'primary', 'sim:leases', 'sim:usual'],
-    without: 'the grace that a promotion gives every lease',
+    without: 'the pause after a TTL transfer, and the grace that a promotion gives every lease',
   },
   {
     id: 'O6',
@@ -178,7 +179,7 @@ export const etcdMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['L1', 'L6', 'L2', 'R12'],
-    searches: ['scenario:cut-at-every-stage', 'sim:leases', 'sim:usual'],
+    searches: ['scenario:demoted-during-clear', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'O7',

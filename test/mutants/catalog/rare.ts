@@ -12,7 +12,7 @@ export const rareMutants: readonly Mutant[] = [
         'acceptAppend(core, message.from, Math.max(lastNew, log.lastIndex), message.round);',
       ),
     ],
-    caughtBy: ['R9', 'R7', 'R5', 'R4'],
+    caughtBy: ['R9', 'R7', 'R5', 'R4', 'R10'],
     searches: ['raft', 'sim:usual'],
   },
   {

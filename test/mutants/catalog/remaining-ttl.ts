@@ -11,7 +11,7 @@ export const remainingTtlMutants: readonly Mutant[] = [
     what: 'a leader acknowledges renewals after it has transferred the TTLs',
     edits: [edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', '')],
     caughtBy: ['L1', 'L6', 'L3'],
-    searches: ['sim:leases', 'sim:usual'],
+    searches: ['scenario:renewed-during-transfer', 'sim:leases', 'sim:usual'],
   },
   {
     id: 'T2',

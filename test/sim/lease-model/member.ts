@@ -25,6 +25,8 @@ interface StubRaft {
   leader: bigint;
   busy: boolean;
   readonly rejoinCount: number;
+  /** Only decides whose forwarded batches are remembered. The model counts quorums itself. */
+  readonly configuration: Raft['configuration'];
   readonly commit: number;
   readonly lastIndex: number;
   markCommitAwaited(): void;
@@ -61,6 +63,7 @@ export class ModelMember {
       leader: 0n,
       busy: false,
       rejoinCount: 0,
+      configuration: { voters: [1n, 2n, 3n], learners: [] },
       markCommitAwaited: () => {},
       propose: (kind, payload) => {
         if (this.raft.role !== 'leader') return { type: 'notLeader' };

@@ -6,9 +6,11 @@ import { test } from 'vitest';
 import { leaderDies, linkFlaps } from './failover.ts';
 import {
   cutOffFollowerReturns,
+  demotedDuringClear,
   frequentLeaderChanges,
   longerOldLog,
   overtakenBySnapshot,
+  renewedDuringTransfer,
   renewedInTheLastSecond,
   requestsFromTwoBoots,
   stalledLeader,
@@ -18,12 +20,14 @@ import {
 const scripts = [
   requestsFromTwoBoots,
   cutOffFollowerReturns,
+  demotedDuringClear,
   transferWhilePartitioned,
   leaderDies,
   frequentLeaderChanges,
   linkFlaps,
   longerOldLog,
   overtakenBySnapshot,
+  renewedDuringTransfer,
   renewedInTheLastSecond,
   stalledLeader,
 ];

@@ -81,6 +81,20 @@ export function cutAtEveryStage(seed: number): { readonly acknowledged: number }
   return { acknowledged: 1 };
 }
 
+/** The leader steps down while a renewal waits for a clear that no follower has synced. It must not acknowledge that renewal (L6). */
+export function demotedDuringClear(seed: number): void {
+  const { sim, leader } = checkpointedLease(seed);
+  for (const member of sim.members) member.diskStalledUntilMs = sim.nowMs + 500;
+  const record = sim.clients.call(0, leader, renewal(7n), 7_000);
+  sim.run(100);
+  if (record.outcome !== 'open') throw new Violation('L6', 'a renewal does not wait for its clear');
+  leader.node?.raft.stepDown();
+  sim.run(300);
+  if (isAlive(record))
+    throw new Violation('L6', 'a demoted leader acknowledges a renewal whose clear is not committed');
+  sim.run(5_000);
+}
+
 /** A follower returns from a partition. Thanks to pre-vote, the leader keeps its term. */
 export function cutOffFollowerReturns(seed: number): void {
   const { sim, leader } = startWithLeader(seed);
@@ -182,7 +196,8 @@ export function renewedInTheLastSecond(seed: number): void {
   if (!isAlive(callAndWait(sim, leader, renewal(7n))))
     throw new Violation('V3', 'a renewal fails in a healthy cluster');
   sim.run(45_000);
-  leader.enqueue({ type: 'transfer', target: NO_MEMBER, reply: () => undefined });
+  // A transfer would send the remaining TTL, with or without a checkpoint.
+  leader.crash();
   sim.run(grantedMs + 125_000 - sim.nowMs);
   if (sim.leader?.node?.machine.lessor.count !== 0)
     throw new Violation('L7', 'a lease renewed at 30 s with a TTL of 60 s lives at 125 s, after one change of leader');
@@ -220,6 +235,22 @@ export function transferWhilePartitioned(seed: number): void {
     sim.run(50);
   }
   sim.run(6_000);
+}
+
+/** A renewal arrives while the remaining TTLs are on their way to the successor. It must not be acknowledged and then forgotten (L1, L7). */
+export function renewedDuringTransfer(seed: number): void {
+  const { sim, leader } = startWithLeader(seed);
+  const successor = sim.members.find((member) => member !== leader) as SimMember;
+  grant(sim, leader, 7n, 5_000);
+  sim.run(2_000);
+  sim.network.clog(leader.index, successor.index);
+  leader.enqueue({ type: 'transfer', target: successor.id, reply: () => undefined });
+  sim.run(20);
+  sim.clients.call(0, leader, renewal(7n), 2_000);
+  sim.run(150);
+  sim.network.unclog(leader.index, successor.index);
+  sim.run(6_000);
+  if (sim.leader !== successor) throw new Error('invalid scenario: leadership was not transferred');
 }
 
 /**
