@@ -12,7 +12,7 @@ import { CommandLine } from './command-line.ts';
 const help = `Usage: npm run model [-- flags] [-- name=value …]
 
 Explores every interleaving of the lease rules within small bounds (test/model/lease.cpp, compiled with g++ or clang++). The
-rules must hold, and removing any one guard must violate the expected property. Takes a few minutes, one core and up to 4 GB.
+rules must hold, and removing any one guard must violate the expected property. Takes about 20 minutes, one core and up to 4 GB.
 
   --bounds       check only the unmodified rules
   --guards       check only the removed guards

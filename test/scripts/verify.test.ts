@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { permittedSkips } from '../../scripts/skips.ts';
 import { root } from '../../scripts/steps.ts';
 import { allParts, sampleParts, selectParts } from '../../scripts/verify/parts.ts';
@@ -46,6 +47,12 @@ test('every part runs a script that exists', () => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const exists = ([program, , script]) => (program === 'npm' ? script in scripts : existsSync(join(root, program)));
   expect([...allParts(1, 2), ...sampleParts(1, 2)].filter(({ command }) => !exists(command.split(' ')))).toEqual([]);
+});
+
+test('the scheduled workflow runs every part', () => {
+  const { jobs } = parse(readFileSync(join(root, '.github/workflows/verify.yml'), 'utf8'));
+  const names = jobs.verify.strategy.matrix.parts.join(' ').split(' ');
+  expect(selectParts(allParts(1, 2), names)).toEqual(allParts(1, 2));
 });
 
 test.each(permittedSkips)('$file still has its permitted skip', ({ file, reason }) => {
