@@ -106,9 +106,20 @@ export function checkExpiries(
       worst = Math.max(worst, lease.expiredMs - (boundMs - 2_000));
       if (lease.lastSeenMs > boundMs)
         violations.push(
-          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.lastSeenMs - boundMs).toFixed(0)} ms late`,
+          `L4/L7: ${lease.key} (TTL ${lease.ttlSeconds} s) expired ${(lease.lastSeenMs - boundMs).toFixed(0)} ms late; ` +
+            describeHistory(lease, changes),
         );
     }
   }
   return worst;
+}
+
+/** Gives times of day, for comparison with the members' logs. */
+function describeHistory({ sentMs, renewedMs, lastSeenMs }: ExpiringLease, changes: readonly LeaderChange[]): string {
+  const time = (ms: number): string => new Date(performance.timeOrigin + ms).toISOString().slice(11);
+  const counted = changes
+    .filter(({ atMs, leaderlessMs }) => atMs + leaderlessMs >= sentMs && atMs <= lastSeenMs)
+    .map(({ atMs, leaderlessMs }) => `${time(atMs)} for ${leaderlessMs.toFixed(0)} ms`);
+  const times = `requested ${time(sentMs)}, TTL from ${time(renewedMs)}, last seen ${time(lastSeenMs)}`;
+  return `${times}; known leader changes: ${counted.join(', ') || 'none'}`;
 }

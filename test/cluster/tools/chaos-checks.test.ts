@@ -27,7 +27,9 @@ test('a lease is early if a read misses its key within the TTL', () => {
 });
 
 test('a lease is late if a read that is sent after the bound returns its key', () => {
-  expect(check([present(7_110), absent(7_200)]).violations).toEqual(['L4/L7: a (TTL 5 s) expired 100 ms late']);
+  expect(check([present(7_110), absent(7_200)]).violations).toEqual([
+    expect.stringMatching(/^L4.* 100 ms late; requested .*: none$/),
+  ]);
 });
 
 test('a lease is not late because the next read is', () => {
@@ -64,7 +66,7 @@ test('a fault and its election count as one leader change, and a second election
   const faults = [{ atMs: 2_020, leaderlessMs: 1_000, endMs: 7_000 }];
   const election = [present(2_000), present(3_000, 3), present(5_000, 3)];
   expect(check([...election, present(15_000, 3), absent(15_100, 3)], faults)).toEqual({
-    violations: ['L4/L7: a (TTL 5 s) expired 990 ms late'],
+    violations: [expect.stringMatching(/^L4.* 990 ms late; .*changes: \S+ for 1000 ms$/)],
     unplanned: 0,
   });
   expect(check([...election, present(6_000, 4), absent(9_000, 4)], faults).unplanned).toBe(1);
