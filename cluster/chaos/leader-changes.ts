@@ -38,18 +38,29 @@ export class LeaderChanges {
 
   /** All elections except the first during each fault. */
   get unplanned(): readonly LeaderChange[] {
-    const elections = [...this.#elections];
-    for (const fault of this.faults) {
-      const index = elections.findIndex(
-        ({ atMs, leaderlessMs }) => atMs <= fault.endMs && atMs + leaderlessMs >= fault.atMs,
-      );
-      if (index >= 0) elections.splice(index, 1);
-    }
-    return elections;
+    return this.#match().unplanned;
   }
 
   /** In time order. */
   get all(): readonly LeaderChange[] {
-    return [...this.faults, ...this.unplanned].sort((a, b) => a.atMs - b.atMs);
+    const { planned, unplanned } = this.#match();
+    return [...planned, ...unplanned].sort((a, b) => a.atMs - b.atMs);
+  }
+
+  /** Extends each fault to the end of its first election. A write can succeed before that, under a leader that does not last. */
+  #match(): { readonly planned: LeaderChange[]; readonly unplanned: LeaderChange[] } {
+    const unplanned = [...this.#elections];
+    const planned = this.faults.map((fault) => {
+      const election = unplanned.find(
+        ({ atMs, leaderlessMs }) => atMs <= fault.endMs && atMs + leaderlessMs >= fault.atMs,
+      );
+      if (election === undefined) return fault;
+      unplanned.splice(unplanned.indexOf(election), 1);
+      return {
+        ...fault,
+        leaderlessMs: Math.max(fault.leaderlessMs, election.atMs + election.leaderlessMs - fault.atMs),
+      };
+    });
+    return { planned, unplanned };
   }
 }

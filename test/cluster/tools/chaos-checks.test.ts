@@ -71,3 +71,9 @@ test('a fault and its election count as one leader change, and a second election
   });
   expect(check([...election, present(6_000, 4), absent(9_000, 4)], faults).unplanned).toBe(1);
 });
+
+test('a fault counts until its election is seen, even if a write and the grant succeeded before that', () => {
+  const faults = [{ atMs: -400, leaderlessMs: 300, endMs: 6_000 }];
+  const reads = [absent(-450), present(3_000, 4), present(8_300, 4), absent(8_400, 4)];
+  expect(check(reads, faults)).toEqual({ violations: [], unplanned: 0 });
+});
