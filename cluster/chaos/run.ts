@@ -161,6 +161,8 @@ async function runInDirectory(options: ChaosOptions, dataDirs: string): Promise<
     };
     const settle = async (): Promise<void> => {
       await expiring.stop();
+      // Each fault adds seconds to the deadline of the leases that exist during it. These have the plain bound.
+      await expiring.add(Math.min(10, options.expiringLeases));
       log(`no more faults; ${expiring.live.length} leases have yet to expire`);
       const { all } = changes;
       const endMs = Math.max(0, ...expiring.live.map((lease) => deadlineMs(lease, all))) + lastReadTimeoutMs;

@@ -73,7 +73,7 @@ export class ExpiringLeases {
 
   /** Resolves when all leases exist for the first time. */
   async start(): Promise<void> {
-    await inParallel(this.#count, 50, () => withRetries(() => this.#grant()));
+    await this.add(this.#count);
     this.#loop = this.#replace();
   }
 
@@ -81,6 +81,11 @@ export class ExpiringLeases {
   async stop(): Promise<void> {
     this.#running = false;
     await this.#loop;
+  }
+
+  /** Grants `count` leases, however many exist. */
+  async add(count: number): Promise<void> {
+    await inParallel(count, 50, () => withRetries(() => this.#grant()));
   }
 
   get live(): ExpiringLease[] {
