@@ -127,7 +127,7 @@ export async function injectFault(fault: ChaosFault, context: FaultContext): Pro
     case 'full-disk': {
       const member = members.find(({ name }) => name === context.smallDiskMember);
       if (member === undefined) throw new Error('no member has a small disk');
-      await context.disrupt(() => fillDisk(member, members, slowDiskEnv));
+      await context.disrupt(() => fillDisk(member));
       return member.name;
     }
   }

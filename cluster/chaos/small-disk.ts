@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { retryChange } from '../launcher/dynamic-cluster.ts';
 import type { MemberProcess } from '../launcher/member-process.ts';
 
 const mebibyte = 1024 * 1024;
@@ -28,12 +27,8 @@ export function unmount(path: string): void {
   execFileSync('umount', ['-l', path], { stdio: 'pipe' });
 }
 
-/** Fills a member's disk for a few seconds, then frees the space and disarms the alarm. */
-export async function fillDisk(
-  member: MemberProcess,
-  members: readonly MemberProcess[],
-  faultEnv: Readonly<Record<string, string>>,
-): Promise<void> {
+/** Fills a member's disk for a few seconds. The member must recover by itself. */
+export async function fillDisk(member: MemberProcess): Promise<void> {
   const ballast = join(member.dataDir, 'ballast');
   const file = openSync(ballast, 'w');
   try {
@@ -45,27 +40,5 @@ export async function fillDisk(
   }
   for (const endMs = performance.now() + fullMs; performance.now() < endMs && member.running; ) await pause(50);
   rmSync(ballast);
-  if (!member.running) member.start(faultEnv);
-  const other = members.find((each) => each !== member) ?? member;
-  // The member measures its disk periodically, so it may raise the alarm again.
-  for (let quietMs = 0; quietMs < 3_000; quietMs += 500) {
-    if ((await retryChange(() => disarm(other))) > 0) quietMs = 0;
-    await pause(500);
-  }
-}
-
-/** Disarms all NOSPACE alarms, and returns how many there were. */
-async function disarm({ endpoint }: MemberProcess): Promise<number> {
-  const postAlarm = async (request: object): Promise<{ alarms?: readonly { readonly memberID: string }[] }> => {
-    const response = await fetch(`http://${endpoint}/v3/maintenance/alarm`, {
-      method: 'POST',
-      body: JSON.stringify(request),
-      signal: AbortSignal.timeout(5_000),
-    });
-    if (!response.ok) throw new Error(await response.text());
-    return (await response.json()) as { alarms?: readonly { readonly memberID: string }[] };
-  };
-  const { alarms = [] } = await postAlarm({ action: 'GET', alarm: 'NOSPACE' });
-  for (const { memberID } of alarms) await postAlarm({ action: 'DEACTIVATE', alarm: 'NOSPACE', memberID });
-  return alarms.length;
+  if (!member.running) throw new Error(`${member.name} exited on a full disk`);
 }

@@ -40,6 +40,8 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   responseTooLarge: 'Read in pages, or omit `prev_kv`.',
   responseStalled: 'The client stopped reading the response.',
   backendUnreadable: 'See [Disk corruption](../operate/troubleshooting.md#disk-corruption).',
+  memberLacksSpace:
+    'Use another member; see [Space](../OPERATING.md#space). Not applied, except for a `Lock` or `Campaign` that was waiting.',
   behindLeader: 'Not applied. Use another member; see [Catching up](../operate/availability.md#catching-up).',
   internal: 'A bug. Report it with the log of the member.',
 };

@@ -12,8 +12,9 @@ import type { HostClock } from './host-clock.ts';
  * - `checking`: it does not know yet how far behind it is. Requests wait.
  * - `behind`: another member leads, and this one needs longer than requests should wait. They are refused.
  * - `isolated`: it cannot catch up, and serves what it can from its own state.
+ * - `outOfSpace`: see `Member.lacksSpace`. It may fall behind for any length of time, so requests are refused, and watches and waits end.
  */
-export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated';
+export type CatchUpPhase = 'current' | 'checking' | 'behind' | 'isolated' | 'outOfSpace';
 
 /** Time limits, in election timeouts. */
 const timeoutsMax = {
@@ -32,7 +33,9 @@ interface TrackedMember {
   barrier(ctx: { readonly timeoutMs: number; readonly signal: AbortSignal }): Promise<void>;
   status(): { readonly leader: MemberId; readonly isLeader: boolean };
   problems(): readonly Problem[];
+  header(): { readonly memberId: MemberId };
   readonly isCutOff: boolean;
+  readonly lacksSpace: boolean;
   readonly suspendReason: 'corrupt' | 'noLeader' | undefined;
   readonly clock: Pick<HostClock, 'nowMs'>;
   readonly options: { readonly electionTimeoutMs: number };
@@ -59,7 +62,13 @@ export class CatchUp {
   }
 
   get isInProgress(): boolean {
-    return this.#phase === 'checking' || this.#phase === 'behind';
+    return this.#phase === 'checking' || this.refusal !== undefined;
+  }
+
+  /** The error with which requests are refused, if they are. */
+  get refusal(): 'behindLeader' | 'memberLacksSpace' | undefined {
+    if (this.#phase === 'outOfSpace') return 'memberLacksSpace';
+    return this.#phase === 'behind' ? 'behindLeader' : undefined;
   }
 
   /** Calls `listener` after each change of the phase, until the returned function is called. */
@@ -78,7 +87,10 @@ export class CatchUp {
 
   /** Call before the client ports open. Does nothing while the member is already catching up. */
   begin(): void {
-    if (this.isInProgress) return;
+    if (!this.isInProgress) this.#restart();
+  }
+
+  #restart(): void {
     this.#hasCaughtUp = false;
     this.#firstContactMs = undefined;
     this.#lastContactMs = this.#member.clock.nowMs();
@@ -88,16 +100,18 @@ export class CatchUp {
 
   /** Call whenever a part of a snapshot arrives. */
   onSnapshotData(): void {
-    if (this.#member.suspendReason === 'corrupt') return;
+    if (this.#member.suspendReason === 'corrupt' || this.#phase === 'outOfSpace') return;
     this.begin();
     this.#recordContact();
   }
 
   /** Call several times per election timeout. */
   update(): void {
-    const { isCutOff, suspendReason } = this.#member;
+    const { isCutOff, lacksSpace, suspendReason } = this.#member;
     // The clients of a corrupt member must see that error.
     if (suspendReason === 'corrupt') this.#enter('isolated');
+    else if (lacksSpace) this.#enter('outOfSpace');
+    else if (this.#phase === 'outOfSpace') this.#restart();
     else if (this.isInProgress) this.#advance();
     else if (this.#phase === 'isolated') {
       if (this.#canCatchUp()) this.begin();
@@ -114,7 +128,8 @@ export class CatchUp {
     if (leader === NO_MEMBER) return false;
     if (!this.#member.isCutOff) return true;
     const preventsReplication = ({ member, kind }: Problem): boolean =>
-      kind === 'hung_disk' || (member === leader && (kind === 'unreachable' || kind === 'one_way_link'));
+      (member === this.#member.header().memberId && kind === 'hung_disk') ||
+      (member === leader && (kind === 'unreachable' || kind === 'one_way_link'));
     return !isLeader && !this.#member.problems().some(preventsReplication);
   }
 
@@ -147,6 +162,7 @@ export class CatchUp {
     const startMs = this.#member.clock.nowMs();
     const finish = (isReached: boolean): void => {
       this.#isBarrierPending = false;
+      if (this.#phase === 'outOfSpace') return;
       // The timeout is suspended while the member applies a long command, so a barrier can also succeed late.
       if (isReached && !this.#hasPassed(timeoutsMax.barrier, startMs)) {
         this.#hasCaughtUp = true;

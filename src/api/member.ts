@@ -66,9 +66,11 @@ export interface MemberStatus {
   readonly appliedIndex: number;
   /** Size of the state, as the quota counts it. */
   readonly sizeBytes: number;
+  /** The part of it that is not history. */
+  readonly liveBytes: number;
   /** Negative without a quota. */
   readonly quotaBytes: number;
-  /** Alarms of all members, in this member's applied state, ascending by member. */
+  /** Alarms of all members, as far as this member knows them. */
   readonly alarms: readonly RaisedAlarm[];
   /** Corruption in this member's data directory that is not repaired yet, and the state of the repair. */
   readonly diskDamage?: string | undefined;
@@ -153,6 +155,8 @@ export interface Member {
   onSuspended(listener: () => void): void;
   /** Whether broken peer links or a hung disk keep this member from serving, so that its clients should use another one. */
   readonly isCutOff: boolean;
+  /** Whether this member is short of disk space or memory while a majority is not, so that its clients should use another one. */
+  readonly lacksSpace: boolean;
   /** The disk and link problems that this member observes in itself and its peers. */
   problems(): readonly Problem[];
   readonly state: MemberState;

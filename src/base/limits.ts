@@ -316,12 +316,8 @@ export const snapshotStageBytesMax = 4 * 1024 * 1024;
  * (about 1 MiB each), and the temporary output of a LevelDB compaction (26 MiB).
  */
 export const diskReserveBytes = 64 * 1024 * 1024;
-/**
- * How long free space may stay below the reserve before the member raises a cluster-wide alarm. Below half the reserve it does so
- * immediately. Until then, only this member rejects writes that grow the state. It also drops the log retained for slow followers, which
- * often frees enough.
- */
-export const diskLowMsMax = 1_000;
+/** How long a member must have disk space and memory to spare before its shortage ends. */
+export const shortageEndMs = 5_000;
 /** Elements of one list in a peer message: bounds the memory that a small frame can make a member allocate. */
 export const peerListElementsMax = 1024 * 1024;
 /** Interval between HTTP/2 pings, and the time to wait for the acknowledgement before closing the connection. */

@@ -41,6 +41,8 @@ export interface Report extends Totals {
   readonly commit_index?: string;
   readonly applied_index?: string;
   readonly size_bytes?: string;
+  readonly live_bytes?: string;
+  readonly quota_bytes?: string;
   readonly errors?: readonly string[];
   /** The time for which lease expiry remains suspended by `leasectl lease freeze`. */
   readonly frozen_left_ms?: string;

@@ -73,8 +73,10 @@ export type Input =
 export interface SpaceReport {
   readonly type: 'diskSpace';
   readonly freeBytes: number;
-  /** The free disk space below which commands that grow the state are rejected. */
+  /** The free disk space below which this member has a shortage. */
   readonly reserveBytes: number;
   /** Whether too little memory is left for the state to grow. */
   readonly memoryLow?: boolean;
+  /** The available memory minus its reserve. It may be negative for a moment without `memoryLow`. */
+  readonly memorySpareBytes?: number;
 }

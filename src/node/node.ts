@@ -32,6 +32,7 @@
  * - `leader/`: work that only the leader does, including driving the primary lessor.
  * - `corruption/`: detection and repair of diverged state.
  * - `health/`: detection of slow disks and partial network failures.
+ * - `space/`: the quota, and the reactions to a full disk or low memory.
  *
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *boot* is one run of a member's process. A *freeze* is a period
  * in which an operator has suspended lease expiry. Ids such as L19 refer to docs/internals/invariants.md.
@@ -45,6 +46,7 @@ import { Raft } from '../raft/raft.ts';
 import type { RaftStatus } from '../raft/status.ts';
 import type { Ready } from '../raft/types.ts';
 import type { Command } from '../state/commands/command.ts';
+import { rewrittenBytes } from '../state/quota.ts';
 import { StateMachine } from '../state/state-machine.ts';
 import { WatchHub } from '../state/watch/hub.ts';
 import type { Entry, Index, Term } from '../storage/format/entry.ts';
@@ -64,8 +66,8 @@ import { isDigestMessage, type PeerMessage } from './peer-message.ts';
 import type { Ports } from './ports.ts';
 import { Proposer } from './proposer.ts';
 import { ClientRequests } from './requests/client-requests.ts';
-import { measureRewrittenBytes } from './requests/quota.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
+import { Space } from './space/space.ts';
 
 /** The interval between batches of insertions into the key hash table, which is filled after startup (docs/decisions/0046). */
 const hashIntervalMs = 20;
@@ -111,6 +113,7 @@ export class Node {
   readonly #pacer: ReplicationPacer;
   readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
+  readonly space: Space;
   readonly leaseHistory = new LeaseHistory();
   #leaderTasks: LeaderTasks;
   #machine: StateMachine;
@@ -148,8 +151,12 @@ export class Node {
     );
     if (restored.raft.needsSnapshot) this.corruptionChecker.suspend('noLeader');
     if (restored.hasDiverged === true) this.corruptionChecker.halt();
+    this.health = new Health(options, raft, ports, this.#clock, () => ({
+      appliedTerm: this.#machine.appliedTerm,
+      space: this.space.status,
+    }));
+    this.space = new Space(options, raft, ports, this.health, () => this.#machine);
     this.#leaderTasks = this.#createLeaderTasks();
-    this.health = new Health(options, raft, ports, this.#clock, () => this.#machine.appliedTerm);
   }
 
   /** The applied state, for reads between turns. An installed snapshot replaces it: do not keep a reference. */
@@ -197,7 +204,7 @@ export class Node {
     const nowMs = this.#clock.advance(monoMs, this.#machine.scalars.get('frozenMs'));
     this.#isTurnRequested = false;
     this.leaseHistory.monoMs = monoMs;
-    if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode(), nowMs);
+    if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
     this.corruptionChecker.handleInvalidMessages(nowMs);
     if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);
@@ -219,13 +226,12 @@ export class Node {
   /** Queues a client's command, unless this member rejects all requests or has no space for it. */
   #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: number): void {
     const machine = this.#machine;
-    const { proposals, quota, rejectReason } = this.#clients;
-    const onNoSpace = (): void => reply({ type: 'unavailable', reason: 'noSpace' });
+    const { proposals, rejectReason } = this.#clients;
     if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
-    else if (quota.admit(command, machine, this.#leaderTasks.hasLatestState, nowMs, onNoSpace)) {
+    else if (this.space.admit(command, this.#leaderTasks.hasLatestState)) {
       const identity = machine.authorizer.proposalCaller(caller);
-      proposals.submit(command, timeoutMs, reply, nowMs, identity, measureRewrittenBytes(command, machine));
-    }
+      proposals.submit(command, timeoutMs, reply, nowMs, identity, rewrittenBytes(command, machine.valueBytes));
+    } else reply({ type: 'unavailable', reason: 'noSpace' });
   }
 
   /** Proposes the waiting commands, or forwards them to the leader. */
@@ -263,7 +269,7 @@ export class Node {
   *#applyEntry(entry: Entry): Steps<void> {
     const machine = this.#machine;
     const leaderTasks = this.#leaderTasks;
-    const { proposals, quota } = this.#clients;
+    const { proposals } = this.#clients;
     const termBefore = machine.appliedTerm;
     const startMs = this.#clock.nowMs;
     const decoded = this.#decoder.takeCached(entry);
@@ -276,7 +282,7 @@ export class Node {
       leaderTasks.onCommandApplied(command, outcome.ok && nowMs > startMs);
       this.#proposer.onCommandApplied(origin);
       proposals.resolve(origin, outcome);
-      if (outcome.ok) quota.onCommandApplied(command, machine, nowMs);
+      if (outcome.ok) this.space.onCommandApplied(command);
     }
     if (entry.kind === 'configuration') this.#proposer.membershipChanges.onEntryApplied(entry, machine.revision);
     leaderTasks.finishEntryAndMaybePromote(entry, termBefore);
@@ -287,7 +293,7 @@ export class Node {
   #finishTurn(didApply: boolean, nowMs: number): void {
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
     this.#proposer.finishTurn(nowMs);
-    if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.#clients.quota.diskLow);
+    if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);
     if (this.#backendWriter.writing) this.health.backend.writeStarted(nowMs);
     const hasInput = this.queue.length > 0 || this.#decoder.hasPending || this.#installer.loading;
     if (hasInput || this.#leaderTasks.hasPendingWork || (didApply && this.#hasUnblockedWork())) this.#wake();
@@ -362,7 +368,7 @@ export class Node {
         break;
       case 'backendWritten':
         this.health.backend.writeFinished(nowMs);
-        this.#backendWriter.onWritten(input.appliedIndex, this.#clients.quota.diskLow);
+        this.#backendWriter.onWritten(input.appliedIndex, this.space.local.isDiskLow);
         break;
       case 'snapshotSent':
         this.#backendWriter.onSnapshotSent(input.to, input.index, input.ok);
@@ -379,7 +385,7 @@ export class Node {
         this.#finishInstall(nowMs);
         break;
       case 'diskSpace':
-        this.#clients.quota.onSpaceReport(input, this.#machine, nowMs);
+        this.space.onSpaceReport(input, nowMs);
         break;
       case 'flushBackend':
         this.#backendWriter.waitForIndex(this.#machine.appliedIndex, input.reply);
@@ -400,10 +406,11 @@ export class Node {
     switch (message.type) {
       case 'health':
         this.health.receive(message, this.#applier.busy);
+        this.space.onHealthReport(message);
         break;
       case 'append':
       case 'forwardCommands':
-        this.#handleDecoded(this.#decoder.decode(message), nowMs);
+        this.#handleDecoded(this.#decoder.decode(message));
         break;
       case 'forwardQueries':
         this.#syncLeadership(nowMs);
@@ -423,13 +430,12 @@ export class Node {
   }
 
   /** Passes appends to Raft, and queues the commands that followers have forwarded. */
-  #handleDecoded(messages: readonly DecodedMessage[], nowMs: number): void {
+  #handleDecoded(messages: readonly DecodedMessage[]): void {
     for (const { message, commands } of messages) {
       if (message.type === 'append') this.raft.step(message);
       else if (!this.rejectsClients) {
         const { leaderTerm, hasLatestState } = this.#leaderTasks;
-        const noSpace = (command: Command): boolean =>
-          !this.#clients.quota.admit(command, this.#machine, hasLatestState, nowMs);
+        const noSpace = (command: Command): boolean => !this.space.admit(command, hasLatestState);
         for (const rejection of this.#proposer.forwards.accept(message, this.raft.id, leaderTerm, noSpace, commands))
           this.#ports.peers.send(message.from, rejection);
       }
@@ -445,6 +451,7 @@ export class Node {
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
+    this.space.tick(nowMs);
     if (this.health.isCutOff) this.#clients.failWhileCutOff(this.health.cutOffMs, nowMs);
     if (!this.#applier.busy) this.corruptionChecker.tick(this.#machine, nowMs);
     const blockedMs = this.#applier.tick(nowMs);
@@ -496,6 +503,14 @@ export class Node {
 
   #createLeaderTasks(): LeaderTasks {
     const { options, raft, electionTimeoutMs, leaseHistory } = this;
-    return new LeaderTasks(options, raft, this.#machine, electionTimeoutMs, this.#clock, leaseHistory);
+    return new LeaderTasks(
+      options,
+      raft,
+      this.#machine,
+      electionTimeoutMs,
+      this.#clock,
+      leaseHistory,
+      this.space.historyLimit,
+    );
   }
 }

@@ -27,6 +27,8 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly seed: bigint;
   /** The state size above which growth is rejected (etcd's --quota-backend-bytes), or infinity. */
   readonly quotaBytes: number;
+  /** Whether the leader compacts history that would fill the quota, the disks or the memory. Defaults to true. */
+  readonly limitsHistory?: boolean | undefined;
   /** The maximum number of learners (etcd's --max-learners). Defaults to 1. */
   readonly learnersMax?: number;
   /** The number of entries retained below the backend's index. With few, every slow member needs a snapshot. */

@@ -120,8 +120,20 @@ export interface HealthReport extends Envelope {
   readonly isCoolingDown: boolean;
   /** The receiver should send its own report at once. */
   readonly wantsResponse: boolean;
-  /** The term of the sender's last applied entry. It is omitted if either member runs a release before 0.4.0. */
+  /** The term of the sender's last applied entry. It and `space` are omitted if either member runs a release before 0.4.0. */
   readonly appliedTerm?: number | undefined;
+  readonly space?: SpaceStatus | undefined;
+}
+
+export type Shortage = 'disk' | 'memory';
+
+/** `shortage` and `capacityBytes` are those of `LocalSpace` (`space/local-space.ts`). */
+export interface SpaceStatus {
+  readonly shortage: Shortage | undefined;
+  readonly capacityBytes: number;
+  readonly quotaBytes: number;
+  /** While the quota is full, the size of the command that did not fit. Otherwise 0. */
+  readonly rejectedBytes: number;
 }
 
 export type PeerMessage = Message | Forward | TtlTransfer | DigestMessage | HealthReport;

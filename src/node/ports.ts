@@ -30,7 +30,7 @@ export interface Ports {
   turnIsLong?(): boolean;
 }
 
-/** An event concerning state corruption (D6), diverged history (R17), an invalid message or this member's latency. */
+/** An event concerning state corruption (D6), diverged history (R17), an invalid message, space or this member's latency. */
 export type Diagnostic =
   /** The state checksum (digest) of `member` differs from the majority's. `peerMismatch` is reported by the leader. */
   | ({ readonly type: 'peerMismatch' | 'localMismatch' } & Mismatch)
@@ -46,6 +46,8 @@ export type Diagnostic =
   | { readonly type: 'slowLeader'; readonly diskMs: number; readonly linkMs: number }
   /** This member gives up leadership because a follower has applied the entries of earlier terms first. */
   | { readonly type: 'laggingLeader' }
+  /** This member compacts history for lack of room, for the first time since it started. */
+  | { readonly type: 'historyLimit'; readonly liveBytes: number; readonly historyBytes: number }
   /** Digests differ and none has a majority, so the corrupt member is unknown. */
   | ({ readonly type: 'disputed' } & Dispute);
 

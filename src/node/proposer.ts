@@ -66,6 +66,7 @@ export class Proposer {
   propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: number): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
     if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
+    if (leaderTasks.awaitsCompaction) return;
     const { forwards, waiting } = this;
     if (waiting > 0 && this.#groupCommit.shouldPropose(waiting, nowMs)) {
       forwards.dequeue(this.#proposeAll(forwards.queued(), leaderTasks));
@@ -85,7 +86,10 @@ export class Proposer {
   /** Returns whether all were proposed. */
   #proposeLeaderCommands(commands: readonly Command[], leaderTasks: LeaderTasks): boolean {
     const origin = { member: this.#member, boot: this.#boot, seq: 0 };
-    const items = commands.map((command) => ({ command, encoded: encodeCommand({ origin, command }) }));
+    const items = commands.map((command) => ({
+      command,
+      encoded: encodeCommand({ origin, command, caller: leaderTasks.callerOf(command) }),
+    }));
     const proposed = this.#proposeAll(items, leaderTasks, leaderEntryBytesMax);
     for (const { command } of items.slice(proposed)) leaderTasks.onProposalDropped(command);
     return proposed === items.length;

@@ -52,11 +52,13 @@ function limitedCgroups(root: string): Cgroup[] {
   }).filter(({ limitBytes }) => limitBytes < machineBytes);
 }
 
-/** A cgroup's usage includes its page cache, which the kernel reclaims on demand. */
+/** A cgroup's usage includes its page cache and its caches of file names and inodes, which the kernel reclaims on demand. */
 function availableIn({ directory, version, limitBytes }: Cgroup): number {
   const { usage, statPrefix } = cgroupVersions[version];
-  const cacheLines = new RegExp(`^${statPrefix}(?:in)?active_file (\\d+)$`, 'gm');
+  const cacheLines = new RegExp(`^${statPrefix}(?:(?:in)?active_file|slab_reclaimable) (\\d+)$`, 'gm');
   let usedBytes = Number(readKernelFile(join(directory, usage)));
+  // Version 1 does not say how much kernel memory is reclaimable. Without those caches, it is small.
+  if (version === 1) usedBytes -= Number(readKernelFile(join(directory, 'memory.kmem.usage_in_bytes')));
   for (const [, bytes] of readKernelFile(join(directory, 'memory.stat')).matchAll(cacheLines))
     usedBytes -= Number(bytes);
   return Math.max(0, limitBytes - Math.max(0, usedBytes));

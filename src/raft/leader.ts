@@ -162,11 +162,12 @@ export function handleFollowerUnreachable(leadership: Leadership, member: Member
   progress.becomeProbe(progress.state === 'probe' ? progress.next : progress.match + 1);
 }
 
-/** Returns the members that need a snapshot, and marks their snapshots as in flight. */
-export function takeSnapshotsWanted(leadership: Leadership): MemberId[] {
+/** Returns the members that need a snapshot and can receive it, and marks their snapshots as in flight. */
+export function takeSnapshotsWanted(core: Core, leadership: Leadership): MemberId[] {
   const wanted: MemberId[] = [];
   for (const [member, progress] of leadership.followers) {
     if (progress.stream !== 'wanted') continue;
+    if (progress.silentTicks > core.electionTicks || core.pausedFollowers.includes(member)) continue;
     progress.stream = 'inFlight';
     wanted.push(member);
   }
@@ -251,7 +252,7 @@ export function broadcastAppend(core: Core, leadership: Leadership, flush: Flush
     const hasEntries = progress.next <= core.log.lastIndex && !progress.isFull;
     // If the entries are deferred, so is the commit index, which their append will carry.
     if (hasEntries && progress.missedCommitQuorum && deferIfSpare(leadership, progress, flush, result)) continue;
-    maybeSendAppend(core, leadership, member, progress);
+    if (!core.pausedFollowers.includes(member)) maybeSendAppend(core, leadership, member, progress);
     if (progress.state !== 'replicate' || Math.min(core.commit, progress.match) <= progress.sentCommit) continue;
     if (flush.commit || progress.awaitedIndex > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
     else result.commitDeferred = true;

@@ -310,6 +310,11 @@ export class Raft {
     return this.#core.leadership?.uncommittedBytes ?? 0;
   }
 
+  /** Sets `Core.pausedFollowers`. */
+  pauseReplication(members: readonly MemberId[]): void {
+    this.#core.pausedFollowers = members;
+  }
+
   /** Records, on the leader, whether a follower is too slow to be a good transferee. */
   markSlow(member: MemberId, isSlow: boolean): void {
     const progress = this.#core.leadership?.followers.get(member);
@@ -338,7 +343,7 @@ export class Raft {
     const messages = core.takeMessages();
     const write = core.takeWrite();
     const committed = mayApply ? core.takeCommitted() : [];
-    const snapshotsWanted = core.leadership === undefined ? [] : takeSnapshotsWanted(core.leadership);
+    const snapshotsWanted = core.leadership === undefined ? [] : takeSnapshotsWanted(core, core.leadership);
     assertInvariants(core);
     const hasWork = messages.length + committed.length + snapshotsWanted.length > 0;
     if (!hasWork && write === undefined && readState === undefined && !roundsLost) return undefined;

@@ -8,9 +8,8 @@
 import type { HostClock } from '../api/host-clock.ts';
 import { largeBytesMin } from '../node/input-queue.ts';
 import type { Node } from '../node/node.ts';
-import { measureRewrittenBytes } from '../node/requests/quota.ts';
 import type { Command } from '../state/commands/command.ts';
-import { growthBytes } from '../state/quota.ts';
+import { growthBytes, rewrittenBytes } from '../state/quota.ts';
 
 /** The backend is far behind when this many bytes are waiting to be written to it. */
 export const backlogBytesMax = 16 * 1024 * 1024;
@@ -51,7 +50,7 @@ export class LargeWriteThrottle {
    */
   wait(command: Command, timeoutMs: number, call: { readonly signal: AbortSignal }): Promise<WaitResult> | undefined {
     if (this.#waiting.size === 0 && !this.#isBehind()) return undefined;
-    const bytes = growthBytes(command) + measureRewrittenBytes(command, this.#node.machine);
+    const bytes = growthBytes(command) + rewrittenBytes(command, this.#node.machine.valueBytes);
     if (bytes < largeBytesMin) return undefined;
     if (this.#waiting.size === 0) this.#schedulePoll();
     const sinceMs = this.#clock.nowMs();

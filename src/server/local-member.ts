@@ -120,6 +120,10 @@ export class LocalMember implements Member {
     return this.#node.health.isCutOff;
   }
 
+  get lacksSpace(): boolean {
+    return this.#node.space.redirectsClients;
+  }
+
   problems(): readonly Problem[] {
     return this.#node.health.problems();
   }
@@ -248,6 +252,7 @@ export class LocalMember implements Member {
       commitIndex: raft.commit,
       appliedIndex: machine.appliedIndex,
       sizeBytes: machine.sizeBytes,
+      liveBytes: machine.liveBytes,
       quotaBytes: reportedQuota(this.#node.options.quotaBytes),
       alarms: this.#alarms(),
       diskDamage: this.#config.diskDamage?.(),
@@ -255,13 +260,14 @@ export class LocalMember implements Member {
     };
   }
 
-  /** A corrupt member has stopped applying entries, including the one that raises its own alarm, so that alarm is added here. */
+  /** Adds the alarms that are not in the state. A corrupt member has stopped applying entries, including the one that raises its own. */
   #alarms(): readonly RaisedAlarm[] {
-    const { machine, options } = this.#node;
-    const raised = machine.alarms.list();
-    const { member } = options;
-    if (this.suspendReason !== 'corrupt' || machine.alarms.hasForMember(member, 'corrupt')) return raised;
-    return [...raised, { member, kind: 'corrupt' }];
+    const { machine, options, space } = this.#node;
+    const { alarms } = machine;
+    if (space.alarmCause === undefined && this.suspendReason !== 'corrupt') return alarms.list();
+    const added = space.alarmMembers.map((member): RaisedAlarm => ({ member, kind: 'noSpace' }));
+    if (this.suspendReason === 'corrupt') added.push({ member: options.member, kind: 'corrupt' });
+    return [...alarms.list(), ...added.filter(({ member, kind }) => !alarms.hasForMember(member, kind))];
   }
 
   header(): MemberHeader {

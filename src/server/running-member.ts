@@ -366,6 +366,7 @@ function buildNodeOptions(
     learnersMax: config.learnersMax,
     seed: randomBytes(8).readBigUInt64LE(),
     quotaBytes: effectiveQuota(config.quotaBytes),
+    limitsHistory: config.limitsHistory,
     coldSteps,
     observeLag: (lagMs) => metrics.leaseExpired(lagMs),
     observeMargin: (remainingMs, grantedMs) => metrics.keepAliveMargin(remainingMs, grantedMs),

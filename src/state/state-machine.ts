@@ -139,6 +139,11 @@ export class StateMachine {
     return this.#kv.sizeBytes + this.lessor.sizeBytes + this.users.sizeBytes;
   }
 
+  /** `sizeBytes` without the history: replaced values, and deleted keys with their tombstones. */
+  get liveBytes(): number {
+    return this.#kv.liveBytes + this.lessor.sizeBytes + this.users.sizeBytes;
+  }
+
   /** Returns the hash of the state as 32 hexadecimal digits. It excludes the applied index, so equal states have equal digests (D1). */
   digest(): string {
     return stateDigest(this.#sums, this.#counters());

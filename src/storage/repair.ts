@@ -58,6 +58,11 @@ export class DiskRepair {
     return this.#storage.current.damage ?? this.#storage.smallFileDamage;
   }
 
+  /** Whether `damage` is only a write that found the disk full, so that no data is at risk. */
+  get isIntact(): boolean {
+    return this.#storage.current.isIntact === true && this.#storage.smallFileDamage === undefined;
+  }
+
   /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects if an error other than damage prevents the verification. */
   async scrub(throttle: ScrubReader['throttle']): Promise<void> {
     // During a repair of these files, a finding could be outdated by the time it is reported.
@@ -126,10 +131,10 @@ export class DiskRepair {
     else await makeDirectory(generationPaths(member, this.#storage.identity.generation).log);
   }
 
-  /** Requires `bytes` in addition to the disk reserve, because using the reserve would raise a NOSPACE alarm. */
+  /** Requires `bytes` in addition to the disk reserve. After a full disk, the repair may use the reserve, because it ends the shortage. */
   async #requireSpace(bytes: number): Promise<void> {
     const { freeBytes, reserveBytes } = await measureSpace(this.#paths.root);
-    const missingMiB = Math.ceil((bytes + reserveBytes - freeBytes) / 2 ** 20);
+    const missingMiB = Math.ceil((bytes + (this.isIntact ? walSegmentBytes : reserveBytes) - freeBytes) / 2 ** 20);
     if (missingMiB > 0)
       throw new Error(`not enough disk space; free another ${missingMiB} MiB for ${this.#paths.root}`);
   }

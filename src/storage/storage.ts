@@ -25,6 +25,7 @@
  *
  * `MemberStorage`, in this file, holds the open generation and switches to its successor. The node (`node/node.ts`) decides what to write.
  * A failed write is normally fatal (S4), except while the generation is known to be damaged, when memory may hold the only intact copy.
+ * A write that finds the disk full is not fatal either: the same repair replaces the generation when there is space again.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -42,7 +43,7 @@ import { syncDirectory } from '../platform/files.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
 import type { DiskBackend } from './backend/backend.ts';
-import { classifyBackendError, isCausedByDamage } from './backend/errors.ts';
+import { classifyBackendError, isCausedByDamage, isCausedByFullDisk } from './backend/errors.ts';
 import type { BackendQuarantine } from './backend/quarantine.ts';
 import { type Identity, writeIdentity } from './datadir/identity.ts';
 import { refreshMembers, writeMembers } from './datadir/members-file.ts';
@@ -78,6 +79,8 @@ interface Generation {
   backendFormat: number;
   /** The first damage found in this generation. It is never cleared: a repair creates a new generation. */
   damage?: string;
+  /** `damage` is only a write that found the disk full. The files cannot be continued, but a restart would find all acknowledged data. */
+  isIntact?: boolean;
   /** The damaged backend accepts no more writes, so the log is the only record of later changes. */
   isBackendAbandoned?: boolean;
   /** Retries a WAL write that failed while there was damage. The write is acknowledged only once the next generation has it (S4). */
@@ -235,11 +238,13 @@ export class MemberStorage {
     });
   }
 
-  /** Reports a failed write as damage if damage may have caused it. Returns whether the process can continue, pending a repair. */
+  /** Reports a failed write that damage or a full disk may have caused. Returns whether the process can continue, pending a repair. */
   #tolerateAsDamage(error: Error): boolean {
     if (this.#ownership.detectTakeover()) return false;
     if (isCausedByDamage(error) || this.smallFileDamage !== undefined)
       this.#reportDamage(this.#current, classifyBackendError(error).text);
+    else if (isCausedByFullDisk(error))
+      this.#reportDamage(this.#current, classifyBackendError(error).text, { isIntact: true });
     return this.#current.damage !== undefined;
   }
 
@@ -474,8 +479,10 @@ export class MemberStorage {
     return generation;
   }
 
-  #reportDamage(generation: Generation, description: string): void {
-    if (generation !== this.#current || generation.damage !== undefined) return;
+  #reportDamage(generation: Generation, description: string, { isIntact = false } = {}): void {
+    const isNews = generation.damage === undefined || (generation.isIntact === true && !isIntact);
+    if (generation !== this.#current || !isNews) return;
+    generation.isIntact = isIntact;
     generation.damage = description;
     this.onDamage(description);
   }

@@ -28,6 +28,10 @@ class LaggingMember {
     return { ...template.status(), leader: this.leader, isLeader: this.isLeader };
   }
 
+  header() {
+    return { memberId: 1n };
+  }
+
   problems() {
     return this.leaderLink === undefined ? [] : [{ member: this.leader, kind: this.leaderLink }];
   }
@@ -189,4 +193,22 @@ test('D6: a corrupt member does not hide its error behind catching up', async ()
   await member.after(100);
   member.catchUp.onSnapshotData();
   expect([member.catchUp.phase, await member.after(10_000)]).toEqual(['isolated', 'isolated']);
+});
+
+test('the hung disk of a third member does not keep one from catching up', async () => {
+  const member = Object.assign(await running(), {
+    isCutOff: true,
+    problems: () => [{ member: 3n, kind: 'hung_disk' }],
+  });
+  expect(await member.after(2_000)).toBe('behind');
+});
+
+test('a member that lacks space refuses clients even if a barrier completes, and afterwards until it has caught up', async () => {
+  const member = started({ lagMs: 300, lacksSpace: true });
+  const phases = [];
+  member.catchUp.onChange(() => phases.push(member.catchUp.phase));
+  await member.after(5_000, () => member.catchUp.onSnapshotData());
+  member.lacksSpace = false;
+  await member.after(1_000);
+  expect(phases).toEqual(['outOfSpace', 'checking', 'current']);
 });

@@ -101,6 +101,7 @@ export class FakeMember implements Member {
   }
 
   isCutOff = false;
+  lacksSpace = false;
   problems = () => [];
 
   onSuspended(listener: () => void): void {
@@ -225,6 +226,7 @@ export class FakeMember implements Member {
       commitIndex: this.#index,
       appliedIndex: this.#index,
       sizeBytes: this.state.sizeBytes,
+      liveBytes: this.state.liveBytes,
       quotaBytes: this.quotaBytes,
       alarms: this.state.alarms.list(),
     };

@@ -31,10 +31,10 @@ test.each([
     {
       'slice/unit/memory.max': 1000,
       'slice/unit/memory.current': 900,
-      'slice/unit/memory.stat': 'file 50\ninactive_file 20\nactive_file 10',
+      'slice/unit/memory.stat': 'file 50\ninactive_file 20\nactive_file 10\nslab_reclaimable 400\nslab_unreclaimable 7',
     },
     1000,
-    130,
+    530,
   ],
   [
     'a throttling limit',
@@ -72,9 +72,10 @@ test.each([
       'memory/memory.limit_in_bytes': 1000,
       'memory/memory.usage_in_bytes': 900,
       'memory/memory.stat': 'active_file 2\ntotal_inactive_file 20\ntotal_active_file 10',
+      'memory/memory.kmem.usage_in_bytes': 400,
     },
     1000,
-    130,
+    530,
   ],
 ])('on Linux, with %s', async (_, membership, files, limit, available) => {
   const root = await scratchDirectory();

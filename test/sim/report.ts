@@ -10,6 +10,7 @@ import { Violation } from './violation.ts';
 export interface RunHooks {
   /** The quota of each member. The default is large enough for all schedules. */
   readonly quotaBytes?: number | undefined;
+  readonly limitsHistory?: boolean | undefined;
   /** Creates the checkers. By default all are used. */
   readonly observe?: (context: RunContext) => Observer;
   /** Receives a description of each event, which is slow. `member` is 0-based, or -1 for a client or the simulation itself. */

@@ -51,6 +51,7 @@ export class Simulation {
   /** Whether disk damage may affect a majority. */
   readonly isDamageUnlimited: boolean;
   readonly quotaBytes: number;
+  readonly limitsHistory: boolean | undefined;
   /** Cleared to stop the client load at the end of a run. */
   isLoadRunning = true;
   /** The active waits in lock queues. */
@@ -71,6 +72,7 @@ export class Simulation {
   constructor(schedule: Schedule, hooks: Required<Pick<RunHooks, 'observe'>> & RunHooks) {
     this.schedule = schedule;
     this.isDamageUnlimited = schedule.profile === 'scorched';
+    this.limitsHistory = hooks.limitsHistory;
     this.quotaBytes = hooks.quotaBytes ?? 512 * 1024 * 1024;
     const { seed, members, voters = members, clients, noise } = schedule;
     this.timeline = new Timeline(new Prng(seed, 'ties'));

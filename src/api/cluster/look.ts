@@ -102,6 +102,8 @@ function buildReport(member: Member, metrics: Metrics): Sparse<MemberReport> {
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     sizeBytes: status.sizeBytes,
+    liveBytes: status.liveBytes,
+    quotaBytes: status.quotaBytes,
     errors: statusErrors(status, member),
     ...metrics.leaseTotals(),
     heaviestClients: metrics.clients.heaviest,

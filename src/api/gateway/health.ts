@@ -16,7 +16,7 @@ type Check = (member: Member) => Promise<string | undefined>;
 
 const linearizableRead: Check = async (member) => {
   if (member.isCutOff) return errorText('noLeader');
-  if (member.catchUp.phase === 'behind') return errorText('behindLeader');
+  if (member.catchUp.refusal !== undefined) return errorText(member.catchUp.refusal);
   try {
     await member.barrier({ timeoutMs: checkTimeoutMs, signal: AbortSignal.timeout(checkTimeoutMs) });
     // etcd serves nothing before it has published its name and client URLs through Raft, so scripts expect a healthy member's name and URLs

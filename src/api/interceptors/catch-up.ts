@@ -117,7 +117,7 @@ class HeldCalls {
   add(call: HeldCall): void {
     const { catchUp, clock } = this.#api.member;
     const bytes = requestWeight(call.requestBytes);
-    if (catchUp.phase === 'behind' || this.#bytes + bytes > waitingBytesMax) refuse(call);
+    if (catchUp.refusal !== undefined || this.#bytes + bytes > waitingBytesMax) refuse(call, catchUp);
     else if (hasCallEnded(call.ctx)) call.fail(rpcError('canceled'));
     else {
       this.#bytes += bytes;
@@ -142,7 +142,7 @@ class HeldCalls {
     try {
       // A write whose caller has given up must have no effect.
       if (ctx.timeoutMs !== undefined && ctx.timeoutMs <= 0) call.fail(rpcError('deadlineExceeded'));
-      else if (member.catchUp.phase === 'behind') refuse(call);
+      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);
       else call.run();
     } catch (error) {
       call.fail(toRpcError(error, onBug));
@@ -156,9 +156,9 @@ class HeldCalls {
  */
 const clientv3RetryText = 'there is no connection available';
 
-function refuse({ ctx, method, fail }: HeldCall): void {
+function refuse({ ctx, method, fail }: HeldCall, { refusal }: Member['catchUp']): void {
   ctx.connection?.goAway?.();
-  const { code, message } = rpcError('behindLeader');
+  const { code, message } = rpcError(refusal ?? 'behindLeader');
   const isClientv3 = ctx.metadata.get(clientVersionKey) !== undefined;
   fail(
     isClientv3 && method.kind === 'unary' ? new RpcError(code, clientv3RetryText) : new TryAnotherMember(code, message),

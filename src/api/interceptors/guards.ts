@@ -197,7 +197,7 @@ const credentialCheckIntervalMs = 1_000;
 /**
  * Guards the services that access keys and leases. If this member's state differs from that of the other members (D6), RPCs fail with
  * etcd's `corrupt cluster`, and so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds
- * with `no leader`.
+ * with `no leader`. One that is out of space ends its streams, except for keep-alives, to which the leader responds.
  *
  * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
  * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.
@@ -219,6 +219,13 @@ export function guardState(member: Member): Interceptor {
       for (const { outgoing } of streams.all()) outgoing.fail(rpcError(member.suspendReason ?? 'corrupt'));
     }),
   );
+  member.catchUp.onChange(() => {
+    if (member.catchUp.phase !== 'outOfSpace') return;
+    for (const { outgoing, ctx } of streams.all()) {
+      ctx.connection?.goAway?.();
+      if (!keepAlives.has(ctx)) outgoing.fail(rpcError('memberLacksSpace'));
+    }
+  });
   const createGuard = (name: string): Guard => ({
     check: () => (member.suspendReason === undefined ? undefined : rpcError(member.suspendReason)),
     onStream: (outgoing, ctx) => {

@@ -62,6 +62,7 @@ export class AcquireCall {
   #joinRevision = 0;
   #writeRevision = 0;
   #queueWaiter: QueueWaiter | undefined;
+  #unsubscribe: (() => void) | undefined;
   /** Whether the RPC is idle until the next call of `#wake`. */
   #isIdle = false;
 
@@ -120,6 +121,7 @@ export class AcquireCall {
   #wait(): void {
     this.#queueWaiter = new QueueWaiter(this.#member.hub, this.#candidate as Candidate, this.#wake);
     onCallEnd(this.#ctx, this.#wake);
+    this.#unsubscribe = this.#member.catchUp.onChange(this.#wake);
     this.#scheduleCheck();
   }
 
@@ -143,7 +145,8 @@ export class AcquireCall {
 
   #checkPosition(confirmed: boolean): void {
     if (hasCallEnded(this.#ctx)) throw rpcError('canceled');
-    const { state } = this.#member;
+    const { state, catchUp } = this.#member;
+    if (catchUp.phase === 'outOfSpace') throw rpcError('memberLacksSpace');
     if (state.authorizer.enabled) this.#checkPermissions();
     this.#isIdle = true;
     const position = (this.#queueWaiter as QueueWaiter).check(state);
@@ -188,11 +191,13 @@ export class AcquireCall {
 
   #end(result: AcquireResult): void {
     this.#queueWaiter?.close();
+    this.#unsubscribe?.();
     this.#result.done(result);
   }
 
   readonly #fail = (error: unknown): void => {
     this.#queueWaiter?.close();
+    this.#unsubscribe?.();
     this.#result.failed(error);
   };
 }

@@ -44,9 +44,12 @@ export async function runAlarmAction(
     return [];
   }
   const command = { type: 'alarm', action, member: target, kind } as const;
+  const wasShown = member.status().alarms.some((raised) => raised.member === target && raised.kind === kind);
   const { result } = await write(member, command, 'done', ctx, requestBytes);
-  // `touched` is 0 if the alarm to disarm was not raised.
-  return action === 'activate' || result.touched > 0 ? [{ member: target, kind }] : [];
+  // `touched` is 0 if the alarm to disarm was not stored.
+  return action === 'activate' || result.touched > 0 || (wasShown && kind === 'noSpace')
+    ? [{ member: target, kind }]
+    : [];
 }
 
 export function alarmMessage({ member, kind }: RaisedAlarm): Message<'AlarmMember'> {

@@ -105,7 +105,7 @@ export function statusErrors(status: MemberStatus, { suspendReason, catchUp }: M
   const leaderless = status.leader === NO_MEMBER ? [errorText('noLeader')] : [];
   const awaitingSnapshot =
     suspendReason === 'noLeader' ? ['leasehold: this member waits for the state of another'] : [];
-  const behind = catchUp.phase === 'behind' ? [errorText('behindLeader')] : [];
+  const behind = catchUp.refusal === undefined ? [] : [errorText(catchUp.refusal)];
   const damaged = status.diskDamage === undefined ? [] : [`leasehold: ${status.diskDamage}`];
   const diverged = status.hasDiverged === true ? ['leasehold: the history of this member has diverged'] : [];
   return [...leaderless, ...awaitingSnapshot, ...behind, ...damaged, ...diverged, ...status.alarms.map(alarmText)];

@@ -155,6 +155,7 @@ const errorsByName = {
   // "Image" in this released text means the backend.
   backendUnreadable: ['Unavailable', 'leasehold: the image of this member cannot be read now; ask another member'],
   catchingUp: ['Unavailable', 'leasehold: this member is still applying its log; try again, or ask another member'],
+  memberLacksSpace: ['Unavailable', 'leasehold: this member is short of disk space or memory'],
   behindLeader: ['Unavailable', 'leasehold: this member is catching up with the leader'],
   internal: ['Internal', 'leasehold: internal error'],
 } as const satisfies Record<string, readonly [CodeName, string]>;

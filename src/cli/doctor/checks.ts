@@ -72,7 +72,7 @@ interface MetricCheck {
   readonly check: string;
   readonly measure: (metrics: ParsedMetrics) => number | undefined;
   readonly max: number;
-  readonly format: (value: number) => string;
+  readonly format: (value: number, metrics: ParsedMetrics) => string;
   readonly fix: string;
 }
 
@@ -80,11 +80,15 @@ const formatP99 = (seconds: number): string =>
   Number.isFinite(seconds)
     ? `p99 within ${formatDuration(Math.ceil(seconds * 1_000))}`
     : 'p99 above the largest bucket';
-const formatUsage = (ratio: number): string => `${Math.round(ratio * 100)} % used`;
+const formatPercent = (ratio: number): string => `${Math.round(ratio * 100)} %`;
+const formatUsage = (ratio: number): string => `${formatPercent(ratio)} used`;
 const measureUsage = (used: string, limit: string) => (metrics: ParsedMetrics) => {
   const [usedValue, limitValue] = [metrics.value(used), metrics.value(limit)];
   return usedValue === undefined || limitValue === undefined || !(limitValue > 0) ? undefined : usedValue / limitValue;
 };
+const sizeMetric = 'etcd_mvcc_db_total_size_in_bytes';
+const quotaUsage = (used: string, metrics: ParsedMetrics): number | undefined =>
+  measureUsage(used, 'etcd_server_quota_backend_bytes')(metrics);
 
 const metricChecks: readonly MetricCheck[] = [
   {
@@ -131,9 +135,13 @@ const metricChecks: readonly MetricCheck[] = [
   },
   {
     check: 'space',
-    measure: measureUsage('etcd_mvcc_db_total_size_in_bytes', 'etcd_server_quota_backend_bytes'),
+    measure: (metrics) => quotaUsage('leasehold_quota_used_bytes', metrics) ?? quotaUsage(sizeMetric, metrics),
     max: usageMax,
-    format: formatUsage,
+    format: (ratio, metrics) => {
+      const [total = 0, live] = [quotaUsage(sizeMetric, metrics), quotaUsage('leasehold_live_data_bytes', metrics)];
+      if (live === undefined) return formatUsage(ratio);
+      return `${formatUsage(total)}: ${formatPercent(live)} live data, ${formatPercent(total - live)} history`;
+    },
     fix: 'compact (leasectl compaction REVISION), delete keys, or raise --quota-backend-bytes on all members',
   },
 ];
@@ -226,7 +234,7 @@ function checkAlarms(members: readonly MemberStatus[]): Finding {
   const raised = [...new Set(members.flatMap((member) => (hasDiverged(member) ? [] : member.alarms)))];
   const isOutOfSpace = raised.some((alarm) => alarm.startsWith('NOSPACE'));
   const page = isOutOfSpace ? 'docs/OPERATING.md#space' : guide;
-  const fix = `see that member's log and ${page}; then run leasectl alarm disarm`;
+  const fix = `see that member's log and ${page}; if the alarm outlasts its cause, run leasectl alarm disarm`;
   return finding('alarms', raised.length === 0, raised.join('; ') || 'none', fix);
 }
 
@@ -264,11 +272,11 @@ function checkMetric(
 ): Finding | undefined {
   const values = members.flatMap(({ name, metrics }) => {
     const value = measure(metrics);
-    return value === undefined || Number.isNaN(value) ? [] : [{ name, value }];
+    return value === undefined || Number.isNaN(value) ? [] : [{ name, value, metrics }];
   });
   const [worst] = values.sort((a, b) => b.value - a.value);
   if (worst === undefined) return undefined;
-  const says = `${format(worst.value)}${members.length > 1 ? ` (${worst.name})` : ''}`;
+  const says = `${format(worst.value, worst.metrics)}${members.length > 1 ? ` (${worst.name})` : ''}`;
   return finding(check, worst.value <= max, says, fix);
 }
 
@@ -278,6 +286,7 @@ type Member = Pick<Messages['MemberLook'], 'id' | 'name' | 'report'>;
 const remedies = {
   disks: `check that member's volume and what else writes to it: ${guide}#slow-or-hung-disk`,
   'peer links': `check firewalls and routes between the peer ports in both directions, and the members' CPU: ${guide}#broken-peer-link`,
+  'free space': 'free disk space or memory on that member, which then recovers by itself: docs/OPERATING.md#space',
   pauses: `look for CPU limits, swapping, and snapshots or migrations of the virtual machine: ${guide}#long-pauses`,
 };
 const clientsShown = 3;

@@ -17,11 +17,12 @@ export interface ReportingMember<Id> {
 export interface DescribedProblem<Id> {
   /** The member that `text` names first. */
   readonly member: Id;
-  readonly topic: 'disks' | 'peer links' | 'pauses';
+  readonly topic: 'disks' | 'peer links' | 'pauses' | 'free space';
   readonly text: string;
 }
 
 const diskKinds = ['slow_disk', 'hung_disk'];
+const spaceKinds = ['full_disk', 'low_memory'];
 /** The default election timeout. */
 const longPauseMs = 1_000n;
 
@@ -47,7 +48,7 @@ function observes<Id>({ report }: ReportingMember<Id>, subject: Id, ...kinds: re
 function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: ReportingMember<Id>): DescribedProblem<Id> {
   // A member reports `cut_off` when it cannot serve clients, because of either its disk or its peer links.
   const isDisk = kind === 'cut_off' ? observes(subject, subject.id, ...diskKinds) : diskKinds.includes(kind);
-  const topic = isDisk ? 'disks' : 'peer links';
+  const topic = spaceKinds.includes(kind) ? 'free space' : isDisk ? 'disks' : 'peer links';
   const about = ({ id, name }: ReportingMember<Id>, text: string): DescribedProblem<Id> => ({
     member: id,
     topic,
@@ -57,6 +58,8 @@ function describe<Id>(kind: string, subject: ReportingMember<Id>, observer: Repo
   const texts = new Map([
     ['slow_disk', 'has a slow disk'],
     ['hung_disk', 'has a hung disk: a write has not finished'],
+    ['full_disk', 'has an almost full disk'],
+    ['low_memory', 'has almost no free memory'],
     ['unreachable', `is unreachable: ${observer.name} receives nothing from it`],
     ['slow_link', `has slow round trips to ${observer.name}`],
     ['cut_off', 'is cut off and sends clients to other members'],

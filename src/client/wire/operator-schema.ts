@@ -85,7 +85,7 @@ export const operatorSchema = {
   MemberReport: `release=1:string leader=2:uint64 term=3:uint64 commitIndex=4:uint64 appliedIndex=5:uint64 sizeBytes=6:int64
     errors=7:*string renewals=8:int64 expiries=9:int64 expiryLagMs=10:int64 roundTrips=11:*RoundTrip lines=12:*LogLine upMs=13:int64
     soonest=14:*int64 history=15:*Totals frozenLeftMs=16:int64 tokenActivity=17:bytes problems=18:*Problem longestPauseMs=19:int64
-    heaviestClients=30:*ClientLoad`,
+    liveBytes=20:int64 quotaBytes=21:int64 heaviestClients=30:*ClientLoad`,
   Totals: 'upMs=1:int64 renewals=2:int64 expiries=3:int64 expiryLagMs=4:int64',
   // `queued` requests wait for admission control, and `delayMs` is the longest recent wait. `refused` counts rejections at a limit.
   ClientLoad: `user=1:string address=2:string connections=3:int64 requestsPerSecond=4:int64 bytesPerSecond=5:int64 queued=6:int64

@@ -11,7 +11,7 @@ import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
 import type { NodeOptions } from '../options.ts';
-import type { HealthReport, PeerMessage } from '../peer-message.ts';
+import type { HealthReport, PeerMessage, Shortage, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
 import { DiskLatency } from './disk-latency.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
@@ -21,9 +21,19 @@ import { SlownessDetector } from './slowness.ts';
 
 /**
  * These names appear in metrics, logs and the API. `unreachable`: none of the member's reports arrive. `one_way_link`: they arrive, but it
- * does not receive ours. `hung_disk`: a write is overdue. `cut_off`: see `Health.isCutOff`.
+ * does not receive ours. `hung_disk`: a write is overdue. `cut_off`: see `Health.isCutOff`. `full_disk` and `low_memory`: a shortage.
  */
-export type ProblemKind = 'slow_disk' | 'hung_disk' | 'slow_link' | 'one_way_link' | 'unreachable' | 'cut_off';
+export const problemKinds = [
+  'slow_disk',
+  'hung_disk',
+  'slow_link',
+  'one_way_link',
+  'unreachable',
+  'cut_off',
+  'full_disk',
+  'low_memory',
+] as const;
+export type ProblemKind = (typeof problemKinds)[number];
 
 /** A fault of `member`, or of the link to it, as this member observes it. */
 export interface Problem {
@@ -41,6 +51,8 @@ const behindTimeouts = 1 / 3;
 const backendWriteMsMax = 60_000;
 
 type Clock = Pick<LessorClock, 'hostMs' | 'nowMs'>;
+/** The fields of a report that other parts of the node supply. */
+type ReportedState = () => { readonly appliedTerm: Term; readonly space: SpaceStatus };
 
 export class Health {
   /** The latency of WAL writes, and of backend writes. */
@@ -51,7 +63,7 @@ export class Health {
   readonly #raft: Raft;
   readonly #ports: Ports;
   readonly #clock: Clock;
-  readonly #appliedTerm: () => Term;
+  readonly #state: ReportedState;
   readonly #timeoutMs: number;
   /** If the interval between two reports ends late, the following interval is shortened by up to this much. */
   readonly #latenessMsMax: number;
@@ -66,8 +78,8 @@ export class Health {
   /** When this member stops being cut off, if its links stay slow but working. */
   #recoveredAtMs = 0;
 
-  constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, appliedTerm: () => Term) {
-    this.#appliedTerm = appliedTerm;
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
+    this.#state = state;
     this.#raft = raft;
     this.#ports = ports;
     this.#clock = clock;
@@ -78,6 +90,10 @@ export class Health {
     this.#diskSlowness = new SlownessDetector(this.#timeoutMs);
     this.#leaderMonitor = new LeaderMonitor(raft);
     this.slowLeader = new SlowLeaderDetector(raft, ports, this.#timeoutMs);
+  }
+
+  get peers(): ReadonlyMap<MemberId, PeerHealth> {
+    return this.#peers;
   }
 
   /** Whether this member cannot serve, and waiting for an election would not change that. */
@@ -108,6 +124,10 @@ export class Health {
     if (!isApplying) this.slowLeader.check(this.#latency, isIdle, this.#peers, this.#clock.nowMs);
     this.#leaderMonitor.check(this.#peers);
     this.#updateCutOff();
+    this.sendReports();
+  }
+
+  sendReports(): void {
     for (const [member, peer] of this.#peers) this.#send(member, peer, { wantsResponse: !peer.isReachable });
   }
 
@@ -127,9 +147,11 @@ export class Health {
    * A new leader serves nothing until it has applied the entries of earlier terms. It therefore hands over to a follower that has applied
    * them already. Elections compare only logs, and a member that has returned under load can have the log long before it has applied it.
    */
-  #yieldIfBehind({ from, appliedTerm }: HealthReport): void {
+  #yieldIfBehind({ from, appliedTerm, space }: HealthReport): void {
     const raft = this.#raft;
-    if (appliedTerm !== raft.term || this.#appliedTerm() === raft.term || raft.leadTransferee !== NO_MEMBER) return;
+    if (space?.shortage !== undefined) return;
+    if (appliedTerm !== raft.term || this.#state().appliedTerm === raft.term || raft.leadTransferee !== NO_MEMBER)
+      return;
     const { nowMs } = this.#clock;
     if (this.#behind.term !== raft.term) this.#behind = { term: raft.term, sinceMs: nowMs };
     if (nowMs - this.#behind.sinceMs < behindTimeouts * this.#timeoutMs) return;
@@ -158,9 +180,11 @@ export class Health {
     };
     add(this.#raft.id, this.#diskProblem(this.#diskPendingMs(), this.#diskSlowness));
     add(this.#raft.id, this.isCutOff ? 'cut_off' : undefined);
+    add(this.#raft.id, shortageProblem(this.#state().space.shortage));
     for (const [member, peer] of this.#peers) {
       if (peer.isSending) add(member, this.#diskProblem(peer.report?.diskPendingMs ?? 0, peer.disk));
       add(member, linkProblem(peer));
+      add(member, shortageProblem(peer.shortage));
     }
     return problems;
   }
@@ -249,9 +273,14 @@ export class Health {
       diskPendingMs: Math.round(this.#diskPendingMs()),
       isCoolingDown: this.slowLeader.isCoolingDown,
       wantsResponse,
-      appliedTerm: this.#appliedTerm(),
+      ...this.#state(),
     });
   }
+}
+
+function shortageProblem(shortage: Shortage | undefined): ProblemKind | undefined {
+  if (shortage === undefined) return undefined;
+  return shortage === 'disk' ? 'full_disk' : 'low_memory';
 }
 
 function linkProblem(peer: PeerHealth): ProblemKind | undefined {

@@ -6,7 +6,7 @@
  * Silence is counted in this member's report intervals, and a pause of this process ends only one interval, so it does not make the peer
  * look unreachable.
  */
-import type { HealthReport } from '../peer-message.ts';
+import type { HealthReport, Shortage } from '../peer-message.ts';
 import { SlownessDetector, slowThresholdMs } from './slowness.ts';
 
 /** Reports that each member sends to each peer in one election timeout. */
@@ -40,6 +40,8 @@ export class PeerHealth {
   peakLatencyMs = 0;
   /** Whether the peer was asked for an immediate report in this interval. */
   isProbed = false;
+  /** The intervals that have ended since the peer first reported its shortage. */
+  shortageIntervals = 0;
   readonly disk: SlownessDetector;
   readonly link: SlownessDetector;
 
@@ -62,6 +64,15 @@ export class PeerHealth {
   /** Whether a usable echo arrived within about an election timeout. */
   get isReachable(): boolean {
     return this.#intervalsWithoutUsableEcho < reportsPerTimeout;
+  }
+
+  get shortage(): Shortage | undefined {
+    return this.isSending ? this.report?.space?.shortage : undefined;
+  }
+
+  /** Whether entries reach the peer's disk. */
+  get canStore(): boolean {
+    return this.isReceiving && (this.report?.diskPendingMs ?? 0) <= this.#timeoutMs;
   }
 
   /** Whether a timely echo arrived within about an election timeout. */
@@ -117,6 +128,7 @@ export class PeerHealth {
     this.#longestRoundTripMs = 0;
     this.peakLatencyMs *= peakDecay;
     this.isProbed = false;
+    this.shortageIntervals = this.report?.space?.shortage === undefined ? 0 : this.shortageIntervals + 1;
     this.disk.add(this.isSending ? (this.report?.diskMs ?? 0) : 0);
     this.link.add(this.isReceiving ? this.roundTripMs : 0);
   }

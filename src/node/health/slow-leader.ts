@@ -69,9 +69,11 @@ export class SlowLeaderDetector {
     const backlogMs = isCoolingDown && !hasJustTransferred ? 0 : this.#linkBacklogMs(own, commitDelayMs);
     const latencyMs = own.diskMs + own.linkMs + backlogMs;
     const acceptableMs = Math.max(latencyMs / slownessRatio, slowThresholdMs(this.#timeoutMs));
-    for (const [member, peer] of peers) raft.markSlow(member, peer.peakLatencyMs > acceptableMs);
+    for (const [member, peer] of peers)
+      raft.markSlow(member, peer.peakLatencyMs > acceptableMs || peer.shortage !== undefined);
     const isOutperformed = hasQuorum(raft.configuration, (voter) => {
       const peer = peers.get(voter);
+      if (peer?.shortage !== undefined) return false;
       return peer?.report !== undefined && peer.isSending && peer.peakLatencyMs * slownessRatio < latencyMs;
     });
     const thresholdMs = slowThresholdMs(this.#timeoutMs) * (isCoolingDown ? cooldownThresholdFactor : 1);

@@ -19,6 +19,7 @@ import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/l
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
 import type { Raft } from '../../raft/raft.ts';
+import { type Caller, internalCaller } from '../../state/auth/caller.ts';
 import type { Command, LeaseId, Origin } from '../../state/commands/command.ts';
 import type { LeaseObserver, StateMachine } from '../../state/state-machine.ts';
 import type { Entry, Index, MemberId, Term } from '../../storage/format/entry.ts';
@@ -27,6 +28,7 @@ import type { LeaseHistory } from '../lease-history.ts';
 import type { NodeOptions } from '../options.ts';
 import type { ForwardQueries, PeerQuery, PeerResponse, TtlTransfer } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
+import type { HistoryLimit } from '../space/history-limit.ts';
 import { CommitDelay } from './commit-delay.ts';
 import { SweepScheduler } from './sweep-scheduler.ts';
 import { decodeTtls, encodeTtls } from './ttl-transfer.ts';
@@ -82,6 +84,7 @@ export class LeaderTasks {
   readonly #options: NodeOptions;
   readonly #machine: StateMachine;
   readonly #sweepScheduler: SweepScheduler;
+  readonly #historyLimit: HistoryLimit;
   readonly #commitDelay = new CommitDelay();
   #nextFormatCheckMs = Number.NEGATIVE_INFINITY;
   #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
@@ -116,7 +119,9 @@ export class LeaderTasks {
     electionTimeoutMs: number,
     clock: LeaseClock,
     leaseHistory: LeaseHistory,
+    historyLimit: HistoryLimit,
   ) {
+    this.#historyLimit = historyLimit;
     this.#clock = clock;
     this.#leaseHistory = leaseHistory;
     leaseHistory.onStateLoaded(raft.lastIndex);
@@ -173,6 +178,7 @@ export class LeaderTasks {
     const unticketed = this.leaderTerm === undefined ? this.#inbox.splice(0) : [];
     if (this.primary.term === undefined || this.#isPrimary()) return unticketed;
     const waiting = this.primary.demote();
+    this.#historyLimit.reset();
     this.#isPromoting = false;
     this.#ttlsSentAt = undefined;
     return [...waiting, ...unticketed];
@@ -274,9 +280,22 @@ export class LeaderTasks {
       this.#nextRepeatMs = dueMs + repeatIntervalMs;
     }
     const maintenance =
-      this.#checkpointFreeze() ?? this.#upgradeFormat(peers, nowMs) ?? this.#sweepScheduler.decide(term, nowMs);
+      this.#checkpointFreeze() ??
+      this.#upgradeFormat(peers, nowMs) ??
+      this.#historyLimit.decide(this.#machine) ??
+      this.#sweepScheduler.decide(term, nowMs);
     const commands = this.primary.decide(dueMs, limits);
     return maintenance === undefined ? commands : [maintenance, ...commands];
+  }
+
+  /** The caller to record with a command from `decide`. Only those that clients can send too need one. */
+  callerOf({ type }: Command): Caller | undefined {
+    return type === 'compact' ? this.#machine.authorizer.proposalCaller(internalCaller) : undefined;
+  }
+
+  /** Whether clients' commands must wait until history has been removed. */
+  get awaitsCompaction(): boolean {
+    return this.#historyLimit.isBehind(this.#machine);
   }
 
   #limits(): PrimaryLimits {
@@ -313,6 +332,7 @@ export class LeaderTasks {
   /** Takes back a command from `decide` that could not be proposed. */
   onProposalDropped(command: Command): void {
     if (command.type === 'sweep') this.#sweepScheduler.reset();
+    else if (command.type === 'compact') this.#historyLimit.onCommandEnded();
     else if (command.type !== 'raise' && command.type !== 'frozen') this.primary.onProposalDropped(command);
   }
 
@@ -329,6 +349,7 @@ export class LeaderTasks {
       if (slot !== NO_SLOT && this.#machine.lessor.stampAt(slot) > this.#stampBefore) this.observer.onGranted(slot);
     }
     if (command.type === 'sweep') this.#sweepScheduler.onApplied(command);
+    if (command.type === 'compact') this.#historyLimit.onCommandEnded();
     if (this.primary.term === undefined) return;
     if (command.type === 'revoke') this.primary.onRevokeApplied(command.id);
     else if (isPrimaryCommand(command)) {

@@ -13,7 +13,6 @@ import type { ForwardRejection, ForwardReplies } from '../peer-message.ts';
 import { CompactionWaits } from './compaction-waits.ts';
 import { LeaseQueries } from './lease-queries.ts';
 import { Proposals } from './proposals.ts';
-import { Quota } from './quota.ts';
 import { ReadBarriers } from './read-barriers.ts';
 import type { RejectReason } from './response.ts';
 
@@ -24,7 +23,6 @@ export class ClientRequests {
   readonly reads: ReadBarriers;
   readonly leaseQueries: LeaseQueries;
   readonly compactionWaits = new CompactionWaits();
-  readonly quota: Quota;
   readonly #boot: number;
   #rejectReason: RejectReason | undefined;
   #term: Term = 0;
@@ -34,7 +32,6 @@ export class ClientRequests {
   constructor(options: NodeOptions, electionTimeoutMs: number) {
     this.#boot = options.boot;
     this.proposals = new Proposals(options.member, options.boot, electionTimeoutMs);
-    this.quota = new Quota(options, this.proposals, electionTimeoutMs);
     this.reads = new ReadBarriers(electionTimeoutMs);
     this.leaseQueries = new LeaseQueries(electionTimeoutMs);
   }

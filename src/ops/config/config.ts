@@ -19,6 +19,7 @@ import {
   type AutoCompactionRule,
   readAutoCompaction,
   readDuration,
+  readLimitsHistory,
   readQuota,
   readRaftTimings,
   readRequestBytesMax,
@@ -47,8 +48,10 @@ export interface MemberConfig extends Addresses, BootstrapConfig {
   readonly heartbeatMs: number;
   readonly electionMs: number;
   readonly quotaBytes: number;
-  /** Undefined if auto-compaction is disabled. */
+  /** Undefined without a retention. */
   readonly autoCompaction: AutoCompactionRule | undefined;
+  /** Whether history is compacted before it would fill the quota, the disks or the memory. */
+  readonly limitsHistory: boolean;
   readonly learnersMax: number;
   /** A working member is removed only if a quorum of the others has been connected for this long (--strict-reconfig-check). */
   readonly steadyMs: number;
@@ -183,6 +186,7 @@ function buildConfig(values: FlagValues): MemberConfig {
     electionMs,
     quotaBytes: readQuota(values),
     autoCompaction: readAutoCompaction(values),
+    limitsHistory: readLimitsHistory(values),
     // As in etcd, a peer counts as healthy after five seconds of being connected.
     steadyMs: values.boolean('strict-reconfig-check') ? 5_000 : 0,
     learnersMax: values.integer('max-learners', 1, 1_000),

@@ -80,6 +80,13 @@ export function readAutoCompaction(values: FlagValues): AutoCompactionRule | und
   return { mode, periodMs: Math.max(compactionPeriodMsMin, periodMs) };
 }
 
+/** An explicit retention of 0 asks for no automatic compaction at all, unless the switch is set too. */
+export function readLimitsHistory(values: FlagValues): boolean {
+  const flag = 'auto-compaction-when-full';
+  if (values.explicit(flag) !== undefined) return values.boolean(flag);
+  return (values.explicit('auto-compaction-retention') ?? '') === '' || readAutoCompaction(values) !== undefined;
+}
+
 /** As in etcd, 0 means the default, and values below the minimum are raised to it. */
 export function readWatchProgressInterval(values: FlagValues): number {
   const flag = 'watch-progress-notify-interval';

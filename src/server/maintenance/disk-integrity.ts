@@ -49,6 +49,7 @@ export class DiskIntegrity {
       state: () => (node.raft.needsSnapshot ? undefined : node.machine),
       onDamage: (damage) => {
         this.selfRepair.onDamage(damage);
+        if (diskRepair.isIntact) return;
         this.scrubber.request();
         void peers.reportDiskDamage();
       },

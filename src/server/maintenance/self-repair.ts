@@ -33,8 +33,8 @@ export class SelfRepair {
 
   /** One line for health checks and status responses; undefined if no damage is known. */
   get status(): string | undefined {
-    const { damage } = this.#diskRepair;
-    if (damage === undefined) return undefined;
+    const { damage, isIntact } = this.#diskRepair;
+    if (damage === undefined || isIntact) return undefined;
     const state = this.#lastError === undefined ? 'a repair is in progress' : `cannot repair it: ${this.#lastError}`;
     return `the data directory is damaged (${damage}); ${state}`;
   }
@@ -43,7 +43,11 @@ export class SelfRepair {
     const reaction = this.#isStopped
       ? 'this was found too late in the shutdown for a repair'
       : 'repairing it from memory, so do not restart this member';
-    this.#log.error(`the data directory is damaged; ${reaction}`, { damage });
+    if (this.#diskRepair.isIntact)
+      this.#log.warn('the disk is full; nothing is lost, and the data directory is rewritten when there is space', {
+        damage,
+      });
+    else this.#log.error(`the data directory is damaged; ${reaction}`, { damage });
     if (!this.#isStopped) void this.attempt();
   }
 
@@ -59,6 +63,7 @@ export class SelfRepair {
    * does not need the state in this member's memory.
    */
   async waitUntilSafe(isStateExpendable: () => Promise<boolean>): Promise<void> {
+    if (this.#diskRepair.isIntact) return await this.#attempt;
     if (this.#diskRepair.damage !== undefined) this.#log.warn('shutdown waits for the repair of the data directory');
     await this.attempt();
     for (let checks = 0; this.#diskRepair.damage !== undefined && !(await isStateExpendable()); checks++) {
@@ -83,15 +88,18 @@ export class SelfRepair {
     const logProgress = (): void =>
       this.#log.info('repairing the data directory', { writtenBytes: this.#diskRepair.writtenBytes });
     const progress = setInterval(logProgress, progressIntervalMs);
+    const { isIntact } = this.#diskRepair;
     try {
       do await this.#diskRepair.run();
       while (this.#diskRepair.damage !== undefined);
-      this.repairs++;
       this.#lastError = undefined;
       this.#retryMs = retryMsMin;
-      this.#log.warn('repaired the data directory; check the disk and the kernel log', {
-        tookMs: Math.round(performance.now() - startMs),
-      });
+      const tookMs = Math.round(performance.now() - startMs);
+      if (isIntact) this.#log.info('rewrote the data directory after a full disk', { tookMs });
+      else {
+        this.repairs++;
+        this.#log.warn('repaired the data directory; check the disk and the kernel log', { tookMs });
+      }
     } catch (error) {
       this.#onFailure(error);
     } finally {
@@ -102,11 +110,14 @@ export class SelfRepair {
 
   #onFailure(error: unknown): void {
     const isFirst = this.#lastError === undefined;
-    this.failures++;
+    const { isIntact } = this.#diskRepair;
+    if (!isIntact) this.failures++;
     this.#lastError = error instanceof Error ? error.message : String(error);
     if (isFirst || performance.now() - this.#loggedAtMs >= retryMsMax) {
       this.#loggedAtMs = performance.now();
-      this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
+      if (isIntact)
+        this.#log.warn(`cannot rewrite the data directory yet: ${this.#lastError}; a restart needs less space`);
+      else this.#log.error(`cannot repair the data directory: ${this.#lastError}; ${remedy}`);
     }
     // Only attempts that have written data are expensive, so only they back off.
     this.#retryMs = this.#diskRepair.writtenBytes === 0 ? retryMsMin : Math.min(2 * this.#retryMs, retryMsMax);

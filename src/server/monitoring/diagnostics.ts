@@ -68,6 +68,12 @@ export function logDiagnostic(log: Pick<Logger, 'error' | 'warn' | 'info'>, diag
       });
       return;
     }
+    case 'historyLimit':
+      log.info(
+        'history has nearly filled the quota, disk or memory, so its oldest part is compacted from now on: docs/OPERATING.md#history',
+        { liveBytes: diagnostic.liveBytes, historyBytes: diagnostic.historyBytes },
+      );
+      return;
     case 'laggingLeader':
       log.info('transferring leadership to a member that has applied more of the log');
       return;

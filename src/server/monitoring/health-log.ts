@@ -1,4 +1,4 @@
-/** Logs the disk and link problems of this member and its peers when they begin, every minute while they last, and when they end. */
+/** Logs the problems of this member and its peers when they begin, every minute while they last, and when they end. */
 
 import type { Member } from '../../api/member.ts';
 import type { Problem, ProblemKind } from '../../node/health/health.ts';
@@ -13,6 +13,9 @@ const repeatMs = 60_000;
 const messages: Readonly<Record<ProblemKind, string>> = {
   slow_disk: "a member's disk is slow; check its I/O load, or move its data directory to a faster disk",
   hung_disk: "a write to a member's disk has not finished; check the device and the kernel log",
+  full_disk: "a member's disk is almost full; free space there, and the member recovers by itself",
+  low_memory:
+    'a member has almost no free memory; stop other programs there, add memory or delete keys, and it recovers by itself',
   slow_link: 'round trips to a member are slow; check the network, and the CPU of both members',
   one_way_link:
     'one-way link: a member reaches this one, but does not receive its messages; check firewalls and routes',

@@ -1,6 +1,6 @@
 /** The metrics that are read from the node at each scrape: Raft, the store, leases, space, and the health of disks and links. */
 import { getHeapStatistics } from 'node:v8';
-import type { ProblemKind } from '../../node/health/health.ts';
+import { problemKinds } from '../../node/health/health.ts';
 import type { Node } from '../../node/node.ts';
 import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
 import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
@@ -8,7 +8,6 @@ import { type LocalMember, reportedQuota } from '../local-member.ts';
 import type { SpaceMonitor } from './space-monitor.ts';
 import type { TurnMonitor } from './turn-monitor.ts';
 
-const kinds: readonly ProblemKind[] = ['slow_disk', 'hung_disk', 'slow_link', 'one_way_link', 'unreachable', 'cut_off'];
 const alarmTypes = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
 export class NodeMetrics {
@@ -93,6 +92,10 @@ function observeSpace(registry: MetricRegistry, node: Node, space: SpaceMonitor)
   gauge('etcd_mvcc_db_total_size_in_use_in_bytes', size, () => node.machine.sizeBytes);
   // The name before etcd 3.4, which the dashboard in etcd's own guide still uses.
   gauge('etcd_debugging_mvcc_db_total_size_in_bytes', size, () => node.machine.sizeBytes);
+  gauge('leasehold_live_data_bytes', 'Data size without history.', () => node.machine.liveBytes);
+  const used =
+    'The size that stops writes at the quota: live data, plus history if --auto-compaction-when-full is off.';
+  gauge('leasehold_quota_used_bytes', used, () => node.space.usedBytes);
   gauge('space_heap_used_bytes', 'JavaScript heap in use.', () => getHeapStatistics().used_heap_size);
   gauge('space_heap_limit_bytes', 'JavaScript heap limit.', () => getHeapStatistics().heap_size_limit);
   const forecast = 'Time until the quota is full at the recent growth rate; +Inf without growth.';
@@ -106,10 +109,10 @@ function observeHealth(registry: MetricRegistry, { raft, health }: Node, self: L
     for (const type of Object.values(alarmTypes)) gauge.labels(raft.id.toString(16), type).set(0);
     for (const { member, kind } of self.status().alarms) gauge.labels(member.toString(16), alarmTypes[kind]).set(1);
   });
-  const problems = `1 while this member observes a problem of the given member, or of the link to it: ${kinds.join(', ')}.`;
+  const problems = `1 while this member observes a problem of the given member, or of the link to it: ${problemKinds.join(', ')}.`;
   registry.observeGaugeVec('leasehold_member_problem', problems, ['member', 'problem'], (gauge) => {
     for (const member of [...raft.configuration.voters, ...raft.configuration.learners])
-      for (const kind of kinds) gauge.labels(member.toString(16), kind).set(0);
+      for (const kind of problemKinds) gauge.labels(member.toString(16), kind).set(0);
     for (const { member, kind } of health.problems()) gauge.labels(member.toString(16), kind).set(1);
   });
   const pending =

@@ -7,17 +7,16 @@
 import type { Node } from '../../node/node.ts';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { type DiskSpace, isSpaceLow } from '../../storage/fs/space.ts';
 import type { MemberStorage } from '../../storage/storage.ts';
 import { formatRoughDuration, GrowthForecast } from './growth-forecast.ts';
 import { MemoryMonitor } from './memory-monitor.ts';
-import { SpaceLog } from './space-log.ts';
+import { type SpaceCause, SpaceLog } from './space-log.ts';
 
 export interface SpaceMonitorDeps {
   readonly storage: Pick<MemberStorage, 'space'>;
   readonly log: Logger;
-  readonly node: Pick<Node, 'enqueue' | 'machine' | 'options'>;
-  readonly config: Pick<MemberConfig, 'dataDir' | 'quotaBytes' | 'autoCompaction' | 'requestBytesMax'>;
+  readonly node: Pick<Node, 'enqueue' | 'machine' | 'options' | 'space'>;
+  readonly config: Pick<MemberConfig, 'limitsHistory' | 'quotaBytes' | 'autoCompaction' | 'requestBytesMax'>;
   readonly memory?: MemoryMonitor;
   /** Monotonic milliseconds. */
   readonly clock?: () => number;
@@ -54,41 +53,37 @@ export class SpaceMonitor {
       // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the largest.
       const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
       const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
-      node.enqueue({ type: 'diskSpace', ...space, memoryLow });
-      this.#report(space, memoryLow);
+      const memorySpareBytes = this.#memory.availableBytes - this.#memory.reserveBytes;
+      node.enqueue({ type: 'diskSpace', ...space, memoryLow, memorySpareBytes });
+      this.#report(freeBytes);
     } catch (error) {
       log.warn('failed to measure free disk space', { error });
     }
   }
 
-  #report(space: DiskSpace, isMemoryLow: boolean): void {
+  #report(freeBytes: number): void {
     const nowMs = this.#clock();
     if (nowMs - this.#reportedAtMs < this.intervalMs / 2) return;
     this.#reportedAtMs = nowMs;
     const { node, log, config } = this.#deps;
-    const { machine, options } = node;
-    const { sizeBytes, revision } = machine;
-    const { availableBytes, reserveBytes, isAtLimit } = this.#memory;
-    const line = this.#spaceLog.update({
-      self: options.member,
-      alarms: machine.alarms.list().flatMap(({ member, kind }) => (kind === 'noSpace' ? [member] : [])),
-      sizeBytes,
-      quotaBytes: options.quotaBytes,
-      revision,
-      diskLow: isSpaceLow(space) ? { path: config.dataDir, ...space } : undefined,
-      memoryLow: isMemoryLow ? { availableBytes, reserveBytes } : undefined,
-      isAtLimit,
-    });
-    if (line !== undefined) log[line.level](line.text, line.fields);
-    this.#forecast.record(nowMs, sizeBytes);
+    const { machine, options, space } = node;
+    const { sizeBytes, liveBytes, revision } = machine;
+    const line = this.#spaceLog.update({ cause: this.#findCause(), limitsHistory: config.limitsHistory, revision });
+    if (line !== undefined)
+      log[line.level](line.text, { sizeBytes, liveBytes, freeBytes, availableBytes: this.#memory.availableBytes });
+    this.#forecast.record(nowMs, space.usedBytes);
     const fullInMs = this.#forecast.takeWarning(options.quotaBytes);
     if (fullInMs === undefined) return;
-    const remedy =
-      config.autoCompaction === undefined
-        ? 'auto-compaction is off: set --auto-compaction-retention, or have a client compact'
-        : 'keep less history (--auto-compaction-retention), or raise --quota-backend-bytes';
+    const shrink = config.limitsHistory ? 'delete unneeded keys' : 'keep less history (--auto-compaction-retention)';
+    const remedy = `${shrink}, or raise --quota-backend-bytes`;
     const text = `at the current growth rate the quota will be full in about ${formatRoughDuration(fullInMs)}; ${remedy}`;
     log.warn(text, { sizeBytes, quotaBytes: options.quotaBytes });
+  }
+
+  #findCause(): SpaceCause | undefined {
+    const { space, machine } = this.#deps.node;
+    if (space.alarmCause === 'shortage' && this.#memory.isAtLimit) return 'limit';
+    return space.alarmCause ?? (machine.alarms.has('noSpace') ? 'alarm' : undefined);
   }
 
   /** The forecast time until the state reaches its quota; infinite without growth. */

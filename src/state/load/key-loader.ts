@@ -13,10 +13,11 @@ import { visitInSteps } from '../../base/load-steps.ts';
 import type { Lessor } from '../../lessor/lessor.ts';
 import type { History } from '../mvcc/history.ts';
 import { isValidSuccessor, type KeyIndex } from '../mvcc/key-index.ts';
-import { FLAG, flagsAt, haveSameKey, keyLengthAt } from '../mvcc/memory/block.ts';
+import { FLAG, flagsAt, haveSameKey, keyLengthAt, valueLengthAt } from '../mvcc/memory/block.ts';
 import { deletionBytes, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 import type { KeySlot } from '../mvcc/memory/key-version.ts';
 import { isBefore, type Position } from '../mvcc/revision.ts';
+import { versionQuotaBytes } from '../quota.ts';
 import { KeyBatch } from './key-batch.ts';
 import { addressAt, KeyMerge } from './key-merge.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
@@ -35,6 +36,9 @@ const stepBytes = workPerStep * keyBytesPerWorkUnit;
 const keysPerStepMax = workPerStep * versionsPerWorkUnit + 1;
 
 export class KeyLoader {
+  /** Quota bytes of the newest version so far of each key, unless it is a tombstone, and the last key's share of them. */
+  liveBytes = 0;
+  #lastLiveBytes = 0;
   readonly #loaded: LoadedVersions;
   readonly #history: History;
   readonly #index: KeyIndex;
@@ -154,6 +158,9 @@ export class KeyLoader {
         last = batch.count++;
         tombstoneBytes += deletionBytes(keyLength);
       } else keys.addOlder(first + last, previous);
+      const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
+      this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
+      this.#lastLiveBytes = liveBytes;
       // A version's first word is its key's slot.
       words[word] = first + last;
       newest[last] = address;

@@ -12,6 +12,7 @@
 
 import { PauseCounter, type Steps } from '../../base/steps.ts';
 import type { RejectionReason } from '../commands/outcome.ts';
+import { quotaSize } from '../quota.ts';
 import { versionRecordBytes } from '../schema/records.ts';
 import type { History } from './history.ts';
 import type { KeyTable } from './memory/key-table.ts';
@@ -111,6 +112,25 @@ export class Compaction {
       }
     }
     return { revision: revisions.compacted + 1, sub: 0 };
+  }
+
+  /**
+   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota obsolete. Stops at the
+   * current revision, or after `changesMax` changes.
+   */
+  revisionThatFrees(bytes: number, changesMax: number): number {
+    const { history, revisions } = this.#kv;
+    let [changes, freedBytes] = [0, 0];
+    for (let { revision } = this.start; revision < revisions.current; revision++) {
+      for (let at = 0, count = history.changeCount(revision); at < count; at++) {
+        const change = history.changeAt(revision, at);
+        const previous = history.prevValue(change);
+        if (previous !== undefined) freedBytes += quotaSize(previous);
+        if (change.version === 0) freedBytes += quotaSize(change);
+        if (freedBytes >= bytes || ++changes >= changesMax) return Math.max(revision, revisions.compacted + 1);
+      }
+    }
+    return revisions.current;
   }
 
   /** Ends a sweep that has reached the revisions that a `bump` command skipped, which have no changes. */

@@ -26,7 +26,7 @@ import { type Compact, type DeleteRange, type LeaseId, NO_LEASE, type Put } from
 import type { DeleteRangeResult, DoneResult, PutResult, RejectionReason, VersionRefs } from '../commands/outcome.ts';
 import { KeyLoader } from '../load/key-loader.ts';
 import type { LoadedVersions } from '../load/loaded-versions.ts';
-import { chargedVersionBytes, versionQuotaBytes } from '../quota.ts';
+import { chargedVersionBytes, quotaSize, versionQuotaBytes } from '../quota.ts';
 import type { Scalars } from '../scalars.ts';
 import { RecordSum } from '../schema/record-sum.ts';
 import { WriteQueue } from '../schema/write-queue.ts';
@@ -74,6 +74,7 @@ export class KvStore {
   readonly #scalars: Scalars;
   #contentBytes = 0;
   #versionCount = 0;
+  #liveBytes = 0;
 
   constructor(revisions: Revisions, lessor: Lessor, scalars: Scalars, seed?: number) {
     this.revisions = revisions;
@@ -87,6 +88,11 @@ export class KvStore {
   /** Quota bytes of keys, values and their history. */
   get sizeBytes(): number {
     return this.#contentBytes + this.#versionCount * versionQuotaBytes;
+  }
+
+  /** Quota bytes of the current keys and values. */
+  get liveBytes(): number {
+    return this.#liveBytes;
   }
 
   /** The total `responseSize` of all versions, which is an upper bound for any range. */
@@ -220,6 +226,8 @@ export class KvStore {
 
   /** Adds a version to a key. `previous` is its current newest version, if any. */
   #add(previous: KeyVersion | undefined, content: VersionContent, hash?: number): KeyVersion {
+    if (previous !== undefined && previous.version > 0) this.#liveBytes -= quotaSize(previous);
+    if (content.version > 0) this.#liveBytes += versionQuotaBytes + content.key.length + content.value.length;
     const address = this.index.append(previous, content, this.revisions.compacted, hash);
     this.history.append(content, address);
     const version = this.index.keys.blocks.at(address);
@@ -234,6 +242,7 @@ export class KvStore {
     if (!(yield* loader.load(this.compaction.start))) return false;
     this.#contentBytes = loaded.contentBytes;
     this.#versionCount = loaded.count;
+    this.#liveBytes = loader.liveBytes;
     this.records.sum.addSum(sum);
     if (!this.history.isComplete) return false;
     return this.compaction.isPositionValid;

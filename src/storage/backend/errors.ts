@@ -1,6 +1,7 @@
 /** Classifies backend errors, using the codes and messages of LevelDB. */
 
 import { isEnvironmentError } from '../../platform/files.ts';
+import { isNoSpace } from '../fs/errors.ts';
 
 /** A file of key versions, or the catalog that lists those files, is missing or damaged. The message names it. */
 export class VersionFileError extends Error {
@@ -27,6 +28,11 @@ export function classifyBackendError(error: unknown): { readonly kind: BackendEr
   if (codes.some((code) => /^E[A-Z]+$/.test(code))) return { kind: 'fileSystem', text };
   if (!codes.some((code) => code.startsWith('LEVEL_'))) return { kind: 'other', text };
   return { kind: isEnvironmentError(text) ? 'fileSystem' : 'damaged', text };
+}
+
+export function isCausedByFullDisk(error: unknown): boolean {
+  const { kind, text } = classifyBackendError(error);
+  return isNoSpace(error) || (kind === 'fileSystem' && /no space left|quota exceeded|not enough space/i.test(text));
 }
 
 /** Whether a write failed because existing files are missing or damaged, and not because the disk rejected it. */

@@ -12,11 +12,6 @@ export interface DiskSpace {
   readonly reserveBytes: number;
 }
 
-/** Whether growth must be rejected. */
-export function isSpaceLow(space: DiskSpace): boolean {
-  return space.freeBytes < space.reserveBytes;
-}
-
 /** Type of FUSE and virtiofs in `statfs`. */
 const fuseType = 0x65735546;
 /** On FUSE, a larger block size is the size of a request, not the unit of free space. */

@@ -1,6 +1,6 @@
 /**
- * Disks that fill up or fail under real members. Puts are rejected before the disk is full, deletes continue, and a failed write stops the
- * member without data loss. Uses a small file system if the test may mount one. S1, S4, S5, V4.
+ * Disks that fill up or fail under real members. Puts are rejected before the disk is full, deletes continue, and a member recovers by itself
+ * without data loss. Uses a small file system if the test may mount one. S1, S4, S5, V4.
  * @module-tag slow
  */
 
@@ -22,6 +22,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
+import { Client } from '../../../src/client/client.ts';
+import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, settledDigests, storagePaths, TestClient } from '../support/helpers.ts';
 
@@ -86,6 +88,7 @@ class DiskFiller {
       else {
         expect(rejection).toEqual(noSpace);
         rejections++;
+        await this.#client.disarm();
         await pause(100);
       }
       expect(this.count).toBeLessThan(1_000);
@@ -98,10 +101,10 @@ class DiskFiller {
   }
 }
 
-/** Mounts a small file system for n1's data directory, or returns the reason why it cannot. */
-function mountSmall(mebibytes: number): string | Error {
+/** Mounts a small file system for a member's data directory, or returns the reason why it cannot. */
+function mountSmall(mebibytes: number, name = 'n1'): string | Error {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return new Error('only root may mount a small disk');
-  const mount = join(home, 'n1');
+  const mount = join(home, name);
   mkdirSync(mount);
   try {
     execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', mount], { stdio: 'pipe' });
@@ -135,17 +138,16 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
   await expect(client.grant(60)).rejects.toEqual(noSpace);
   expect(await client.delete('a')).toBe(0);
 
-  // 2. After enlarging the disk and disarming the alarm, the member serves without a restart. Fill the disk.
+  // 2. After enlarging the disk, the member serves without a restart. Fill the disk.
   resize(mount, 256);
   await until(async () => {
-    await client.disarm();
     return (
       (await client.put('room').then(
         () => true,
         () => false,
       )) && (await client.delete('room')) === 1
     );
-  }, 'the alarm stays disarmed');
+  }, 'the alarm clears');
   writeFileSync(join(mount, 'ballast'), Buffer.alloc(64 * mebibyte, 1));
   const kept = await retry(() => client.grant(3_600));
   const revoked = await retry(() => client.grant(3_600));
@@ -185,25 +187,23 @@ test('S5: on a small disk, puts are rejected before it is full, other requests c
     10_000,
   );
 
-  // 6. Another program uses up the reserve. ENOSPC stops the member, but acknowledged writes survive.
+  // 6. Another program uses up the reserve. The member keeps running, stops when it is asked to, and loses nothing.
   let deleted = 0;
   await until(async () => {
     // Refill each time, because the member frees WAL segments when the disk is full.
     fillUp(join(mount, 'ballast'));
-    const key = `fill/${deleted + 1}`;
-    deleted += await restarted.delete(key).catch(() => 0);
-    return !member.running;
-  }, 'the disk is full');
-  expect(member.exits.at(-1)).toBe('1');
-  expect(member.logTail()).toMatch(/leasehold: .*(no space|ENOSPC)/i);
+    deleted += await restarted.delete(`fill/${deleted + 1}`);
+    return member.logTail().includes('the disk is full');
+  }, 'a write fails');
+  deleted += await restarted.delete(`fill/${deleted + 1}`);
+  await member.stop('SIGTERM');
+  expect(member.exits.at(-1)).toBe('0');
   rmSync(join(mount, 'ballast'));
   member.start();
   await cluster.ready(60_000);
   const last = connectTo(member);
   expect((await last.leases()).sort()).toEqual([kept]);
-  const left = await last.count('fill/', 'fill/~');
-  // The last delete may have been applied without being acknowledged.
-  expect([fill.count - 1 - deleted, fill.count - 2 - deleted]).toContain(left);
+  await fill.expectStored(last, 1 + deleted);
   await more.expectStored(last);
 });
 
@@ -231,32 +231,87 @@ test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever
   await fill.expectStored(client, 1);
 });
 
-test('S4: ENOSPC in the backend exits with code 1 and loses no acknowledged write', async () => {
-  const full = join(home, 'disk');
-  const cluster = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
-  const member = cluster.members[0] as MemberProcess;
-  const client = connectTo(member);
-  const acknowledged: string[] = [];
-  const put = async (key: string): Promise<boolean> => {
-    const ok = await client.put(key).then(
-      () => true,
-      () => false,
+test('S5: one full disk costs no lock and no watch, three lose nothing, and all recover by themselves', {
+  timeout: 240_000,
+}, async ({ skip, onTestFinished }) => {
+  for (const name of ['n1', 'n2', 'n3']) {
+    const mount = mountSmall(400, name);
+    if (mount instanceof Error) return skip(mount.message);
+  }
+  const cluster = await start({ dataDirs: home });
+  const ballast = ({ name }) => join(home, name, 'ballast');
+  const post = (member, path, body) =>
+    fetch(`http://${member.endpoint}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) }).then((response) =>
+      response.text(),
     );
-    if (ok) acknowledged.push(key);
-    return ok;
-  };
-  for (let i = 0; i < 20; i++) await put(`key/${i}`);
-  writeFileSync(`${full}.backend`, '');
-  for (let i = 20; member.running && i < 10_000; i++) if (!(await put(`key/${i}`))) break;
-  await until(() => !member.running, 'the member exits');
-  expect(member.exits).toEqual(['1']);
-  expect(member.logTail()).toMatch(/\nleasehold: .*No space left on device/);
-  rmSync(`${full}.backend`);
-  member.start();
+  const sick = await cluster.leader();
+  const others = cluster.members.filter((member) => member !== sick);
+  const client = new Client({ endpoints: [sick, ...others].map(({ endpoint }) => endpoint) });
+  onTestFinished(() => client.close());
+  const healthy = connectTo(others[0]);
+  await post(sick, 'lock/lock', { name: btoa('held') });
+  const waits = [
+    post(sick, 'lock/lock', { name: btoa('held') }),
+    post(sick, 'watch', { create_request: { key: btoa('k') } }),
+  ];
+  await until(async () => (await healthy.count('held/', 'held0')) === 2, 'the second call waits');
+
+  // 1. The leader's disk fills. Its waiting clients are told, and the others store more than its WAL could.
+  await client.lock('job', () => fillUp(ballast(sick)));
+  for (const endMs = performance.now() + 4_000; performance.now() < endMs; ) await client.lock('job', () => pause(10));
+  for (const response of await Promise.all(waits)) expect(response).toContain('short of disk space or memory');
+  expect(await cluster.leader()).not.toBe(sick);
+  expect((await fetch(`http://${sick.endpoint}/readyz`)).status).toBe(503);
+  expect((await runLeasectl(['--endpoints', sick.endpoint, 'doctor'])).out).toContain(
+    `${sick.name} has an almost full disk`,
+  );
+  const fill = new DiskFiller(healthy, 'fill/');
+  for (let i = 0; i < 200; i++) expect(await fill.put()).toBeUndefined();
+  expect(await healthy.alarms()).toEqual([]);
+  rmSync(ballast(sick));
   await cluster.ready(60_000);
-  const restarted = connectTo(member);
-  for (const key of acknowledged) expect(await restarted.count(key)).toBe(1);
+  await fill.expectStored(connectTo(sick));
+
+  // 2. All disks fill. Writes continue until the members notice.
+  for (const member of cluster.members) fillUp(ballast(member));
+  await until(async () => (await fill.put())?.code === noSpace.code, 'puts are rejected');
+  await until(async () => (await healthy.alarms().catch(() => [])).length === 3, 'all members have an alarm');
+  expect(await retry(() => healthy.delete('fill/0'))).toBe(1);
+  for (const member of cluster.members) rmSync(ballast(member));
+  await until(async () => (await fill.put()) === undefined, 'puts are accepted again', 30_000);
+  await cluster.ready(60_000);
+  expect(cluster.members.flatMap(({ exits }) => exits)).toEqual([]);
+  expect(cluster.members.map((member) => member.logTail(1_000)).join()).not.toContain('damaged');
+  for (const member of cluster.members) await member.stop('SIGKILL');
+  for (const member of cluster.members) member.start();
+  await cluster.ready(60_000);
+  await fill.expectStored(connectTo(sick), 1);
+  expect((await settledDigests(cluster)).size).toBe(1);
 });
+
+test.each(['before', 'after'])(
+  'S4: ENOSPC in the backend loses no write if the member is killed %s it has recovered',
+  async (when) => {
+    const full = join(home, 'disk');
+    const cluster = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
+    const member = cluster.members[0] as MemberProcess;
+    const client = connectTo(member);
+    let count = 0;
+    const putUntilLogged = (text) =>
+      until(() => client.put(`key/${count++}`).then(() => member.logTail().includes(text)), text);
+    writeFileSync(`${full}.backend`, '');
+    await putUntilLogged('cannot rewrite the data directory yet');
+    if (when === 'after') {
+      rmSync(`${full}.backend`);
+      await putUntilLogged('rewrote the data directory');
+    }
+    await member.stop('SIGKILL');
+    rmSync(`${full}.backend`, { force: true });
+    member.start();
+    await cluster.ready(60_000);
+    expect(await connectTo(member).count('key/', 'key0')).toBe(count);
+  },
+);
 
 test('V4: a leader repairs its damaged backend and sends a snapshot to a follower', {
   timeout: 240_000,

@@ -31,7 +31,9 @@ function setUp(quotaBytes: number, effective = quotaBytes, requestBytesMax = 1) 
       alarms: machine.alarms,
       lessor: machine.lessor,
       revision: 7,
-      get sizeBytes() {
+    },
+    space: {
+      get usedBytes() {
         return state.sizeBytes;
       },
     },
@@ -40,7 +42,7 @@ function setUp(quotaBytes: number, effective = quotaBytes, requestBytesMax = 1) 
     storage: { space: () => Promise.resolve({ ...disk }) },
     log,
     node,
-    config: { dataDir: '/data', quotaBytes, autoCompaction: undefined, requestBytesMax },
+    config: { limitsHistory: false, quotaBytes, autoCompaction: undefined, requestBytesMax },
     memory: new MemoryMonitor(() => memory.availableBytes, 1e9),
     clock: () => state.nowMs,
   });
@@ -59,21 +61,22 @@ test('the reserve fits the largest request', async () => {
   expect(inputs).toMatchObject([{ freeBytes: 100, reserveBytes: 120 }]);
 });
 
-test('disk space and low memory are reported to the node, and each change is logged once', async () => {
-  const { monitor, lines, inputs, memory, state } = setUp(1_000);
+test('disk space and low memory are reported to the node', async () => {
+  const { monitor, inputs, memory, state } = setUp(1_000);
   const measure = async (): Promise<void> => {
     state.nowMs += 1_000;
     await monitor.measure();
   };
   await measure();
-  expect(inputs).toEqual([{ type: 'diskSpace', freeBytes: 100, reserveBytes: 10, memoryLow: false }]);
+  expect(inputs).toEqual([
+    { type: 'diskSpace', freeBytes: 100, reserveBytes: 10, memoryLow: false, memorySpareBytes: 1e9 - 64 * 2 ** 20 },
+  ]);
   memory.availableBytes = 1e6;
   for (let i = 0; i < 5; i++) await measure();
   expect(inputs.at(-1)).toMatchObject({ memoryLow: true });
   memory.availableBytes = 9e8;
   for (let i = 0; i < 5; i++) await measure();
   expect(inputs.at(-1)).toMatchObject({ memoryLow: false });
-  expect(lines).toEqual([expect.stringContaining('almost no free memory'), 'accepting puts and grants again']);
 });
 
 test('uncompacted history causes a warning days before it fills the quota', async () => {

@@ -175,6 +175,7 @@ export class SimMember implements ObservedMember {
         electionTicks: sim.electionTicks,
         seed: new Prng(sim.schedule.seed, `node ${this.name} ${boot}`).uint64(),
         quotaBytes: sim.quotaBytes,
+        limitsHistory: sim.limitsHistory,
         logTrailingEntriesMax: sim.schedule.noise.logTailEntriesMax,
         appendBytesMax: sim.schedule.noise.appendBytesMax,
         // Half of the runs detect bit flips by recomputing the digest, and the others by comparing it with peers.

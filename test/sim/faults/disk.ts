@@ -2,7 +2,6 @@
  * Implements disk faults. Corruption is limited so that every committed entry stays recoverable from a healthy quorum. The `scorched`
  * profile lifts this limit, except for two kinds of damage that a member cannot detect.
  */
-import { internalCaller } from '../../../src/state/auth/caller.ts';
 import { flipRecordBit } from '../../storage/format/backend-faults.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { Simulation } from '../simulation.ts';
@@ -56,7 +55,6 @@ export const diskFaults: FaultHandlers<DiskFault> = {
     ctx.markInjected();
     ctx.member.enqueue({ type: 'diskSpace', freeBytes: 1, reserveBytes: 2 });
     ctx.finally(() => ctx.member.enqueue({ type: 'diskSpace', freeBytes: 2 ** 40, reserveBytes: 2 }));
-    keepDisarmingAlarms(ctx.sim, ctx.fault.forMs);
   },
   walFlip: (ctx) => {
     if (ctx.param('latent', 0) === 0) corruptWhileDown(ctx, () => flipOldBit(ctx.member.disks, ctx.prng));
@@ -201,16 +199,4 @@ function isBootKnownToAll(sim: Simulation, member: SimMember): boolean {
   return sim.members.every(
     (each) => each === member || each.disks.seenTokens[member.index] === member.bootTokens[member.boot],
   );
-}
-
-/** Simulates an operator who periodically disarms all alarms, starting after `afterMs`. */
-function keepDisarmingAlarms(sim: Simulation, afterMs: number): void {
-  sim.timeline.after(afterMs, () => {
-    const { leader } = sim;
-    for (const { member, kind } of leader?.node?.machine.alarms.list() ?? []) {
-      const command = { type: 'alarm', action: 'deactivate', member, kind } as const;
-      leader?.enqueue({ type: 'propose', command, caller: internalCaller, timeoutMs: 1_000, reply: () => undefined });
-    }
-    keepDisarmingAlarms(sim, 500);
-  });
 }

@@ -13,6 +13,7 @@ import { Proposer } from '../../../src/node/proposer.ts';
 import type { ClientRequests } from '../../../src/node/requests/client-requests.ts';
 import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
 import { Proposals } from '../../../src/node/requests/proposals.ts';
+import { HistoryLimit } from '../../../src/node/space/history-limit.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
@@ -76,7 +77,15 @@ export class ModelMember {
     const options = { member: id } as NodeOptions;
     const raft = this.raft as unknown as Raft;
     // Deadlines get no grace period, because no invariant may depend on it.
-    this.leaderTasks = new LeaderTasks(options, raft, this.machine, 0, this.clock, new LeaseHistory());
+    this.leaderTasks = new LeaderTasks(
+      options,
+      raft,
+      this.machine,
+      0,
+      this.clock,
+      new LeaseHistory(),
+      new HistoryLimit({ report: () => undefined }),
+    );
     this.proposer = this.createProposer(new Proposals(id, 1, 1_000));
   }
 

@@ -34,6 +34,7 @@ export function expectMatchesModel(machine: StateMachine, model: Model, label: s
   expect(machine.revision, label).toBe(model.revision);
   expect([machine.compactRevision, machine.compaction.position], label).toEqual([model.compacted, model.sweepAt]);
   expect(machine.sizeBytes, label).toBe(model.sizeBytes);
+  expect(machine.liveBytes, label).toBe(model.liveBytes);
   expect(machine.keyCount, label).toBe(model.keys.size);
   const ids = [...model.leases.keys()].sort((a, b) => (a < b ? -1 : 1));
   expect(machine.leases(), label).toEqual(ids);

@@ -119,6 +119,10 @@ export class Model {
     return this.versions.reduce((sum, { bytes }) => sum + bytes, 64 * this.leases.size);
   }
 
+  get liveBytes(): number {
+    return this.select('', '\0').reduce((sum, kv) => sum + 64 + kv.key.length + kv.value.length, 64 * this.leases.size);
+  }
+
   keysOf(id: bigint): string[] {
     return this.select('', '\0')
       .filter((kv) => kv.lease === id)

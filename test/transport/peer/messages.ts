@@ -126,7 +126,19 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
         name,
         number(),
       ]);
-      const flags = { isCoolingDown: flag(), wantsResponse: flag(), ...(flag() && { appliedTerm: number() }) };
+      const flags = {
+        isCoolingDown: flag(),
+        wantsResponse: flag(),
+        ...(flag() && {
+          appliedTerm: number(),
+          space: {
+            shortage: prng.pick([undefined, 'disk', 'memory']),
+            capacityBytes: number(),
+            quotaBytes: number(),
+            rejectedBytes: number(),
+          },
+        }),
+      };
       return { ...envelope, type, leader: prng.uint64(), ...Object.fromEntries(times), ...flags };
     }
     case 'ttlTransfer':

@@ -54,8 +54,14 @@ const usedFlags: readonly MemberFlag[] = [
   used('auto-compaction-mode', 'periodic', 'Unit of --auto-compaction-retention: periodic (time) or revision'),
   used(
     'auto-compaction-retention',
-    '0',
-    'History to keep: a duration such as 30m, hours, or revisions (0: no automatic compaction)',
+    '',
+    'History to keep: a duration such as 30m, hours, or revisions (unset: as much as fits; 0: all)',
+  ),
+  usedSwitch(
+    'auto-compaction-when-full',
+    true,
+    'Compact the oldest history before it fills the quota, the disks or the memory',
+    { isExtension: true },
   ),
   used('max-learners', '1', 'Maximum number of learners that wait for `member promote`'),
   usedSwitch(

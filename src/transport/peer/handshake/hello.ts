@@ -92,7 +92,7 @@ export interface Hello extends PeerInfo {
   readonly acceptsDamageReports?: boolean | undefined;
   /** It sends and reads the message `health`. */
   readonly reportsHealth?: boolean | undefined;
-  /** It reads the field `appliedTerm` of that message. */
+  /** It reads the field `appliedTerm` of that message, and those after it. */
   readonly readsAppliedTerm?: boolean | undefined;
 }
 

@@ -15,6 +15,7 @@ import type {
   PeerMessage,
   PeerQuery,
   PeerResponse,
+  SpaceStatus,
   TtlTransfer,
 } from '../../../node/peer-message.ts';
 import type { Entry, EntryKind } from '../../../storage/format/entry.ts';
@@ -29,6 +30,7 @@ for (const [type, { tag }] of Object.entries(messageTypes)) typesByTag[tag] = ty
 // These are sent as their index, so only append to them.
 const entryKinds: readonly EntryKind[] = ['empty', 'commands', 'configuration'];
 const replyKinds: readonly PeerResponse['type'][] = ['alive', 'gone', 'unavailable'];
+const shortages = ['none', 'disk', 'memory'] as const;
 /** All but the first two apply to membership changes, which require data format 2. */
 const rejectionReasons: readonly ForwardRejection['reason'][] = ['overloaded', 'noSpace', ...changeRejections];
 
@@ -260,7 +262,25 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   writer.varint(report.linkMs);
   writer.bool(report.isCoolingDown);
   writer.bool(report.wantsResponse);
-  if (report.appliedTerm !== undefined) writer.varint(report.appliedTerm);
+  if (report.appliedTerm === undefined) return;
+  writer.varint(report.appliedTerm);
+  if (report.space !== undefined) writeSpace(writer, report.space);
+}
+
+function writeSpace(writer: ByteWriter, { shortage, capacityBytes, quotaBytes, rejectedBytes }: SpaceStatus): void {
+  writer.u8(shortages.indexOf(shortage ?? 'none'));
+  for (const bytes of [capacityBytes, quotaBytes, rejectedBytes])
+    writer.varint(Math.min(Math.floor(bytes), Number.MAX_SAFE_INTEGER));
+}
+
+function readSpace(reader: ByteReader): SpaceStatus {
+  const shortage = reader.oneOf(shortages);
+  return {
+    shortage: shortage === 'none' ? undefined : shortage,
+    capacityBytes: reader.varint(),
+    quotaBytes: reader.varint(),
+    rejectedBytes: reader.varint(),
+  };
 }
 
 function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 'to' | 'term'>): HealthReport {
@@ -277,6 +297,7 @@ function readHealth(reader: ByteReader, envelope: Pick<HealthReport, 'from' | 't
     isCoolingDown: reader.bool(),
     wantsResponse: reader.bool(),
     ...(reader.remaining > 0 && { appliedTerm: reader.varint() }),
+    ...(reader.remaining > 0 && { space: readSpace(reader) }),
   };
 }
 

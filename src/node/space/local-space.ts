@@ -1,0 +1,47 @@
+/**
+ * This member's own disk space and memory, as the host measures them. It keeps a *reserve* of each for deletes, revokes and expiry, and has
+ * a *shortage* when less than that is free. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
+ */
+import { shortageEndMs } from '../../base/limits.ts';
+import type { SpaceReport } from '../input.ts';
+import type { Shortage } from '../peer-message.ts';
+
+/** A shortage ends only with this share of the disk reserve to spare, so that the next write does not begin another. */
+const marginRatio = 1 / 8;
+
+export class LocalSpace {
+  shortage: Shortage | undefined;
+  /** The state size at which a shortage would begin, if nothing else changed. */
+  capacityBytes = Number.POSITIVE_INFINITY;
+  /** The disk reserve. */
+  reserveBytes = 0;
+  /** Whether the disk reserve is in use, and whether it is almost used up. */
+  isDiskLow = false;
+  isDiskExhausted = false;
+  /** The shortage according to the last measurement alone. */
+  #measured: Shortage | undefined;
+  #hasMarginSinceMs: number | undefined;
+
+  onReport(report: SpaceReport, sizeBytes: number, nowMs: number): void {
+    const { freeBytes, reserveBytes, memoryLow = false, memorySpareBytes = Number.POSITIVE_INFINITY } = report;
+    const spareBytes = Math.min(freeBytes - reserveBytes, memorySpareBytes);
+    const marginBytes = marginRatio * reserveBytes;
+    this.capacityBytes = Math.max(0, sizeBytes + spareBytes);
+    this.reserveBytes = reserveBytes;
+    this.isDiskLow = freeBytes < reserveBytes;
+    this.isDiskExhausted = freeBytes < marginBytes;
+    this.#measured = this.isDiskLow ? 'disk' : memoryLow ? 'memory' : undefined;
+    this.shortage = this.#measured ?? this.shortage;
+    if (this.#measured === undefined && spareBytes >= marginBytes) this.#hasMarginSinceMs ??= nowMs;
+    else this.#hasMarginSinceMs = undefined;
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs - (this.#hasMarginSinceMs ?? nowMs) >= shortageEndMs) this.shortage = undefined;
+  }
+
+  /** Ends a shortage without the margin and the delay. */
+  disarm(): void {
+    this.shortage = this.#measured;
+  }
+}

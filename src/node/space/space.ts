@@ -1,0 +1,188 @@
+/**
+ * Decides what a lack of space means for the cluster (docs/decisions/0062). Members exchange their `SpaceStatus` in health reports, and
+ * every decision follows from the latest ones. Nothing is replicated, so nothing outlasts its cause.
+ *
+ * While a majority has room, a member with a shortage gives up leadership and sends its clients elsewhere. The leader rejects commands that
+ * grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE alarm. Deletes, revokes and expiry always
+ * pass. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), S12 (history never stops writes).
+ */
+import { hasQuorum, isVoter } from '../../raft/quorum.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { Command } from '../../state/commands/command.ts';
+import { growthBytes, rewrittenBytes } from '../../state/quota.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
+import type { Health } from '../health/health.ts';
+import type { SpaceReport } from '../input.ts';
+import type { NodeOptions } from '../options.ts';
+import type { HealthReport, SpaceStatus } from '../peer-message.ts';
+import type { Ports } from '../ports.ts';
+import { HistoryLimit } from './history-limit.ts';
+import { LocalSpace } from './local-space.ts';
+
+/** Below this share of the quota, a command that does not fit is rejected without an alarm. */
+const alarmRatioMin = 0.5;
+/** The alarm clears when the rejected command would fit with this share of the quota to spare. */
+const clearMarginRatio = 0.05;
+/** The share of the disk reserve by which a member may exceed its capacity for replication that the majority does not need. */
+const overshootRatio = 1 / 2;
+/** Report intervals in which a member with a new shortage still receives entries, so that the requests of its clients complete. */
+const drainIntervals = 3;
+
+export class Space {
+  readonly local = new LocalSpace();
+  readonly historyLimit: HistoryLimit;
+  readonly #options: NodeOptions;
+  readonly #raft: Raft;
+  readonly #health: Pick<Health, 'peers' | 'sendReports'>;
+  readonly #machine: () => StateMachine;
+  /** The largest quota that a majority has. */
+  #quotaBytes: number;
+  /** See `SpaceStatus.rejectedBytes`. */
+  #rejectedBytes = 0;
+  /** The voters with a shortage if no majority has room, and otherwise none. */
+  #blockingMembers: readonly MemberId[] = [];
+  #hasMajorityRoom = true;
+
+  constructor(options: NodeOptions, raft: Raft, ports: Ports, health: Health, machine: () => StateMachine) {
+    this.#options = options;
+    this.#raft = raft;
+    this.#health = health;
+    this.#machine = machine;
+    this.#quotaBytes = options.quotaBytes;
+    this.historyLimit = new HistoryLimit(ports);
+  }
+
+  get status(): SpaceStatus {
+    const { shortage, capacityBytes } = this.local;
+    return { shortage, capacityBytes, quotaBytes: this.#options.quotaBytes, rejectedBytes: this.#rejectedBytes };
+  }
+
+  /** The size that makes the leader reject writes when it reaches the quota. */
+  get usedBytes(): number {
+    return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
+  }
+
+  /** Why commands that grow the state are rejected, apart from an operator's alarm. */
+  get alarmCause(): 'shortage' | 'quota' | undefined {
+    if (this.#blockingMembers.length > 0) return 'shortage';
+    return this.#rejectedBytes > 0 ? 'quota' : undefined;
+  }
+
+  /** The members for which a NOSPACE alarm is shown. A full quota is the leader's alarm. */
+  get alarmMembers(): readonly MemberId[] {
+    const { id, leader } = this.#raft;
+    return this.alarmCause === 'quota' ? [leader === NO_MEMBER ? id : leader] : this.#blockingMembers;
+  }
+
+  /** Whether this member has a shortage, and the others can serve its clients. */
+  get redirectsClients(): boolean {
+    return this.local.shortage !== undefined && this.#hasMajorityRoom && this.#raft.role !== 'leader';
+  }
+
+  onSpaceReport(report: SpaceReport, nowMs: number): void {
+    const { shortage } = this.local;
+    this.local.onReport(report, this.#machine().sizeBytes, nowMs);
+    this.#updateMajority();
+    if (this.local.shortage !== shortage) this.#health.sendReports();
+  }
+
+  /** Call after `Health` has received the report. A follower adopts the leader's alarm, and keeps it if it is elected. */
+  onHealthReport({ from, term, space }: HealthReport): void {
+    if (from === this.#raft.leader && term === this.#raft.term) this.#rejectedBytes = space?.rejectedBytes ?? 0;
+    this.#updateMajority();
+  }
+
+  /** Any disarm of NOSPACE has the cause checked again, without margins. */
+  onCommandApplied(command: Command): void {
+    if (command.type !== 'alarm' || command.action !== 'deactivate' || command.kind !== 'noSpace') return;
+    this.local.disarm();
+    this.#updateMajority();
+    this.#setRejectedBytes(0);
+  }
+
+  tick(nowMs: number): void {
+    this.local.tick(nowMs);
+    this.#updateMajority();
+    const quotas = this.#ofVoters('quotaBytes');
+    this.#quotaBytes = majorityValue(quotas);
+    if (this.#options.limitsHistory !== false) {
+      // A compaction cannot free anything on a disk that another program has filled completely.
+      const capacityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(this.#ofVoters('capacityBytes'));
+      const isStopped = this.alarmCause === 'shortage';
+      this.historyLimit.setBounds({ quotaBytes: Math.min(...quotas), capacityBytes, isStopped }, nowMs);
+    }
+    // Followers do this too, so that a new leader does not begin by sending a snapshot.
+    this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
+    if (this.#raft.role !== 'leader') return;
+    if (this.#rejectedBytes > 0 && this.#isQuotaFreed()) this.#setRejectedBytes(0);
+    if (this.local.shortage !== undefined && this.#hasMajorityRoom) this.#transferLeadership();
+  }
+
+  /**
+   * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts only if `isLatest`,
+   * meaning that no member has a newer state.
+   */
+  admit(command: Command, isLatest: boolean): boolean {
+    const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
+    if (newBytes === 0) return true;
+    const machine = this.#machine();
+    if (this.alarmCause !== undefined || (isLatest && machine.alarms.checkCommand(command) === 'noSpace')) return false;
+    const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
+    if (this.usedBytes + bytes < this.#quotaBytes) return true;
+    if (this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
+    return false;
+  }
+
+  /** The reports precede the rejection or the response, so that its client finds the alarm as it is now. */
+  #setRejectedBytes(bytes: number): void {
+    this.#rejectedBytes = bytes;
+    this.#health.sendReports();
+  }
+
+  #isQuotaFreed(): boolean {
+    const alarmRatio = Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes);
+    return this.usedBytes < (alarmRatio - clearMarginRatio) * this.#quotaBytes;
+  }
+
+  #updateMajority(): void {
+    const { id, configuration } = this.#raft;
+    const hasShortage = (member: MemberId): boolean =>
+      (member === id ? this.local : this.#health.peers.get(member))?.shortage !== undefined;
+    this.#hasMajorityRoom = hasQuorum(configuration, (voter) => this.#hasRoom(voter));
+    this.#blockingMembers = this.#hasMajorityRoom ? [] : configuration.voters.filter(hasShortage);
+  }
+
+  /** A member that cannot store entries for another reason has no room either. One that exchanges no reports is assumed to have it. */
+  #hasRoom(member: MemberId): boolean {
+    if (member === this.#raft.id) return this.local.shortage === undefined;
+    const peer = this.#health.peers.get(member);
+    return peer === undefined || (peer.shortage === undefined && peer.canStore);
+  }
+
+  /** A voter that has not reported the value is assumed to have ours. */
+  #ofVoters(field: 'quotaBytes' | 'capacityBytes'): number[] {
+    const { status } = this;
+    return this.#raft.configuration.voters.map(
+      (voter) => (this.#health.peers.get(voter)?.report?.space ?? status)[field],
+    );
+  }
+
+  /** Whether the state no longer fits on a member that the majority does not need. */
+  #shouldPause(member: MemberId): boolean {
+    const peer = this.#health.peers.get(member);
+    if (peer?.report?.space?.shortage === undefined || peer.shortageIntervals < drainIntervals) return false;
+    if (!this.#hasMajorityRoom && isVoter(this.#raft.configuration, member)) return false;
+    return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
+  }
+
+  #transferLeadership(): void {
+    for (const { member } of this.#raft.status().followers.toSorted((a, b) => b.match - a.match))
+      if (this.#hasRoom(member) && this.#raft.transferLeader(member)) return;
+  }
+}
+
+/** The highest value that a majority has or exceeds. */
+function majorityValue(values: readonly number[]): number {
+  return values.toSorted((a, b) => b - a)[Math.floor(values.length / 2)] ?? Number.POSITIVE_INFINITY;
+}
