@@ -1,7 +1,7 @@
 /**
- * Moves the revision to the Unix time in microseconds before a member opens its client ports: at the first start of a restored cluster, and
+ * Moves the revision to one derived from the clock before a member opens its client ports: at the first start of a restored cluster, and
  * with --bump-revision-on-start. A backup lacks the old cluster's last revisions, which clients may hold as fencing tokens. The clock
- * advances faster than any cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump, and only
+ * advances faster than a cluster writes, so the new revision exceeds all of those tokens. All restored members propose the bump, and only
  * the first proposal takes effect. Invariants (docs/internals/invariants.md): S8 (restores get new IDs and revisions).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,12 @@ import type { LocalMember } from '../local-member.ts';
 const attemptTimeoutMs = 2_000;
 const retryMs = 100;
 /** A revision ahead of our clock suggests that the clock is wrong. This lead is tolerated, as another member may have set the revision. */
-const clockSkewUsMax = 5_000_000;
+const clockSkewMsMax = 5_000;
+
+/** Lua's cjson prints 14 digits. This scale stays within them until the year 2083. */
+const shortScale = { epochMs: Date.UTC(2020, 0), revisionsPerMs: 50, revisionMax: 1e14 };
+/** The Unix time in microseconds, as in release 0.3.0. It applies to a revision that has more digits already. */
+const longScale = { epochMs: 0, revisionsPerMs: 1_000, revisionMax: bumpedRevisionMax / 2 };
 
 type Proposer = Pick<LocalMember, 'state' | 'barrier' | 'propose'>;
 
@@ -49,9 +54,10 @@ async function tryBump(member: Proposer, onlyIfPending: boolean, log: Logger): P
   await member.barrier({ timeoutMs: attemptTimeoutMs, signal });
   const { revision: previous, scalars } = member.state;
   if (onlyIfPending && scalars.get('bumpPending') === 0) return false;
-  const nowUs = Date.now() * 1_000;
-  const isClockUsable = nowUs > previous - clockSkewUsMax && nowUs <= bumpedRevisionMax / 2;
-  const revision = isClockUsable ? nowUs : previous + fixedBump;
+  const { epochMs, revisionsPerMs, revisionMax } = previous < shortScale.revisionMax ? shortScale : longScale;
+  const clockRevision = (Date.now() - epochMs) * revisionsPerMs;
+  const isClockUsable = clockRevision > previous - clockSkewMsMax * revisionsPerMs && clockRevision < revisionMax;
+  const revision = isClockUsable ? clockRevision : previous + fixedBump;
   if (revision > bumpedRevisionMax) throw new Error(`revision ${previous} is too high to bump; remove the flag`);
   const outcome = await member.propose({ type: 'bump', revision, onlyIfPending }, { timeoutMs: undefined, signal });
   if (!outcome.ok) throw new Error(`the bump was rejected: ${outcome.reason}`);

@@ -1,7 +1,8 @@
 /**
  * Builds the backend of a restored member: the source's keys, leases and users, at a higher revision. All lower revisions are compacted, so
- * that watchers of the old cluster resynchronize. Invariants (docs/internals/invariants.md): K2 (one revision per modifying command),
- * K6 (exact reads at retained revisions), D1 (replicas have identical state), S8 (restores get new IDs and revisions).
+ * that watchers of the old cluster resynchronize. A migration keeps the revision and the history instead.
+ * Invariants (docs/internals/invariants.md): K2 (one revision per modifying command), K6 (exact reads at retained revisions),
+ * D1 (replicas have identical state), S8 (restores get new IDs and revisions).
  */
 
 import { Lessor } from '../../lessor/lessor.ts';
@@ -9,6 +10,7 @@ import { authRecord } from '../../state/auth/codec.ts';
 import { createBumpMarker, markerPrefix } from '../../state/mvcc/bump.ts';
 import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
 import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
+import { FIRST_REVISION } from '../../state/mvcc/revision.ts';
 import { quotaSize } from '../../state/quota.ts';
 import { Scalars } from '../../state/scalars.ts';
 import { type BackendMeta, metaRecord } from '../../state/schema/meta-record.ts';
@@ -27,11 +29,14 @@ const batchBytes = 4 * 1024 * 1024;
 
 export interface RestoredRevision {
   readonly revision: number;
-  /** Before it serves, the cluster must still move its revision to the Unix time in microseconds (`state/mvcc/bump.ts`). */
+  /** Defaults to `revision`. */
+  readonly compactRevision?: number;
+  /** Before it serves, the cluster must still move its revision according to the clock (`state/mvcc/bump.ts`). */
   readonly bumpPending: boolean;
 }
 
 export interface RestoredState {
+  /** In a migration, each version counts. */
   readonly keys: number;
   readonly leases: number;
   /** The size that counts toward the quota. */
@@ -46,7 +51,7 @@ export type BatchWriter = (ops: BackendOps) => Promise<void>;
 /** `configuration` is the encoded membership. `onProgress` is called periodically with the number of keys written. */
 export async function buildRestoredBackend(
   contents: Contents,
-  { revision, bumpPending }: RestoredRevision,
+  { revision, compactRevision = revision, bumpPending }: RestoredRevision,
   configuration: Uint8Array,
   write: BatchWriter,
   onProgress: (keys: number) => void,
@@ -55,6 +60,7 @@ export async function buildRestoredBackend(
   const records = new WriteQueue();
   const markerKeys = new Set<string>();
   let [keys, sizeBytes] = [0, 0];
+  let needsMarker = compactRevision >= FIRST_REVISION;
   const put = (version: KeyVersion): void => {
     records.putVersion(version);
     sizeBytes += quotaSize(version);
@@ -67,6 +73,7 @@ export async function buildRestoredBackend(
   for (const version of contents.versions()) {
     put(version);
     keys += 1;
+    if (version.modRevision === compactRevision) needsMarker = false;
     if (version.key.startsWith(markerPrefix)) markerKeys.add(version.key);
     if (records.pendingBytes < batchBytes) continue;
     await write(records.drain());
@@ -74,14 +81,14 @@ export async function buildRestoredBackend(
   }
   for (const record of contents.auth()) records.putRecord(authRecord(record));
   // The history needs a change at the compacted revision, so add a marker: a tombstone for a key that is not in use.
-  put(createDetachedVersion(createBumpMarker(revision, (key) => markerKeys.has(key))));
+  if (needsMarker) put(createDetachedVersion(createBumpMarker(compactRevision, (key) => markerKeys.has(key))));
   const scalars = new Scalars();
   scalars.set('bumpPending', Number(bumpPending));
   // `sweep` and `swept` track the removal of compacted versions, of which there are none.
   // `stamps` is the last of the serial numbers that the lessor gives to leases.
   const counters = {
     revision,
-    compactRevision: revision,
+    compactRevision,
     sweep: undefined,
     swept: new RecordSum().hex(),
     stamps: lessor.lastStamp,

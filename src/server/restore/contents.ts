@@ -14,7 +14,7 @@ export interface Contents {
   readonly revision: number;
   /** Ascending by id. */
   leases(): Iterable<RestoredLease>;
-  /** The newest version of each key that has a value, in any order. */
+  /** The newest version of each key that has a value, in any order. In a migration, the older versions too. */
   versions(): Iterable<KeyVersion>;
   /** Users and roles. The signing key is omitted, so previously issued auth tokens become invalid. */
   auth(): readonly AuthRecord[];

@@ -17,6 +17,10 @@ export interface RestoreOptions {
   readonly source: string;
   /** Added to the source's revision. If undefined, the new cluster derives its revision from the clock. */
   readonly bump: number | undefined;
+  /** The source is the final state of an etcd cluster, whose revisions, history and ID are kept. */
+  readonly migrate: boolean;
+  readonly clusterId: bigint | undefined;
+  readonly dryRun: boolean;
   /** Accepts an etcd database without a trailing hash. */
   readonly skipHashCheck: boolean;
   readonly withoutUsers: boolean;
@@ -25,10 +29,13 @@ export interface RestoreOptions {
 
 export type RestoreArgsResult = { readonly type: 'run'; readonly options: RestoreOptions } | EarlyExit;
 
-const bumpMax = 2 ** 50;
+const bumpMax = 2 ** 52;
 
 const restoreSpecs: readonly FlagSpec[] = [
   { name: 'bump-revision', kind: 'value' },
+  { name: 'migrate', kind: 'switch' },
+  { name: 'cluster-id', kind: 'value' },
+  { name: 'dry-run', kind: 'switch' },
   { name: 'mark-compacted', kind: 'switch' },
   { name: 'skip-hash-check', kind: 'switch' },
   { name: 'without-users', kind: 'switch' },
@@ -46,8 +53,11 @@ SOURCE is never modified. It is one of:
   the data directory of a stopped leasehold member
 
 Run it once for each member, with the same source and the same --initial-cluster, then start all members.
-Keys keep their versions and leases keep their remaining TTL. Before the new cluster serves, it moves its revision to the
-Unix time in microseconds, so fencing tokens keep rising and old watchers get a compaction error and resynchronize.
+Keys keep their versions and leases keep their remaining TTL. Before the new cluster serves, it moves its revision ahead
+according to the clock, so fencing tokens keep rising and old watchers get a compaction error and resynchronize.
+
+With --migrate, it continues a stopped etcd cluster instead, whose clients may keep running. SOURCE must hold that cluster's
+last write, or fencing tokens repeat: follow docs/operate/migrating-from-etcd.md.
 
 Flags and their defaults:
   --data-dir                                     Directory to create the member in (<name>.leasehold)
@@ -56,7 +66,10 @@ Flags and their defaults:
   --initial-advertise-peer-urls                  Where other members reach this one ('http://127.0.0.1:2380')
   --initial-cluster-token 'etcd-cluster'         Distinguishes clusters that have the same members
   --bump-revision                                Add exactly this number to the source's revision instead of using the clock
-  --mark-compacted                               Accepted for compatibility with etcdutl; always on
+  --migrate                                      Keep etcd's revisions, history and cluster ID
+  --cluster-id                                   With --migrate: etcd's cluster ID in hexadecimal (read from a data directory)
+  --dry-run                                      Report ignored flags, the memory needed and the expected outage, and keep nothing
+  --mark-compacted                               Accepted for compatibility with etcdutl; on unless --migrate is
   --skip-hash-check                              Accept a copy of etcd's db file, which has no trailing hash
   --without-users                                Omit users and roles, which disables authentication
 
@@ -80,7 +93,15 @@ export function parseRestoreArgs(argv: readonly string[], env: Environment): Res
   const bumpText = flags.get('bump-revision');
   const bump = bumpText === undefined ? undefined : (parseInteger(bumpText) ?? 0);
   if (bump !== undefined && (bump < 1 || bump > bumpMax))
-    return usageError(`--bump-revision: ${bumpText} is not a number from 1 to 2^50; omit it to use the clock`);
+    return usageError(`--bump-revision: ${bumpText} is not a number from 1 to 2^52; omit it to use the clock`);
+  const [migrate, dryRun] = [isOn(parsed, 'migrate'), isOn(parsed, 'dry-run')];
+  if (migrate && (bump !== undefined || isOn(parsed, 'mark-compacted')))
+    return usageError('--migrate keeps revisions and history; omit --bump-revision and --mark-compacted');
+  const idText = flags.get('cluster-id');
+  if (idText !== undefined && !migrate) return usageError('--cluster-id applies only with --migrate');
+  if (idText !== undefined && !/^(?!0+$)[0-9a-f]{1,16}$/i.test(idText))
+    return usageError(`--cluster-id: ${JSON.stringify(idText)} is not a hexadecimal ID, such as cdf818194e3a8c32`);
+  const clusterId = idText === undefined ? undefined : BigInt(`0x${idText}`);
   const isRestoreFlag = (name: string): boolean => restoreSpecs.some((spec) => spec.name === name);
   const rest = [...flags].filter(([name]) => !isRestoreFlag(name)).map(([name, value]) => `--${name}=${value}`);
   const result = readConfig(rest, env);
@@ -88,5 +109,8 @@ export function parseRestoreArgs(argv: readonly string[], env: Environment): Res
   if (result.type === 'error') return { ...result, line: result.line.replace('leasehold:', 'leasehold restore:') };
   const skipHashCheck = isOn(parsed, 'skip-hash-check');
   const withoutUsers = isOn(parsed, 'without-users');
-  return { type: 'run', options: { source, bump, skipHashCheck, withoutUsers, config: result.config } };
+  return {
+    type: 'run',
+    options: { source, bump, migrate, clusterId, dryRun, skipHashCheck, withoutUsers, config: result.config },
+  };
 }

@@ -14,34 +14,29 @@ import { removePath } from '../../platform/files.ts';
 import { type InitialMembership, restoredClusterId } from '../../raft/confchange/bootstrap.ts';
 import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
 import type { DiskBackend } from '../../storage/backend/backend.ts';
+import { EtcdFileError } from '../../storage/bbolt/reader.ts';
 import { DataDirError, fileSystemError, isSyscallError } from '../../storage/datadir/error.ts';
 import { lockDataDir } from '../../storage/datadir/lock.ts';
 import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
-import { encodeMembership, type MemberDescriptor, type Membership } from '../../storage/format/membership.ts';
+import { encodeMembership } from '../../storage/format/membership.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
 import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
 import { StartupError } from '../startup-error.ts';
-import {
-  type BatchWriter,
-  buildRestoredBackend,
-  type RestoredRevision,
-  type RestoredState,
-  restoredAt,
-} from './backend.ts';
+import { type BatchWriter, buildRestoredBackend, type RestoredRevision, restoredAt } from './backend.ts';
+import { reportDryRun } from './dry-run.ts';
 import { RestoreError } from './error.ts';
+import { planMigration } from './migration.ts';
 import { parseRestoreArgs, type RestoreOptions } from './options.ts';
 import { Progress } from './progress.ts';
-import { holdsMember, openSource, resolveSource, type Source } from './source.ts';
+import { holdsMember, openSource, resolveSource } from './source.ts';
+import { formatSummary, type RestoreResult } from './summary.ts';
 
-/**
- * A restored cluster moves its revision to the Unix time in microseconds when it starts, so that fencing tokens keep rising. A revision
- * above this one (September 2001) is assumed to come from such a move.
- */
-const clockRevisionMin = 1e15;
+/** A revision above this one is assumed to come from the clock, at an earlier restore (see `server/bootstrap/revision-bump.ts`). */
+const clockRevisionMin = 1e12;
 
 /** Runs the command with the arguments that follow `restore`. Resolves with the exit code, and never rejects. */
 export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
@@ -66,13 +61,14 @@ export async function runRestore(argv: readonly string[], env: NodeJS.ProcessEnv
 }
 
 function formatError(error: unknown, { source }: RestoreOptions): string {
+  if (error instanceof EtcdFileError) return `${source} is damaged: ${error.message}; try another member or snapshot`;
   const cause = isSyscallError(error) ? fileSystemError(source, 'be restored', error) : error;
   if (cause instanceof RestoreError || cause instanceof DataDirError || cause instanceof StartupError)
     return cause.message;
   return cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
 }
 
-/** Returns the summary to print. On failure, removes everything that it created. */
+/** Returns the summary to print. After a failure or a dry run, removes everything that it created. */
 async function restore(options: RestoreOptions, progress: Progress): Promise<string> {
   const { config } = options;
   const paths = dataPaths(resolve(config.dataDir));
@@ -82,7 +78,11 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
   const lock = await lockDataDir(paths);
   let isDone = false;
   try {
-    const summary = await restoreInto(paths, sourcePath, options, progress);
+    if (options.dryRun) {
+      await removePath(paths.memberNew);
+      return await reportDryRun(await restoreInto(dataPaths(paths.memberNew), sourcePath, options, progress));
+    }
+    const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
     isDone = true;
     return summary;
   } finally {
@@ -127,30 +127,35 @@ async function restoreInto(
   sourcePath: string,
   options: RestoreOptions,
   progress: Progress,
-): Promise<string> {
+): Promise<RestoreResult> {
   const { bump, config } = options;
   const source = await openSource(sourcePath, { ...options, scratch: join(paths.memberNew, 'source'), progress });
-  const { contents } = source;
-  const start = restoredRevision(contents.revision, bump);
-  // A dry run detects damage, and computes the digest (a hash of the whole state) from which the IDs are derived.
+  const migration = options.migrate ? planMigration(source, options) : undefined;
+  const { contents } = migration ?? source;
+  const start = migration?.start ?? restoredRevision(contents.revision, bump);
+  // A pass without writing detects damage, and computes the digest (a hash of the whole state) from which the IDs are derived.
   const onRead = (keys: number): void => progress.show(`reading: ${keys} keys`);
-  const dryRun = await buildRestoredBackend(contents, start, emptyBytes, async () => undefined, onRead);
-  const { clusterId, membership } = newCluster(dryRun.digest, config);
+  const state = await buildRestoredBackend(contents, start, emptyBytes, async () => undefined, onRead);
+  const { clusterId: newId, membership } = newCluster(state.digest, config);
+  const clusterId = migration?.clusterId ?? newId;
   const self = membership.members.find(({ name }) => name === config.name);
   if (self === undefined) throw new RestoreError(`--initial-cluster: does not include this member, ${config.name}`);
-  const onProgress = progress.track('writing', dryRun.keys);
+  const onProgress = progress.track('writing', state.keys);
   const contentsFormat = contents.auth().length === 0 ? oldestDataFormat : usersDataFormat;
   await createMember(paths, {
     identity: { clusterId, memberId: self.id },
     membership,
     base: restoredAt,
     dataFormat: start.bumpPending ? bumpDataFormat : contentsFormat,
-    initial: { hardState: { term: restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index }, entries: [] },
+    initial: {
+      hardState: { term: migration?.term ?? restoredAt.term, vote: NO_MEMBER, commit: restoredAt.index },
+      entries: [],
+    },
     fill: async (backend) => {
       await buildRestoredBackend(contents, start, encodeMembership(membership), createWriter(backend), onProgress);
     },
   });
-  return formatSummary({ options, source, sourcePath, paths, ...start, state: dryRun, clusterId, self, membership });
+  return { options, source, sourcePath, migration, paths, ...start, state, clusterId, self, membership };
 }
 
 /** Does not read the clock, because members that are restored at different times must get equal backends. */
@@ -161,7 +166,7 @@ function restoredRevision(revision: number, bump: number | undefined): RestoredR
   }
   if (revision + 2 * fixedBump > bumpedRevisionMax)
     throw new RestoreError(`the source's revision, ${revision}, is too high for the default bump; set --bump-revision`);
-  // A source that was itself restored has a time in microseconds as its revision. Adding `fixedBump` (10^9) could put the revision
+  // A source that was itself restored has taken its revision from the clock. Adding `fixedBump` (10^9) could put the revision
   // ahead of the clock. Two restores of one backup would then get the same revision, instead of each moving to its own start time.
   return { revision: revision + (revision < clockRevisionMin ? fixedBump : 1), bumpPending: true };
 }
@@ -182,54 +187,4 @@ function createWriter(backend: DiskBackend): BatchWriter {
     new Promise((done, reject) => {
       backend.write({ ops, appliedIndex: restoredAt.index }, (error) => (error === undefined ? done() : reject(error)));
     });
-}
-
-interface RestoreResult extends RestoredRevision {
-  readonly options: RestoreOptions;
-  readonly source: Source;
-  readonly sourcePath: string;
-  readonly paths: DataPaths;
-  readonly state: RestoredState;
-  readonly clusterId: bigint;
-  readonly self: MemberDescriptor;
-  readonly membership: Membership;
-}
-
-/** The part of the quota that a restored state may take before a larger one is advised. */
-const quotaShareMax = 0.8;
-/** The advised quota, as a multiple of the state's size. */
-const advisedQuotaFactor = 1.5;
-const gibibyte = 2 ** 30;
-const bumpNote = 'the revision moves to the Unix time in microseconds when the cluster starts; check the clocks first';
-
-/** Formats the output of a successful `leasehold restore`: what was restored, the new IDs and revision, and the next steps. */
-function formatSummary(restored: RestoreResult): string {
-  const { options, source, sourcePath, paths, revision, state, clusterId, self, membership } = restored;
-  const others = membership.members
-    .filter(({ id }) => id !== self.id)
-    .map(({ name }) => name)
-    .sort();
-  const lines = [
-    `${pluralize(state.keys, 'key')} and ${pluralize(state.leases, 'lease')} restored from ${sourcePath}`,
-    `  source      ${source.description}`,
-    `  data        ${paths.root}`,
-    `  member      ${self.name}, id ${self.id.toString(16)}`,
-    `  cluster     id ${clusterId.toString(16)}, the same for all members that are restored from this source`,
-    `  revision    ${revision}, where the source had ${source.contents.revision}`,
-    ...(restored.bumpPending ? [`  note        ${bumpNote}`] : []),
-    ...source.notes.map((note) => `  note        ${note}`),
-    ...options.config.initialWarnings.map((note) => `  note        ${note}`),
-  ];
-  if (state.sizeBytes > options.config.quotaBytes * quotaShareMax) {
-    const quota = Math.ceil((state.sizeBytes * advisedQuotaFactor) / gibibyte) * gibibyte;
-    lines.push(`  space       start it with --quota-backend-bytes=${quota}`);
-  }
-  const nextStep =
-    others.length === 0 ? 'Start it' : `Restore ${others.join(' and ')} from the same source, then start all`;
-  lines.push(`${nextStep}. Never start a member of the old cluster again: clients that reach it would find old data.`);
-  return `${lines.join('\n')}\n`;
-}
-
-function pluralize(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -22,6 +22,8 @@ export interface Source {
   /** The kind of source, for the summary. */
   readonly description: string;
   readonly contents: Contents;
+  /** Set for a source in etcd's format. */
+  readonly etcd?: { readonly state: EtcdState; readonly walDirectory: string | undefined };
   /** Messages for the operator. */
   readonly notes: readonly string[];
 }
@@ -100,16 +102,16 @@ async function openDatabase(root: string, database: string, progress: Progress):
   const holder = await lockingProcess(database, 'FLOCK');
   if (holder !== undefined)
     throw new RestoreError(`${root} is in use by process ${holder}; stop that etcd first, or save a snapshot of it`);
-  return etcdSource(openFile(database), 'the data directory of etcd', progress);
+  return etcdSource(openFile(database), 'the data directory of etcd', progress, join(dataPaths(root).member, 'wal'));
 }
 
-function etcdSource(file: OpenFile, description: string, progress: Progress): Source {
+function etcdSource(file: OpenFile, description: string, progress: Progress, walDirectory?: string): Source {
   progress.show('reading');
   try {
     const contents = new EtcdState(new EtcdFile(file), randomInt(2 ** 32));
     // Read the users now, so that damage in them is reported here.
     contents.auth();
-    return { description, contents, notes: [] };
+    return { description, contents, etcd: { state: contents, walDirectory }, notes: [] };
   } catch (error) {
     if (error instanceof EtcdFileError) throw new RestoreError(`${file.path} is damaged: ${error.message}`);
     throw error;

@@ -16,8 +16,8 @@ import type { VersionContent } from './memory/key-version.ts';
 import type { Position } from './revision.ts';
 
 /**
- * The proposer normally takes the Unix time in microseconds as the new revision. If its clock is behind the revision or far in the future,
- * it adds this increment instead, which exceeds the revisions that a cluster is expected to write between backups.
+ * The proposer normally derives the new revision from its clock. If that is behind the revision or far in the future, it adds this
+ * increment instead, which exceeds the revisions that a cluster is expected to write between backups.
  */
 export const fixedBump = 1_000_000_000;
 /** Leaves 10^15 revisions below 2^53. */

@@ -149,7 +149,7 @@ function writeVarint(bytes: Buffer, start: number, value: number | bigint): numb
 }
 
 /** Decodes the fields numbered 1 to `count`. Returns undefined if the message is malformed. */
-function decodeFields(bytes: Buffer, count: number): (Field | undefined)[] | undefined {
+export function decodeFields(bytes: Buffer, count: number): (Field | undefined)[] | undefined {
   const fields: (Field | undefined)[] = new Array(count).fill(undefined);
   let offset = 0;
   /** Returns a number for values of up to four bytes, and otherwise a bigint. */
@@ -183,10 +183,10 @@ function decodeFields(bytes: Buffer, count: number): (Field | undefined)[] | und
   return offset === bytes.length ? fields : undefined;
 }
 
-function asNumber(field: Field | undefined): number | bigint {
+export function asNumber(field: Field | undefined): number | bigint {
   return field instanceof Uint8Array ? 0 : (field ?? 0);
 }
 
-function asBytes(field: Field | undefined): Uint8Array {
+export function asBytes(field: Field | undefined): Uint8Array {
   return field instanceof Uint8Array ? field : emptyBytes;
 }

@@ -146,6 +146,6 @@ test('0.2.0 refuses a default restore, serves after --bump-revision, and blocks 
   expect(await get(old)).toEqual({ value: 'oldest', revision: 7 });
   await old.stop('SIGTERM');
   const upgraded = a.start();
-  expect((await get(current)).revision).toBeGreaterThan(1e15);
+  expect((await get(current)).revision).toSatisfy((revision) => revision > 1e12 && revision < 1e14);
   expect(await get(upgraded)).toEqual(await get(current));
 });

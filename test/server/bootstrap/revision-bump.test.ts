@@ -20,11 +20,25 @@ test.each([
   ['correct', 1.9e12, 1.9e15, 0],
   ['behind the restored revision', 1.7e12, 1.8e15 + 1e9, 1],
   ['centuries ahead', 9e12, 1.8e15 + 1e9, 1],
-])('the revision rises with a clock that is %s', async (_, nowMs, revision, warnings) => {
+])('a revision of 16 digits rises with a clock that is %s', async (_, nowMs, revision, warnings) => {
   vi.spyOn(Date, 'now').mockReturnValue(nowMs);
   const { member, log, start } = restoredMember(1.8e15);
   await start();
   expect(member.state.revision).toBe(revision);
+  expect(log.warn).toHaveBeenCalledTimes(warnings);
+});
+
+test.each([
+  ['2030-01-01', 3_653 * 86_400 * 50_000, 0],
+  ['2083-01-01', 23_011 * 86_400 * 50_000, 0],
+  ['1970-01-01', 2e9, 1],
+  ['2090-01-01', 2e9, 1],
+])('a shorter revision stays within 14 digits on %s', async (date, revision, warnings) => {
+  vi.spyOn(Date, 'now').mockReturnValue(Date.parse(date));
+  const { member, log, start } = restoredMember(1e9);
+  await start();
+  expect(member.state.revision).toBe(revision);
+  expect(String(revision).length).toBeLessThanOrEqual(14);
   expect(log.warn).toHaveBeenCalledTimes(warnings);
 });
 

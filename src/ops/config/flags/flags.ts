@@ -36,7 +36,7 @@ const usedFlags: readonly MemberFlag[] = [
   usedSwitch(
     'bump-revision-on-start',
     false,
-    'For recovery: move the revision to the Unix time in microseconds and compact all history',
+    'For recovery: move the revision ahead, according to the clock, and compact all history',
     { isExtension: true },
   ),
   used('discovery-endpoints', '', 'First start only. Endpoints of the etcd or leasehold cluster used for discovery'),

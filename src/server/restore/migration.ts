@@ -1,0 +1,89 @@
+/**
+ * What `leasehold restore --migrate` keeps of a stopped etcd cluster, so that its clients see only a restart: the history, the revision, the
+ * cluster ID, and a Raft term that does not go back (docs/decisions/0063).
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { asBuffer } from '../../base/bytes.ts';
+import { asBytes, asNumber, decodeFields } from '../../storage/bbolt/records.ts';
+import { openFile } from '../../storage/snapshot/open-file.ts';
+import type { RestoredRevision } from './backend.ts';
+import type { Contents } from './contents.ts';
+import { RestoreError } from './error.ts';
+import type { RestoreOptions } from './options.ts';
+import type { Source } from './source.ts';
+
+/** Patroni rejects a member whose term is below one that it has seen in the cluster. Elections may have followed the last applied entry. */
+const termMargin = 1_000;
+/** Assumed for etcd 3.4: three years of one election per second. */
+const unknownTerm = 100_000_000;
+/** The type of the WAL record that has the member ID and the cluster ID. It is the second record of every segment. */
+const metadataRecord = 1;
+const segmentHeadBytes = 512;
+
+export interface Migration {
+  readonly contents: Contents;
+  readonly start: RestoredRevision;
+  readonly keyCount: number;
+  readonly appliedIndex: number;
+  /** Undefined only in a dry run. */
+  readonly clusterId: bigint | undefined;
+  readonly term: number;
+}
+
+export function planMigration({ etcd, contents }: Source, options: RestoreOptions): Migration {
+  if (etcd === undefined) throw new RestoreError(`--migrate: ${options.source} holds no data of etcd; omit the flag`);
+  const { state, walDirectory } = etcd;
+  const storedId = walDirectory !== undefined && existsSync(walDirectory) ? inspectWal(walDirectory) : undefined;
+  const clusterId = options.clusterId ?? storedId;
+  if (storedId !== undefined && storedId !== clusterId)
+    throw new RestoreError(`--cluster-id: the source belongs to cluster ${storedId.toString(16)}; omit the flag`);
+  if (clusterId === undefined && !options.dryRun)
+    throw new RestoreError(
+      `--migrate: ${options.source} has no WAL with the cluster ID; name etcd's data directory, or add --cluster-id`,
+    );
+  const { revision, compactRevision, keyCount, appliedIndex, appliedTerm = unknownTerm } = state;
+  return {
+    contents: {
+      revision,
+      leases: () => contents.leases(),
+      auth: () => contents.auth(),
+      versions: () => state.history(),
+    },
+    start: { revision, compactRevision, bumpPending: false },
+    keyCount,
+    appliedIndex,
+    clusterId,
+    term: appliedTerm + termMargin,
+  };
+}
+
+/** Returns the cluster ID. Throws unless etcd has shut down gracefully, which flushes its database and removes its next WAL segment. */
+function inspectWal(directory: string): bigint | undefined {
+  const paths = readdirSync(directory).map((name) => join(directory, name));
+  const spare = paths.find((path) => path.endsWith('.tmp'));
+  if (spare !== undefined) {
+    const cause = `${spare} shows that etcd was killed, so its database may lack acknowledged writes`;
+    const remedy = 'remove that file, start all etcd members, and stop them with SIGTERM once they are healthy';
+    throw new RestoreError(`--migrate: ${cause}; ${remedy}`);
+  }
+  const segment = paths.find((path) => path.endsWith('.wal'));
+  return segment === undefined ? undefined : readClusterId(segment);
+}
+
+/** A record is a little-endian u64 whose low bytes are its length, a `walpb.Record`, and padding to a multiple of 8 bytes. */
+function readClusterId(segment: string): bigint | undefined {
+  const file = openFile(segment);
+  const head = file.read(0, Math.min(segmentHeadBytes, file.length));
+  file.close();
+  for (let offset = 8; offset < head.length; ) {
+    const length = head.readUInt32LE(offset - 8);
+    const [type, , data] = decodeFields(head.subarray(offset, offset + length), 3) ?? [];
+    if (type === metadataRecord) {
+      const [, clusterId] = decodeFields(asBuffer(asBytes(data)), 2) ?? [];
+      return BigInt.asUintN(64, BigInt(asNumber(clusterId))) || undefined;
+    }
+    offset += 8 * Math.ceil(length / 8) + 8;
+  }
+  return undefined;
+}
