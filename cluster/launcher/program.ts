@@ -5,6 +5,7 @@
 import { relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import pc from 'picocolors';
+import { isUnderNohup } from '../../src/platform/hangup.ts';
 import { hasParentExited, shutdownSignals } from '../../src/platform/shutdown.ts';
 import { start } from './start.ts';
 
@@ -15,7 +16,8 @@ const colors = pc.createColors(
 const stop = new AbortController();
 const stopNow = new AbortController();
 for (const signal of new Set([...shutdownSignals, 'SIGHUP'])) {
-  process.on(signal, () => (stop.signal.aborted ? stopNow : stop).abort());
+  if (signal === 'SIGHUP' && isUnderNohup()) process.on(signal, () => undefined);
+  else process.on(signal, () => (stop.signal.aborted ? stopNow : stop).abort());
 }
 // npm forwards signals only to its shell, which exits without passing them on, so stop when the parent exits.
 const parent = process.ppid;

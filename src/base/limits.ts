@@ -309,6 +309,8 @@ export const backendScanRecordsMax = 250;
 export const snapshotStepsPerTurnMax = 500;
 /** Delay before retrying a failed snapshot transfer, because each attempt opens the backend. */
 export const snapshotRetryMs = 500;
+/** That delay doubles with each further failure, up to this. */
+export const snapshotRetryMsMax = 30_000;
 /** Received snapshot bytes written in one synced batch to the temporary backend that holds them until installation. */
 export const snapshotStageBytesMax = 4 * 1024 * 1024;
 /**

@@ -15,6 +15,11 @@ export function clientConnectionLimit(): number {
   return cachedLimit;
 }
 
+/** How many connections a metrics port takes. They use reserved descriptors. */
+export function metricsConnectionLimit(): number {
+  return Math.ceil(Math.min(reservedDescriptors, clientConnectionLimit()) / 8);
+}
+
 function connectionCapacity(openFiles: number): number {
   return Math.max(openFiles - reservedDescriptors, Math.floor(openFiles / 2));
 }

@@ -1,5 +1,6 @@
 /** Starts a command so that all its descendants can be found and stopped later, also by another process. */
 import { closeSync, constants, openSync } from 'node:fs';
+import { isUnderNohup } from './hangup.ts';
 import type { ProcessTree, TreeId } from './process-tree-contract.ts';
 import { UnixProcessTree } from './process-tree-unix.ts';
 import { WindowsProcessTree } from './process-tree-windows.ts';
@@ -30,8 +31,9 @@ export function openTree(id: TreeId): ProcessTree {
   return isWindows ? new WindowsProcessTree(id) : new UnixProcessTree(id);
 }
 
+/** Under `nohup` the terminal does not count, because its hangup must not reach the command. */
 export function hasControllingTerminal(): boolean {
-  if (isWindows) return false;
+  if (isWindows || isUnderNohup()) return false;
   try {
     closeSync(openSync('/dev/tty', constants.O_RDONLY | constants.O_NONBLOCK));
     return true;

@@ -3,6 +3,7 @@
  * a message over Node's IPC channel instead.
  */
 import type { ChildProcess } from 'node:child_process';
+import { isUnderNohup, usesTerminal } from './hangup.ts';
 
 const isWindows = process.platform === 'win32';
 const shutdownMessage = 'shutdown';
@@ -15,10 +16,10 @@ export const shutdownSignals: readonly NodeJS.Signals[] = isWindows
   ? ['SIGTERM', 'SIGINT', 'SIGBREAK', 'SIGHUP']
   : ['SIGTERM', 'SIGINT'];
 
-/** Calls `listener` whenever this process is asked to shut down. */
+/** Calls `listener` whenever this process is asked to shut down, or its terminal hangs up. */
 export function onShutdownRequest(listener: () => void): void {
   for (const signal of shutdownSignals) process.on(signal, listener);
-  if (!isWindows) return;
+  if (!isWindows) return void process.on('SIGHUP', usesTerminal() && !isUnderNohup() ? listener : () => undefined);
   process.on('message', (message) => message === shutdownMessage && listener());
   process.on('disconnect', listener);
   process.channel?.unref();

@@ -5,11 +5,14 @@
 import { isatty } from 'node:tty';
 import { exitCodes } from '../cli/exit.ts';
 import { leasectl } from '../cli/leasectl.ts';
+import { isUnderNohup } from '../platform/hangup.ts';
 import { stopSignals } from '../platform/process-tree.ts';
 
 const interrupt = new AbortController();
 let receivedSignal: NodeJS.Signals | undefined;
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
+const ignoresHangup = isUnderNohup();
+if (ignoresHangup) process.on('SIGHUP', () => undefined);
 // A reader that closes early (`| head`) is not an error.
 process.stdout.on('error', () => process.exit());
 
@@ -51,7 +54,7 @@ function onSignal(signal: NodeJS.Signals): void {
 }
 
 function trapStopSignals(): void {
-  for (const signal of stopSignals) process.on(signal, onSignal);
+  for (const signal of stopSignals) if (signal !== 'SIGHUP' || !ignoresHangup) process.on(signal, onSignal);
   // Writes fail after a terminal hangs up. That must not prevent the cleanup.
   process.stderr.on('error', () => {});
 }

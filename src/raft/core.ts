@@ -136,6 +136,8 @@ export class Core {
   installing: PendingInstall | undefined = undefined;
   /** Set once this member's history has diverged. Invariant: it then takes no part in Raft, and its log does not change (R17). */
   isHalted = false;
+  /** The last term whose election a leadership transfer started. It is only for the log. */
+  transferTerm = 0;
   /** The members that get heartbeats, but no entries or snapshots, whenever this member leads. */
   pausedFollowers: readonly MemberId[] = [];
 

@@ -146,6 +146,7 @@ function becomeCandidate(core: Core, campaign: 'election' | 'transfer'): void {
   const transfer = campaign === 'transfer';
   core.setLeader(NO_MEMBER);
   core.setTermAndVote(core.term + 1, core.id);
+  if (transfer) core.transferTerm = core.term;
   core.role = 'candidate';
   core.votes = new Map();
   core.resetElectionTimer();

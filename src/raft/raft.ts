@@ -310,6 +310,11 @@ export class Raft {
     return this.#core.leadership?.uncommittedBytes ?? 0;
   }
 
+  /** Whether a leadership transfer began the current term. */
+  get isTransferTerm(): boolean {
+    return this.#core.transferTerm === this.term;
+  }
+
   /** Sets `Core.pausedFollowers`. */
   pauseReplication(members: readonly MemberId[]): void {
     this.#core.pausedFollowers = members;
@@ -361,6 +366,7 @@ export class Raft {
     if (message.type === 'preVote' || (message.type === 'preVoteReply' && message.granted)) return true;
     if (message.term > core.term) {
       if (message.type === 'vote' && !message.transfer && hasActiveLeader(core)) return false;
+      if (message.type === 'vote' && message.transfer) core.transferTerm = message.term;
       core.becomeFollower(message.term, NO_MEMBER);
     } else if (message.term < core.term) {
       respondToStaleTerm(core, message);

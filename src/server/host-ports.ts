@@ -3,7 +3,7 @@
  * an `Input`. The first disk error exits the process before anything more is acknowledged.
  * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged).
  */
-import { snapshotRetryMs } from '../base/limits.ts';
+import { snapshotRetryMs, snapshotRetryMsMax } from '../base/limits.ts';
 import type { Input } from '../node/input.ts';
 import type { Ports } from '../node/ports.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -41,6 +41,7 @@ export interface HostPortsOptions {
 
 export function createHostPorts(options: HostPortsOptions): Ports {
   const { storage, peers, metrics, loop, enqueue, fatal } = options;
+  const failures: SnapshotFailures = new Map();
   return {
     wake: () => loop.wake(),
     wakeIn: (delayMs) => loop.wakeIn(delayMs),
@@ -72,9 +73,12 @@ export function createHostPorts(options: HostPortsOptions): Ports {
     },
     peers,
     snapshots: {
-      send: (to, term) => void sendSnapshot(options, to, term),
+      send: (to, term) => void sendSnapshot(options, failures, to, term),
       install: (header, log) => {
-        storage.install(header, log).then(() => enqueue({ type: 'snapshotInstalled' }), fatal);
+        storage.install(header, log).then(() => {
+          options.log.info('installed a snapshot', { from: header.from, index: header.meta.index });
+          enqueue({ type: 'snapshotInstalled' });
+        }, fatal);
       },
       discard: (why) => {
         if (why !== undefined) options.log.warn('failed to load a received snapshot; check the disk', { why });
@@ -88,13 +92,29 @@ export function createHostPorts(options: HostPortsOptions): Ports {
   };
 }
 
-/** Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed. */
-async function sendSnapshot(options: HostPortsOptions, to: MemberId, term: number): Promise<void> {
+/** The delay after the last failed transfer to each member, and when it ended. */
+type SnapshotFailures = Map<MemberId, { readonly delayMs: number; readonly endMs: number }>;
+
+/** Never rejects. A failure is reported after a growing delay, because the node then retries if the snapshot is still needed. */
+async function sendSnapshot(
+  options: HostPortsOptions,
+  failures: SnapshotFailures,
+  to: MemberId,
+  term: number,
+): Promise<void> {
+  for (const [member, { endMs }] of failures)
+    if (performance.now() - endMs > snapshotRetryMsMax) failures.delete(member);
+  const lastDelayMs = failures.get(to)?.delayMs ?? 0;
+  failures.delete(to);
   const result = await streamSnapshot(options, to, term).catch((error: unknown) => {
     options.log.warn('failed to send a snapshot', { to, error });
     return { index: 0, ok: false, damaged: error instanceof BackendUnreadableError };
   });
-  if (!result.ok) await new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
+  if (!result.ok) {
+    const delayMs = Math.min(snapshotRetryMsMax, Math.max(snapshotRetryMs, 2 * lastDelayMs));
+    failures.set(to, { delayMs, endMs: performance.now() + delayMs });
+    await new Promise((resolve) => setTimeout(resolve, delayMs).unref());
+  }
   options.enqueue({ type: 'snapshotSent', to, ...result });
 }
 

@@ -69,7 +69,7 @@ export async function runMember(
   }
 }
 
-type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort'>;
+type StartOptions = Omit<RunningMemberDeps, 'booted' | 'peerPort' | 'lock'>;
 
 async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<number> {
   const { config, log, credentials } = options;
@@ -103,7 +103,7 @@ async function startAndServe(options: StartOptions, stop: AbortSignal): Promise<
       await recordForced(paths, config.forceNewCluster);
       stop.throwIfAborted();
       // 5. Count this start (boot) in the IDENTITY file, and load the backend and the WAL.
-      const member = await loadMember({ ...options, peerPort }, self, stop);
+      const member = await loadMember({ ...options, peerPort, lock }, self, stop);
       started.abort();
       return await member.run(stop);
     } finally {

@@ -22,8 +22,10 @@ import type { RecentLines } from '../ops/log/recent-lines.ts';
 import { SlowRequestLog } from '../ops/log/slow-requests.ts';
 import { effectiveQuota } from '../ops/memory.ts';
 import { Metrics } from '../ops/metrics/metrics.ts';
+import { steadyClockMs } from '../platform/steady-clock.ts';
 import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { BootResources, BootState } from '../storage/boot.ts';
+import type { DataDirLock } from '../storage/datadir/lock.ts';
 import { disownMember } from '../storage/datadir/member.ts';
 import { dataPaths } from '../storage/datadir/paths.ts';
 import { type Entry, NO_MEMBER } from '../storage/format/entry.ts';
@@ -60,6 +62,7 @@ import { TurnLoop } from './turn-loop.ts';
 
 const leaderPollMs = 100;
 const lostLeasePollMs = 200;
+const presencePollMs = 2_000;
 const totalsIntervalMs = 5_000;
 /** How long open client requests may continue during shutdown. */
 const drainMsMax = 1_000;
@@ -71,6 +74,7 @@ export interface RunningMemberDeps {
   readonly config: MemberConfig;
   /** What startup has opened and loaded from the data directory, except for the state and the log entries. */
   readonly booted: BootResources;
+  readonly lock: DataDirLock;
   readonly peerPort: PeerPort;
   readonly credentials: ServerCredentials;
   readonly log: Logger;
@@ -139,6 +143,7 @@ export class RunningMember {
     this.#integrity = new DiskIntegrity({
       storage,
       diskRepair: booted.repair,
+      lock: deps.lock,
       node: this.#node,
       peers: peerPort.peers,
       log: log.child('disk'),
@@ -169,7 +174,12 @@ export class RunningMember {
     this.#nodeMetrics = new NodeMetrics(metrics.registry, this.#node, this.#member, turnMonitor, this.space);
     readScheduler.priority.hasPendingRequests = () => this.#node.hasPendingRequests;
     this.#loop.every(lostLeasePollMs, createLostLeaseLog(this.#member, log.child('lease')));
-    this.#logins = new Logins(this.#member, { ...config, tokenKeys: deps.credentials.tokenKeys });
+    this.#logins = new Logins(this.#member, {
+      ...config,
+      tokenKeys: deps.credentials.tokenKeys,
+      nowMs: steadyClockMs,
+      issuers: { self: memberId, clockOffsetsMs: () => peerPort.peers.clockOffsetsMs() },
+    });
     this.#every(this.#logins.syncIntervalMs, () => void this.#logins.syncTokenActivity());
     this.#portOptions = {
       member: this.#member,
@@ -235,10 +245,13 @@ export class RunningMember {
       await this.space.measure();
       this.#campaignIfSingleVoter();
       this.#integrity.scrubber.start();
+      this.#every(presencePollMs, () => void this.#integrity.checkPresence());
       this.#every(this.space.intervalMs, () => void this.space.measure());
       const { raft } = this.#node;
       const leaderLog = new LeaderLog({ raft, log, membership: this.#membershipTracker, peers: peerPort.peers });
-      const healthLog = new HealthLog(log.child('health'), this.#member);
+      const healthLog = new HealthLog(log.child('health'), this.#member, (id) =>
+        peerPort.peers.counters().some(({ member, incoming }) => member === id && incoming.up),
+      );
       const { catchUp } = this.#member;
       this.#loop.every(leaderPollMs, () => {
         this.#nodeMetrics.recordLeader(raft.leader);

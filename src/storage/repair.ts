@@ -5,12 +5,13 @@
  * `server/maintenance/self-repair.ts` decides when this happens. Invariants (docs/internals/invariants.md): S7 (data is kept until durably
  * replaced), S10 (safe disk repair from memory), S11 (periodic checks find file damage).
  */
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { walSegmentBytes } from '../base/limits.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { StateSnapshot } from '../state/snapshot.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import { type DataPaths, generationPaths } from './datadir/paths.ts';
+import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
 import type { RecordOrPack } from './format/backend.ts';
 import { recordsByteLength } from './format/contiguous-record.ts';
 import { makeDirectory, pathExists } from './fs/durable.ts';
@@ -61,6 +62,19 @@ export class DiskRepair {
   /** Whether `damage` is only a write that found the disk full, so that no data is at risk. */
   get isIntact(): boolean {
     return this.#storage.current.isIntact === true && this.#storage.smallFileDamage === undefined;
+  }
+
+  /** Whether IDENTITY, the log or the backend has been deleted, and that is not known yet. It reads no data. */
+  async hasMissingFiles(): Promise<boolean> {
+    const { member } = this.#paths;
+    const { current, identity } = this.#storage;
+    const paths = [
+      memberPaths(member).identity,
+      current.wal.currentPath,
+      join(generationPaths(member, identity.generation).backend, 'CURRENT'),
+    ];
+    const found = await Promise.all(paths.map(pathExists));
+    return found.includes(false) && (this.damage === undefined || this.isIntact) && current === this.#storage.current;
   }
 
   /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects if an error other than damage prevents the verification. */
@@ -123,7 +137,7 @@ export class DiskRepair {
 
   async #restoreDirectories(): Promise<void> {
     const { root, member } = this.#paths;
-    // Do not recreate the data directory itself, which may have been moved or unmounted on purpose.
+    // It may have been moved or unmounted on purpose. `DataDirLock.restore` recreates a deleted one.
     if (!(await pathExists(root))) throw new Error(`${root} does not exist; put it back or create it`);
     await this.#storage.assertOwned();
     // The old log is written until the new one takes over.

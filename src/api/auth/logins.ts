@@ -9,13 +9,16 @@ import { RpcError, rejectionError, rpcError, UnavailableError, unavailableError 
 import type { CallContext } from '../wire/transport.ts';
 import { Jwt, type JwtKeys } from './jwt.ts';
 import { Passwords } from './passwords.ts';
-import { Tokens } from './tokens.ts';
+import { type Issuers, Tokens } from './tokens.ts';
 
 /** The values of --auth-token, --auth-token-ttl and --bcrypt-cost. */
 export interface LoginOptions {
   readonly tokenKeys?: JwtKeys | undefined;
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
+  /** The clock for simple tokens, and its relation to those of the other members. */
+  readonly nowMs?: () => number;
+  readonly issuers?: Issuers;
 }
 
 const loginAddressesMax = 10_000;
@@ -40,10 +43,10 @@ export class Logins {
 
   constructor(
     member: Member,
-    { tokenKeys, tokenTtlMs, bcryptCost }: LoginOptions = { tokenTtlMs: 300_000, bcryptCost: 10 },
+    { tokenKeys, tokenTtlMs, bcryptCost, nowMs, issuers }: LoginOptions = { tokenTtlMs: 300_000, bcryptCost: 10 },
   ) {
     this.#member = member;
-    this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs);
+    this.#tokens = new Tokens(member.header().clusterId, tokenTtlMs, nowMs, issuers);
     this.#jwt = tokenKeys === undefined ? undefined : new Jwt(tokenKeys);
     this.syncIntervalMs = Math.min(tokenTtlMs / 4, 60_000);
     this.passwords = new Passwords(bcryptCost);

@@ -3,7 +3,9 @@
  * expires one TTL after it was issued or last used. A new password, or enabling authentication again, invalidates it at once. To detect a
  * new password, the token carries `since`: the auth revision at which the password was set.
  *
- *     base64url of   issue time, s u48 · since u48 · random id, 12 bytes · HMAC-SHA-256 of the rest and the cluster id · name
+ *     base64url of   issue time, s u48 · since u48 · id, 12 bytes · HMAC-SHA-256 of the rest and the cluster id · name
+ *
+ * The id begins with the low 32 bits of the issuer's member ID, so that others can convert its time to their clocks. The rest is random.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
@@ -27,17 +29,31 @@ interface VerifiedToken {
   cachedMs: number;
 }
 
+export interface Issuers {
+  readonly self: bigint;
+  /** Our clock minus that of each other member. */
+  clockOffsetsMs(): ReadonlyMap<bigint, number>;
+}
+
+const noIssuers: Issuers = { self: 0n, clockOffsetsMs: () => new Map() };
+
+function issuerTag(member: bigint): number {
+  return Number(BigInt.asUintN(32, member));
+}
+
 export class Tokens {
   readonly activity: TokenActivity;
   readonly #clusterId: Buffer;
   readonly #ttlMs: number;
+  readonly #issuers: Issuers;
   readonly #nowMs: () => number;
   /** By token, least recently used first. */
   readonly #verified = new Map<string, VerifiedToken>();
   /** The key that signed the tokens in `#verified`. */
   #key: Uint8Array = emptyBytes;
 
-  constructor(clusterId: bigint, ttlMs: number, nowMs: () => number = () => Date.now()) {
+  constructor(clusterId: bigint, ttlMs: number, nowMs: () => number = () => Date.now(), issuers: Issuers = noIssuers) {
+    this.#issuers = issuers;
     this.#clusterId = Buffer.alloc(8);
     this.#clusterId.writeBigUInt64BE(clusterId);
     this.#ttlMs = ttlMs;
@@ -51,6 +67,7 @@ export class Tokens {
     header.writeUIntBE(Math.ceil(this.#nowMs() / 1_000), 0, 6);
     header.writeUIntBE(since, 6, 6);
     randomBytes(tokenIdBytes).copy(header, idOffset);
+    header.writeUInt32BE(issuerTag(this.#issuers.self), idOffset);
     const text = Buffer.from(name, 'utf8');
     return Buffer.concat([header, this.#sign(tokenKey, header, text), text]).toString('base64url');
   }
@@ -90,10 +107,12 @@ export class Tokens {
     const [header, name] = [bytes.subarray(0, headerBytes), bytes.subarray(nameOffset)];
     if (!timingSafeEqual(bytes.subarray(headerBytes, nameOffset), this.#sign(this.#key, header, name)))
       return undefined;
+    const tag = header.readUInt32BE(idOffset);
+    const [, offsetMs = 0] = [...this.#issuers.clockOffsetsMs()].find(([member]) => issuerTag(member) === tag) ?? [];
     return {
       id: header.toString('latin1', idOffset),
       caller: { user: name.toString('utf8'), since: header.readUIntBE(6, 6) },
-      usedMs: header.readUIntBE(0, 6) * 1_000,
+      usedMs: header.readUIntBE(0, 6) * 1_000 + offsetMs,
       cachedMs: Number.NEGATIVE_INFINITY,
     };
   }

@@ -8,6 +8,7 @@ import {
   watchStreamBufferBytesMax,
 } from '../../base/limits.ts';
 import type { Logger } from '../../ops/log/logger.ts';
+import { metricsConnectionLimit } from '../../ops/open-files.ts';
 import { ClientListener, type ListenerOptions } from '../../transport/grpc/listener/client-listener.ts';
 import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
@@ -119,7 +120,13 @@ export function createMetricsListener(
 ): ClientListener {
   const { member, metrics, onBug, logins = new Logins(member) } = options;
   const servers = createHttpServers(createHttpHandler({ member, metrics, onBug, logins }), options);
-  return new ClientListener({ onRejected: countRejections(options), ...options.accept, servers });
+  // With a limit of its own, a client that leaks connections does not fail the probes from its address.
+  return new ClientListener({
+    onRejected: countRejections(options),
+    connectionsMax: metricsConnectionLimit(),
+    ...options.accept,
+    servers,
+  });
 }
 
 function countRejections({ metrics }: Pick<ClientPortOptions, 'metrics'>): (host: string) => void {

@@ -91,6 +91,7 @@ class OpenStreams {
 /** The metadata key in which clientv3 sends its version. */
 export const clientVersionKey = 'client-api-version';
 const statusMethod = '/etcdserverpb.Maintenance/Status';
+const lookMethod = '/leasehold.v1.Cluster/Look';
 const rangeMethod = '/etcdserverpb.KV/Range';
 const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
 /** Versions 3.3 to 3.5, as their clients send them. */
@@ -115,7 +116,7 @@ export function guardClients(member: Member): Interceptor {
 }
 
 function isServedByLearner(name: string, request: Uint8Array | undefined): boolean {
-  if (name === statusMethod || name === snapshotMethod) return true;
+  if (name === statusMethod || name === snapshotMethod || name === lookMethod) return true;
   return name === rangeMethod && request !== undefined && wire.RangeRequest.decode(request).serializable;
 }
 

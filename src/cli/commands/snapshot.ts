@@ -37,12 +37,22 @@ const backup: Command = {
     const directory = requireOneArgument(context, 'snapshot backup expects one argument');
     const keep = Number(context.values.number('keep'));
     if (keep < 1) throw badArgs('--keep must be at least 1');
-    // An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a member.
-    await context.call('range', { key: Buffer.from('health') }, 'read');
+    await requireCurrentState(context);
     const deleted = await addBackup(directory, keep, (file) => saveTo(context, file));
     for (const file of deleted) context.sink.out(`Deleted ${file}\n`);
   },
 };
+
+/**
+ * An isolated member serves stale snapshots, which would replace good backups. A linearizable read fails on such a member. A learner serves
+ * none, but its status shows whether it has a leader and has caught up.
+ */
+async function requireCurrentState(context: Context): Promise<void> {
+  const { isLearner, errors } = await context.call('status', {}, 'read');
+  if (!isLearner) return void (await context.call('range', { key: Buffer.from('health') }, 'read'));
+  const problem = errors.find((error) => !error.includes('alarm:NOSPACE'));
+  if (problem !== undefined) throw snapshotError(`this learner may be out of date (${problem}); use another member`);
+}
 
 async function saveTo(context: Context, file: string): Promise<void> {
   // This getter throws for an unsupported output format.

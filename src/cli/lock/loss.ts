@@ -9,7 +9,7 @@ export interface Holder {
 }
 
 export const notRenewedReason =
-  'its lease was not renewed in time (the cluster is unreachable, or leasectl was suspended)';
+  'its lease was not renewed in time (the cluster is unreachable, leasectl was suspended, or the clock was set forward)';
 
 const reasons: Readonly<Record<LostReason | DeletionCause, string>> = {
   deleted: 'its key was deleted',

@@ -60,7 +60,8 @@ export class ClientMetrics {
   /** `Admission` (`src/api/admission/admission.ts`) calls this every five seconds, with the load that it measured in that period. */
   recordSample(heaviest: readonly ClientLoad[]): void {
     this.heaviest = heaviest;
-    const delayed = heaviest.find(({ delayMs }) => delayMs >= loggedDelayMsMin);
+    // A client whose requests only waited for an election has none queued afterwards.
+    const delayed = heaviest.find(({ delayMs, queued }) => delayMs >= loggedDelayMsMin && queued > 0);
     if (delayed !== undefined && this.#takeLogSlot('delay'))
       this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
   }

@@ -139,7 +139,9 @@ export function flagConflictWarnings(config: MemberConfig, booted: BootResult): 
   const isSameList = !initialFlagSources.has('initial-cluster') || sameMembers(initialCluster, members);
   const configured = deriveCluster(initialClusterToken, isSameList ? members : initialCluster);
   const isSameToken = typeof configured !== 'string' && matchesConfiguredId(configured.clusterId, identity.clusterId);
-  if (!isSameList || (initialFlagSources.has('initial-cluster-token') && !isSameToken)) {
+  // After a membership change, the flags of the first start are expected to be out of date.
+  const differs = !isSameList || (initialFlagSources.has('initial-cluster-token') && !isSameToken);
+  if (differs && membership.change === undefined) {
     const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).join(',');
     const hint = members.length === 1 ? '' : ' (use --peer-dial for members that have moved)';
     const ignored = `ignored after the first start; the data directory has ${list}${hint}`;

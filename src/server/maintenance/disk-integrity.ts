@@ -10,6 +10,7 @@ import { toNumber } from '../../api/wire/int64.ts';
 import type { Node } from '../../node/node.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
+import type { DataDirLock } from '../../storage/datadir/lock.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import type { DiskRepair } from '../../storage/repair.ts';
 import type { MemberStorage } from '../../storage/storage.ts';
@@ -18,11 +19,14 @@ import { Scrubber } from './scrubber.ts';
 import { SelfRepair } from './self-repair.ts';
 
 const pollMs = 20;
+/** A hung disk must not hold up a shutdown. */
+const presenceCheckMsMax = 200;
 
 export interface DiskIntegrityOptions {
   readonly storage: MemberStorage;
   /** Reads and rewrites the files. `Scrubber` and `SelfRepair` decide when. */
   readonly diskRepair: DiskRepair;
+  readonly lock: Pick<DataDirLock, 'restore'>;
   readonly node: Node;
   readonly peers: Peers;
   readonly log: Logger;
@@ -33,6 +37,7 @@ export class DiskIntegrity {
   readonly selfRepair: SelfRepair;
   readonly scrubber: Scrubber;
   readonly #options: DiskIntegrityOptions;
+  #presenceCheck: Promise<void> | undefined;
 
   constructor(options: DiskIntegrityOptions) {
     const { storage, diskRepair, node, peers, log } = options;
@@ -80,8 +85,22 @@ export class DiskIntegrity {
     gauge('leasehold_disk_scrub_interval_seconds', 'The value of --scrub-interval.', () => intervalSeconds);
   }
 
+  /** Starts a scrub if files have been deleted, which writes through open descriptors do not reveal. Call it often. Never rejects. */
+  checkPresence(): Promise<void> {
+    const { lock, diskRepair, log } = this.#options;
+    const check = async (): Promise<void> => {
+      await lock.restore();
+      if (await diskRepair.hasMissingFiles()) this.scrubber.request();
+    };
+    this.#presenceCheck ??= check()
+      .catch((error: unknown) => log.debug('could not check that the data directory exists', { error }))
+      .finally(() => (this.#presenceCheck = undefined));
+    return this.#presenceCheck;
+  }
+
   /** Resolves when the member may exit without losing the only intact copy of its data. */
   async waitUntilSafeToStop(member: Member): Promise<void> {
+    await Promise.race([this.checkPresence(), sleep(presenceCheckMsMax)]);
     if (this.scrubber.hasPendingRequest) this.#options.log.warn('shutdown waits for a scrub, because damage was found');
     while (this.scrubber.hasPendingRequest) await sleep(pollMs);
     let reported: Promise<void> | undefined;

@@ -1,14 +1,16 @@
-/** Logs the problems of this member and its peers when they begin, every minute while they last, and when they end. */
+/** Logs the problems of this member and its peers when they begin, at growing intervals while they last, and when they end. */
 
 import type { Member } from '../../api/member.ts';
 import type { Problem, ProblemKind } from '../../node/health/health.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 
-/** A problem is logged once it has lasted this long. */
+/** A problem is logged once it has lasted this long. The two connections with a restarted member can open seconds apart. */
 const confirmMs = 1_000;
+const confirmOneWayMs = 5_000;
 /** A problem has ended once it has been absent this long. */
 const resolvedMs = 5_000;
-const repeatMs = 60_000;
+const repeatMsMin = 60_000;
+const repeatMsMax = 3_600_000;
 
 const messages: Readonly<Record<ProblemKind, string>> = {
   slow_disk: "a member's disk is slow; check its I/O load, or move its data directory to a faster disk",
@@ -29,15 +31,22 @@ interface TrackedProblem {
   dueMs: number;
   /** When the problem was last observed. */
   seenMs: number;
-  isLogged: boolean;
+  /** How often it has been logged. */
+  lines: number;
 }
 
 export class HealthLog {
   readonly #log: Logger;
   readonly #member: Pick<Member, 'problems' | 'members' | 'isPublished'>;
+  readonly #isConnected: (member: bigint) => boolean;
   readonly #tracked = new Map<string, TrackedProblem>();
 
-  constructor(log: Logger, member: Pick<Member, 'problems' | 'members' | 'isPublished'>) {
+  constructor(
+    log: Logger,
+    member: Pick<Member, 'problems' | 'members' | 'isPublished'>,
+    isConnected: (member: bigint) => boolean,
+  ) {
+    this.#isConnected = isConnected;
     this.#log = log;
     this.#member = member;
   }
@@ -47,25 +56,32 @@ export class HealthLog {
     // While the cluster starts, `NoLeaderWarning` (`leader-log.ts`) names the missing members.
     if (!this.#member.isPublished) return;
     for (const problem of this.#member.problems()) this.#observe(problem, nowMs);
-    for (const [key, { problem, seenMs, isLogged }] of this.#tracked) {
+    for (const [key, { problem, seenMs, lines }] of this.#tracked) {
       if (nowMs - seenMs < resolvedMs) continue;
       this.#tracked.delete(key);
-      if (isLogged) this.#log.info('a problem with a member is resolved', this.#fields(problem));
+      if (lines > 0) this.#log.info('a problem with a member is resolved', this.#fields(problem));
     }
   }
 
   #observe(problem: Problem, nowMs: number): void {
     const key = `${problem.member} ${problem.kind}`;
-    const tracked = this.#tracked.get(key) ?? { problem, dueMs: nowMs + confirmMs, seenMs: nowMs, isLogged: false };
+    const dueMs = nowMs + (problem.kind === 'one_way_link' ? confirmOneWayMs : confirmMs);
+    const tracked = this.#tracked.get(key) ?? { problem, dueMs, seenMs: nowMs, lines: 0 };
     this.#tracked.set(key, tracked);
     tracked.seenMs = nowMs;
     if (nowMs < tracked.dueMs) return;
-    tracked.dueMs = nowMs + repeatMs;
-    tracked.isLogged = true;
-    this.#log.warn(messages[problem.kind], this.#fields(problem));
+    tracked.dueMs = nowMs + Math.min(repeatMsMax, repeatMsMin * 2 ** tracked.lines++);
+    // A member that restarts or has yet to join is no cause for a warning, unless it stays away.
+    const mayBePlanned = tracked.lines === 1 && problem.kind === 'unreachable' && !this.#isConnected(problem.member);
+    if (mayBePlanned) this.#log.info('a member is not connected', this.#fields(problem));
+    else this.#log.warn(messages[problem.kind], this.#fields(problem));
   }
 
   #fields({ member, kind }: Problem): Record<string, string | bigint> {
-    return { problem: kind, name: this.#member.members().find(({ id }) => id === member)?.name ?? '', member };
+    return {
+      problem: kind,
+      name: this.#member.members().find(({ id }) => id === member)?.name || member.toString(16),
+      member,
+    };
   }
 }

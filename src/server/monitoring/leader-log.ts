@@ -36,16 +36,22 @@ export class LeaderLog {
     if (leader === this.#leader) return;
     const previous = this.#leader;
     this.#leader = leader;
-    if (leader === NO_MEMBER) log.warn('lost leader', { leader: previous, term, why: this.#lossReason(previous) });
+    if (leader === NO_MEMBER)
+      log[raft.isTransferTerm ? 'info' : 'warn']('lost leader', {
+        leader: previous,
+        term,
+        why: this.#lossReason(previous),
+      });
     else if (previous === NO_MEMBER) log.info('elected leader', { leader, term });
     else log.info('elected leader', { leader, term, after: previous, why: this.#lossReason(previous) });
   }
 
   #lossReason(leader: MemberId): string {
-    if (leader === this.#deps.raft.id) return 'it lost its quorum or transferred leadership';
+    if (this.#deps.raft.isTransferTerm) return 'it transferred leadership';
+    if (leader === this.#deps.raft.id) return 'it lost its quorum or stepped down';
     const peer = this.#deps.peers.counters().find(({ member }) => member === leader);
     const isConnected = peer?.outgoing.up === true && peer.incoming.up;
-    return isConnected ? 'it missed heartbeats or transferred leadership' : 'the connection to it was lost';
+    return isConnected ? 'it missed heartbeats or stepped down' : 'the connection to it was lost';
   }
 
   /** Describes each peer without an open connection. A member added after bootstrap has no name in the list, so its ID is shown. */

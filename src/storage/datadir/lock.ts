@@ -11,7 +11,7 @@
  * Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
  */
 
-import { readdir, realpath, writeFile } from 'node:fs/promises';
+import { type FileHandle, open, readdir, realpath, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { removePath } from '../../platform/files.ts';
@@ -29,6 +29,8 @@ const heldLocks = new Set<string>();
 
 /** The right to use a data directory, until `release` or the end of the process. */
 export interface DataDirLock {
+  /** Creates and locks the directory again if it was deleted. One that was moved or unmounted, perhaps on purpose, is left alone. */
+  restore(): Promise<void>;
   release(): Promise<void>;
 }
 
@@ -43,11 +45,19 @@ export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
   if (heldLocks.has(path)) throw inUseError(paths, holderText());
   heldLocks.add(path);
   try {
-    const store = await takeLock(paths);
-    await writeFile(holderPath(paths), `${holderText()}\n`, { mode: 0o600 });
+    let held = await holdLock(paths);
     return {
-      async release(): Promise<void> {
+      async restore(): Promise<void> {
+        if ((await held.directory?.stat())?.nlink !== 0) return;
+        const { store, directory } = held;
         await store.close();
+        await makeDirectory(paths.lock);
+        held = await holdLock(paths);
+        await directory?.close();
+      },
+      async release(): Promise<void> {
+        await held.store.close();
+        await held.directory?.close();
         heldLocks.delete(path);
       },
     };
@@ -55,6 +65,15 @@ export async function lockDataDir(paths: DataPaths): Promise<DataDirLock> {
     heldLocks.delete(path);
     throw error;
   }
+}
+
+/** The open directory has no links once it is deleted. Windows may not open it, but cannot delete it either. */
+async function holdLock(
+  paths: DataPaths,
+): Promise<{ readonly store: Level; readonly directory: FileHandle | undefined }> {
+  const store = await takeLock(paths);
+  await writeFile(holderPath(paths), `${holderText()}\n`, { mode: 0o600 });
+  return { store, directory: await open(paths.lock).catch(() => undefined) };
 }
 
 async function takeLock(paths: DataPaths, { mayReset = true } = {}): Promise<Level> {

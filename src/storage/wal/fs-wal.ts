@@ -151,6 +151,11 @@ export class FsWal implements Wal {
     return this.#tail.freeBytes + (this.#spare === undefined ? 0 : this.#spare.sizeBytes - PAGE_BYTES - SECTOR_BYTES);
   }
 
+  /** The segment with the last synced write. */
+  get currentPath(): string {
+    return this.#files.path(this.#synced.segment);
+  }
+
   /** The last attempt to create a spare found no space. */
   get spaceLow(): boolean {
     return this.#spaceLow;

@@ -8,11 +8,13 @@
  * bootstrap probe (a member without data asks whether it has run before), `look` a status request, `refusal` a rejection, and `marks` the
  * secrets with which members authenticate each other.
  */
+
 import { once } from 'node:events';
 import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
+import { steadyClockMs } from '../../platform/steady-clock.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
 import { writeProbeResponse } from './bootstrap-probe.ts';
@@ -77,7 +79,15 @@ interface IncomingConnection extends Pick<Hello, 'boot' | 'token'> {
   readonly channel: Channel;
   /** Whether the dialer presented its secret, which the handshake has verified or stored. */
   readonly hasSecret: boolean;
+  /** When the last ping that it answered was sent. */
+  aliveAtMs: number;
+  /** The boot tokens of other processes that claimed to be this member, each with the time of its first attempt. */
+  readonly duplicates: Map<bigint, number>;
 }
+
+/** Two processes on one shared directory overlap for fewer ping intervals than this, because the older one notices and exits. */
+const duplicatePings = 3;
+const duplicatesMax = 16;
 
 /** Totals for one member since the start. */
 export interface IncomingCounters {
@@ -188,6 +198,7 @@ export class Acceptor {
     if (hello.purpose === 'join') return this.#serveJoin(channel);
     const rejection =
       checkDialer(hello, this.#context.local) ?? this.#checkCertificate(socket, hello) ?? this.#checkProbe(hello);
+    if (rejection?.reason === 'busy') return this.#reject(channel, hello, this.#checkCopy(hello) ?? rejection);
     if (rejection !== undefined) return this.#reject(channel, hello, rejection);
     // A dialer with secrets sends them only after our hello has authenticated us. Other dialers get our hello after all checks.
     const sendsHelloFirst = hello.purpose === 'ask' || proveIdentity(hello, this.#context) !== undefined;
@@ -202,6 +213,21 @@ export class Acceptor {
     this.#unauthenticated.delete(channel);
     channel.establish(this.#context.timings);
     await this.#serve(channel, hello);
+  }
+
+  /**
+   * Rejects a second process of a member for good, once the first has answered a ping that was sent well after the second appeared. The
+   * second would otherwise take the member's place at its next restart, with old data (S6).
+   */
+  #checkCopy({ member, token }: Hello): Rejection | undefined {
+    const original = this.#incoming.get(member);
+    if (original === undefined || token === 0n) return undefined;
+    const sinceMs = original.duplicates.get(token) ?? performance.now();
+    if (original.duplicates.size >= duplicatesMax) original.duplicates.clear();
+    original.duplicates.set(token, sinceMs);
+    if (original.aliveAtMs - sinceMs < duplicatePings * this.#context.timings.pingMs) return undefined;
+    const cause = `member ${hex(member)} runs at ${original.channel.host}, and a second process has a copy of its data directory`;
+    return newRejection('staleBoot', `${cause}; delete the copy`);
   }
 
   /** Handles an authenticated connection. */
@@ -222,7 +248,12 @@ export class Acceptor {
       readsAppliedTerm: true,
     };
     const proof = proveIdentity(hello, this.#context);
-    const response = { ...createHello(this.#context.local, hello.member, hello), proof, ...capabilities };
+    const response = {
+      ...createHello(this.#context.local, hello.member, hello),
+      proof,
+      ...capabilities,
+      clockMs: steadyClockMs(),
+    };
     channel.write('hello', (writer) => writeHello(writer, response));
   }
 
@@ -275,7 +306,12 @@ export class Acceptor {
   #receiveMessages(channel: Channel, hello: Hello): void {
     const { member, boot, token, url, listNumber } = hello;
     const previous = this.#incoming.get(member);
-    this.#incoming.set(member, { boot, token, channel, hasSecret: hello.challenge !== undefined });
+    const hasSecret = hello.challenge !== undefined;
+    const incoming: IncomingConnection = { boot, token, channel, hasSecret, aliveAtMs: 0, duplicates: new Map() };
+    this.#incoming.set(member, incoming);
+    channel.onRoundTrip = (ms) => {
+      incoming.aliveAtMs = performance.now() - ms;
+    };
     previous?.channel.destroy('replaced by a newer connection');
     if (previous !== undefined && previous.boot < boot) this.#options.events.onLinkLost(member);
     this.#events.onLinkUp(member, url, listNumber);

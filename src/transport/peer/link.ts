@@ -10,6 +10,7 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
+import { steadyClockMs } from '../../platform/steady-clock.ts';
 import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
@@ -48,6 +49,8 @@ export class Link {
   readonly peer: PeerEndpoints;
   /** Whether the member supports `health` messages, according to its last handshake; true before the first connection. */
   reportsHealth = true;
+  /** Our `steadyClockMs` minus the member's, according to its last handshake. */
+  clockOffsetMs = 0;
   readonly #context: PeerContext;
   readonly #events: LinkEvents;
   readonly #outbox = new Outbox();
@@ -194,6 +197,7 @@ export class Link {
     this.#channel = channel;
     this.#remoteHello = remoteHello;
     this.reportsHealth = remoteHello.reportsHealth === true;
+    this.clockOffsetMs = remoteHello.clockMs === undefined ? 0 : steadyClockMs() - remoteHello.clockMs;
     this.#connectedAtMs = performance.now();
     channel.onRoundTrip = this.#events.onRoundTrip;
     channel.onDrain = () => this.#onDrain();

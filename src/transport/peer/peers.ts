@@ -193,6 +193,11 @@ export class Peers implements PeersPort {
     return this.#acceptor.hasPresentedSecret(member) && this.#links.get(member)?.remoteHello?.proof !== undefined;
   }
 
+  /** See `Link.clockOffsetMs`. */
+  clockOffsetsMs(): ReadonlyMap<MemberId, number> {
+    return new Map([...this.#links].map(([member, link]) => [member, link.clockOffsetMs]));
+  }
+
   isSteady(member: MemberId): boolean {
     return (this.#links.get(member)?.upMs ?? 0) >= (this.#options.steadyMs ?? 0);
   }

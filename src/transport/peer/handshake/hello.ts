@@ -94,6 +94,8 @@ export interface Hello extends PeerInfo {
   readonly reportsHealth?: boolean | undefined;
   /** It reads the field `appliedTerm` of that message, and those after it. */
   readonly readsAppliedTerm?: boolean | undefined;
+  /** The acceptor's `steadyClockMs`, by which it dates auth tokens. */
+  readonly clockMs?: number | undefined;
 }
 
 /** Describes this member. An overlong URL is omitted. */
@@ -137,6 +139,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.bool(hello.reportsHealth === true);
   writer.bool(hello.acceptsDamageReports === true);
   writer.bool(hello.readsAppliedTerm === true);
+  writer.varint(hello.clockMs ?? 0);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -181,6 +184,7 @@ function readProtocol2Fields(reader: ByteReader): PeerInfo & Partial<Hello> {
     reportsHealth: readFlag(),
     acceptsDamageReports: readFlag(),
     readsAppliedTerm: readFlag(),
+    clockMs: optional(() => reader.varint()) || undefined,
   };
 }
 
