@@ -27,9 +27,9 @@ export function unmount(path: string): void {
   execFileSync('umount', ['-l', path], { stdio: 'pipe' });
 }
 
-/** Fills a member's disk for a few seconds. The member must recover by itself. */
-export async function fillDisk(member: MemberProcess): Promise<void> {
-  const ballast = join(member.dataDir, 'ballast');
+/** Fills the small disk at `path`, and returns the file that does so. */
+export function writeBallast(path: string): string {
+  const ballast = join(path, 'ballast');
   const file = openSync(ballast, 'w');
   try {
     for (let left = 2 * sizeMebibytes; left > 0; left--) writeSync(file, Buffer.alloc(mebibyte));
@@ -38,6 +38,12 @@ export async function fillDisk(member: MemberProcess): Promise<void> {
   } finally {
     closeSync(file);
   }
+  return ballast;
+}
+
+/** Fills a member's disk for a few seconds. The member must recover by itself. */
+export async function fillDisk(member: MemberProcess): Promise<void> {
+  const ballast = writeBallast(member.dataDir);
   for (const endMs = performance.now() + fullMs; performance.now() < endMs && member.running; ) await pause(50);
   rmSync(ballast);
   if (!member.running) throw new Error(`${member.name} exited on a full disk`);

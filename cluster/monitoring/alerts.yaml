@@ -50,8 +50,16 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Member {{ $labels.server_id }} ran out of space, so puts and grants fail. Free space, then disarm the alarm."
+          summary: "Member {{ $labels.server_id }} ran out of space, so puts and grants fail. Delete keys or free space."
           runbook_url: cluster/monitoring/README.md#leaseholdnospacealarm
+      - alert: LeaseholdMemberLacksSpace
+        expr: max by (job, member, problem) (leasehold_member_problem{job="leasehold",problem=~"full_disk|low_memory"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.member }} has the problem {{ $labels.problem }}. Free space before another member fails."
+          runbook_url: cluster/monitoring/README.md#leaseholdmemberlacksspace
       - alert: LeaseholdCorruptAlarm
         expr: max by (job, server_id) (etcd_debugging_server_alarms{job="leasehold",alarm_type="CORRUPT"}) > 0
         labels:
@@ -127,12 +135,13 @@ groups:
       - alert: LeaseholdQuotaSoonFull
         expr: |
           space_quota_full_in_seconds{job="leasehold"} < 86400
-          or etcd_mvcc_db_total_size_in_bytes{job="leasehold"} > 0.8 * (etcd_server_quota_backend_bytes{job="leasehold"} > 0)
+          or (leasehold_quota_used_bytes{job="leasehold"} or etcd_mvcc_db_total_size_in_bytes{job="leasehold"})
+          > 0.8 * (etcd_server_quota_backend_bytes{job="leasehold"} > 0)
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is approaching its storage quota. Compact the history or raise the quota."
+          summary: "{{ $labels.instance }} is approaching its storage quota. Delete keys or raise the quota."
           runbook_url: cluster/monitoring/README.md#leaseholdquotasoonfull
       - alert: LeaseholdHeapSoonFull
         expr: space_heap_used_bytes{job="leasehold"} > 0.8 * space_heap_limit_bytes{job="leasehold"}

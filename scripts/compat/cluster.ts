@@ -1,9 +1,10 @@
 /** Starts and stops a cluster of leasehold or etcd, using the same flags for both, and manages its processes and data directories. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
 import { fetchPage, metric } from '../../cluster/launcher/member-process.ts';
 import { inNamespace } from '../../cluster/launcher/namespaces.ts';
@@ -31,14 +32,14 @@ export interface ClusterOptions {
 const startMsMax = 60_000;
 
 export class Cluster {
-  readonly server: Server;
+  server: Server;
   /** `host:port` of each member. */
   readonly endpoints: readonly string[];
   readonly folder: string;
   /** Certificates and users, if clients need them. */
   readonly credentials: Credentials | undefined;
   readonly #layout: readonly MemberSpec[];
-  readonly #flags: readonly (readonly string[])[];
+  #flags: readonly (readonly string[])[];
   readonly #links: PeerLinks | undefined;
   readonly #processes: (ChildProcess | undefined)[] = [];
   /** Index of the member that `killLeader` killed. */
@@ -141,6 +142,32 @@ export class Cluster {
     for (const i of this.endpoints.keys()) await this.#waitUntilHealthy(i);
   }
 
+  /** Replaces etcd with leasehold, as docs/operate/migrating-from-etcd.md describes. `parentDir` gets a folder for each member. */
+  async migrateTo(server: Server, parentDir = join(this.folder, 'migrated')): Promise<void> {
+    await Promise.all(this.endpoints.map((_, i) => this.#kill(i, 'SIGTERM')));
+    const dataDirs = this.#layout.map(({ name }) => join(parentDir, name, 'data'));
+    this.#flags = this.#flags.map((flags, i) => [...flags, `--data-dir=${dataDirs[i]}`]);
+    this.server = server;
+    const [program, ...args] = server.command;
+    const convert = async (member: number, source: string) => {
+      rmSync(dataDirs[member] as string, { recursive: true, force: true });
+      const { stdout } = await promisify(execFile)(program, [
+        ...args,
+        'restore',
+        source,
+        '--migrate',
+        ...(this.#flags[member] ?? []),
+      ]);
+      const [, state, index] = /state +(\w+) at etcd's index (\d+)/.exec(stdout) ?? [];
+      return { source, state, index: Number(index) };
+    };
+    const results = await Promise.all(this.#layout.map(({ dataDir }, i) => convert(i, dataDir)));
+    const latest = results.reduce((a, b) => (b.index > a.index ? b : a));
+    await Promise.all(results.map(({ state }, i) => state === latest.state || convert(i, latest.source)));
+    for (const i of this.endpoints.keys()) this.#start(i);
+    for (const i of this.endpoints.keys()) await this.#waitUntilHealthy(i);
+  }
+
   /** The last lines of the members' logs. */
   logTails(): string {
     return this.endpoints
@@ -167,12 +194,12 @@ export class Cluster {
     this.#processes[member] = child;
   }
 
-  async #kill(member: number): Promise<void> {
+  async #kill(member: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#processes[member];
     this.#processes[member] = undefined;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
     const exited = new Promise((resolve) => child.once('exit', resolve));
-    child.kill('SIGKILL');
+    child.kill(signal);
     await exited;
   }
 

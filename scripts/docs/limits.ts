@@ -16,7 +16,7 @@ function size(bytes: number): string {
 export function limitSections(): Sections {
   const rows = [
     [
-      'Data size, with history (`--quota-backend-bytes`)',
+      'Data size, without history unless automatic compaction is off (`--quota-backend-bytes`)',
       size(Number(findFlag('quota-backend-bytes')?.defaultValue)),
       error('noSpace'),
     ],

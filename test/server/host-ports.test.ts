@@ -48,3 +48,17 @@ test('backend damage is reported to the node, whether it is found before or duri
     expect(input).toMatchObject({ type: 'snapshotSent', ok: false, damaged: true });
   }
 });
+
+test('the delay after failed snapshot transfers doubles, up to 30 s', async () => {
+  vi.useFakeTimers();
+  const attempts = [];
+  const startMs = performance.now();
+  const ports = createHostPorts({
+    repair: { openSnapshot: () => Promise.reject(new Error('refused')) },
+    log: { warn: () => attempts.push((performance.now() - startMs) / 1_000) },
+    enqueue: () => ports.snapshots.send(2n, 2),
+  });
+  ports.snapshots.send(2n, 2);
+  await vi.advanceTimersByTimeAsync(100_000);
+  expect(attempts).toEqual([0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]);
+});

@@ -9,7 +9,7 @@ import { authEtcdctls, etcdctls } from './etcdctl.ts';
 import { h2spec } from './h2spec.ts';
 import { libraries } from './languages.ts';
 import { lockFaults } from './lock-faults.ts';
-import { patroni } from './patroni.ts';
+import { patroni, patroniMigration } from './patroni.ts';
 import { proxies } from './proxies.ts';
 import { requests } from './requests.ts';
 import { resolver } from './resolver.ts';
@@ -28,6 +28,7 @@ export const clients: readonly Client[] = [
   lockFaults,
   coredns,
   patroni,
+  patroniMigration,
   ...authEtcdctls,
   ...tlsClients,
   curl,

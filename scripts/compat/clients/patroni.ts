@@ -17,12 +17,14 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { mountSmallDisk, unmount, writeBallast } from '../../../cluster/chaos/small-disk.ts';
 import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { cacheDir, findEtcd } from '../../etcd/program.ts';
 import { cachedBuild, runCommand } from '../build-cache.ts';
 import { Checks, until } from '../checks.ts';
 import { killOnExit } from '../child-processes.ts';
 import { type Check, type Client, type Log, MissingPrerequisite } from '../client.ts';
-import type { Cluster } from '../cluster.ts';
+import { Cluster } from '../cluster.ts';
 import { type Credentials, password } from '../credentials.ts';
 
 const version = '4.1.5';
@@ -32,19 +34,71 @@ export const patroni: Client = {
   version,
   what: 'two PostgreSQL servers, one primary; leader failure and primary failover',
   prepare: async () => {
-    const bin = postgresBin();
-    const user = await findUnprivilegedUser();
-    // The user that runs PostgreSQL may not be able to read this user's Python.
-    const python = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3';
-    const requirements = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
-    const folder = await cachedBuild('patroni', [python, ...requirements], async (buildDir) => {
-      const pip = ['-m', 'pip', '--python', python, 'install', '--quiet', '--disable-pip-version-check'];
-      await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...requirements]);
-    });
-    const env = { PATH: process.env['PATH'], PYTHONPATH: join(folder, 'packages'), PYTHONDONTWRITEBYTECODE: '1' };
-    return (cluster, log) => runChecks({ bin, user, python, env }, cluster, log);
+    const tools = await installTools();
+    return async (cluster, log) => {
+      const faults: Faults = {
+        timing: { ttl: 20, retry_timeout: 5 },
+        outage: { name: 'leader killed', cause: () => cluster.killLeader() },
+        beforeFailover: () => cluster.restartKilled(),
+      };
+      return runChecks(tools, cluster, faults, log);
+    };
   },
 };
+
+export const patroniMigration: Client = {
+  name: 'patroni-migration',
+  version,
+  what: 'keeps its primary through a migration from etcd, and fails over while one disk is full',
+  members: 0,
+  isLeaseholdOnly: true,
+  prepare: async () => {
+    if (process.getuid?.() !== 0) throw new MissingPrerequisite('only root may mount a small disk');
+    const tools = await installTools();
+    return async ({ server, folder }, log) => {
+      const disk = join(folder, 'n1');
+      const problem = mountSmallDisk(disk);
+      if (problem !== undefined) throw new Error(problem);
+      let cluster: Cluster | undefined;
+      try {
+        const etcd = await Cluster.start({ name: 'etcd', command: [findEtcd(process.env, cacheDir).program] });
+        cluster = etcd;
+        const faults: Faults = {
+          timing: { ttl: 45, retry_timeout: 20 },
+          outage: { name: 'migrated', cause: () => etcd.migrateTo(server, folder) },
+          beforeFailover: async () => void writeBallast(disk),
+        };
+        return await runChecks(tools, etcd, faults, log);
+      } finally {
+        log(cluster?.logTails() ?? '');
+        await cluster?.stop();
+        unmount(disk);
+      }
+    };
+  },
+};
+
+interface Faults {
+  /** Patroni's settings, in seconds. */
+  readonly timing: { readonly ttl: number; readonly retry_timeout: number };
+  /** It must not change the primary. */
+  readonly outage: { readonly name: string; cause(): Promise<void> };
+  beforeFailover(): Promise<void>;
+}
+
+async function installTools(): Promise<Tools> {
+  const bin = postgresBin();
+  const user = await findUnprivilegedUser();
+  // The user that runs PostgreSQL may not be able to read this user's Python.
+  const python = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3';
+  const requirements = [`patroni[etcd3]==${version}`, 'psycopg2-binary'];
+  const folder = await cachedBuild('patroni', [python, ...requirements], async (buildDir) => {
+    const pip = ['-m', 'pip', '--python', python, 'install', '--quiet', '--disable-pip-version-check'];
+    await runCommand('python3', [...pip, '--target', join(buildDir, 'packages'), ...requirements]);
+  });
+  const env = { PATH: process.env['PATH'], PYTHONPATH: join(folder, 'packages'), PYTHONDONTWRITEBYTECODE: '1' };
+  return { bin, user, python, env };
+}
 
 interface Tools {
   readonly bin: string;
@@ -95,6 +149,7 @@ class PatroniServer {
     folder: string,
     ports: readonly [number, number],
     { endpoints, credentials }: Cluster,
+    timing: Faults['timing'],
   ) {
     this.name = name;
     this.#tools = tools;
@@ -107,7 +162,7 @@ class PatroniServer {
       name,
       restapi: { listen: rest, connect_address: rest },
       etcd3: { hosts: endpoints, ...(credentials === undefined ? {} : tlsSettings(credentials, this.#folder, tools)) },
-      bootstrap: { dcs: { ttl: 20, loop_wait: 2, retry_timeout: 5 }, initdb: [{ encoding: 'UTF8' }] },
+      bootstrap: { dcs: { ...timing, loop_wait: 2 }, initdb: [{ encoding: 'UTF8' }] },
       postgresql: {
         listen: database,
         connect_address: database,
@@ -159,13 +214,18 @@ class PatroniServer {
   }
 }
 
-async function runChecks(tools: Tools, cluster: Cluster, log: Log): Promise<readonly Check[]> {
+async function runChecks(
+  tools: Tools,
+  cluster: Cluster,
+  { timing, outage, beforeFailover }: Faults,
+  log: Log,
+): Promise<readonly Check[]> {
   const folder = mkdtempSync(join(tmpdir(), 'compat-patroni-'));
   if (tools.user !== undefined) chownSync(folder, tools.user.uid, tools.user.gid);
   const [a = 0, b = 0, c = 0, d = 0] = await freePorts(4);
   const servers = [
-    new PatroniServer('one', tools, folder, [a, b], cluster),
-    new PatroniServer('two', tools, folder, [c, d], cluster),
+    new PatroniServer('one', tools, folder, [a, b], cluster, timing),
+    new PatroniServer('two', tools, folder, [c, d], cluster, timing),
   ];
   const roles = (): Promise<readonly string[]> => Promise.all(servers.map((server) => server.role()));
   const hasRoles = async (...expected: readonly string[]): Promise<true | undefined> => {
@@ -179,15 +239,16 @@ async function runChecks(tools: Tools, cluster: Cluster, log: Log): Promise<read
       until('both serve', () => hasRoles('primary', 'replica'), 120_000),
     );
     const before = await roles();
-    await cluster.killLeader();
-    await checks.check('leader killed: the primary is unchanged for 25 s', async () => {
-      for (let i = 0; i < 25; i++) {
+    const seconds = timing.ttl + 5;
+    const unchanged = checks.check(`${outage.name}: the primary is unchanged for ${seconds} s`, async () => {
+      for (let i = 0; i < 5 * seconds; i++) {
         const now = await roles();
         if (String(now) !== String(before)) throw new Error(`from ${before} to ${now}`);
-        await pause(1_000);
+        await pause(200);
       }
     });
-    await cluster.restartKilled();
+    await Promise.all([unchanged, outage.cause()]);
+    await beforeFailover();
     await checks.check('primary killed: the other one takes over', async () => {
       await servers[before.indexOf('primary')]?.kill();
       return until('it is primary', () => hasRoles('primary', 'silent'));

@@ -17,6 +17,7 @@ import { retry } from '../../../cluster/launcher/poll.ts';
 import { TcpProxy } from '../../../cluster/launcher/tcp-proxy.ts';
 import { root } from '../../../scripts/steps.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { tempDir } from '../../support/temp.ts';
 import { firingAlerts, hasPromtool, rules, scrape } from './promtool.ts';
 
 const polling = { timeout: 40_000, interval: 300 };
@@ -142,6 +143,15 @@ describe('alerts fire for', { timeout: 180_000, tags: ['linux'] }, () => {
       }),
     );
     await expectAlerts(members, { LeaseholdDiskRepaired: {} }, () => rmSync(file, { recursive: true }));
+  });
+
+  test('a full disk', async () => {
+    const full = join(tempDir('leasehold-alerts-'), 'disk');
+    const { members } = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
+    await expectAlerts(members, { LeaseholdMemberLacksSpace: { problem: 'full_disk' } }, async () => {
+      writeFileSync(`${full}.log`, '');
+      for (let i = 0; i < 20; i++) await put(members[0], 'x'.repeat(1_000_000)).catch(() => undefined);
+    });
   });
 
   test('exhausted file descriptors and a full heap', async () => {

@@ -3,8 +3,9 @@ import { describe, expect, test } from 'vitest';
 import type { ClientLeaseResponse, ProposalResponse } from '../../../src/node/requests/response.ts';
 import type { AlarmKind, Command } from '../../../src/state/commands/command.ts';
 import type { SimMember } from '../../sim/cluster/member.ts';
-import { allChecks } from '../../sim/run.ts';
+import { allChecks, runSchedule } from '../../sim/run.ts';
 import { emptySchedule } from '../../sim/scenarios/fault-free.ts';
+import { generateSchedule } from '../../sim/schedule/generate.ts';
 import { Simulation } from '../../sim/simulation.ts';
 import { put } from '../../state/support/commands.ts';
 
@@ -229,6 +230,17 @@ describe('S12: history', () => {
     sim.run(15_000);
     expect(Math.round(machine.sizeBytes / mebibyte)).toBe(13);
   });
+
+  test.each([1n, 2n, 3n])(
+    'is compacted under random faults without breaking an invariant, seed %s',
+    { tags: ['slow'] },
+    (seed) => {
+      let compactions = 0;
+      const trace = (_atMs, _member, text) => (compactions += Number(text.includes('historyLimit')));
+      runSchedule(generateSchedule(seed, 'disks'), { quotaBytes: 8_000, trace });
+      expect(compactions).toBeGreaterThan(0);
+    },
+  );
 
   test('fills the quota if the limit is off', () => {
     const sim = startCluster(1, 10_000, false);

@@ -221,6 +221,18 @@ describe('valid configurations', () => {
     expect(result.type === 'error' ? result.line : result.type).toContain(message);
   });
 
+  it.each([
+    ['--name=a', true],
+    ['--auto-compaction-retention=', true],
+    ['--auto-compaction-retention=1h', true],
+    ['--auto-compaction-retention=0', false],
+    ['--auto-compaction-retention=0s', false],
+    ['--auto-compaction-when-full=false', false],
+    ['--auto-compaction-retention=0 --auto-compaction-when-full', true],
+  ])('the limit on history: %s', (flags, limitsHistory) => {
+    expect(config(flags.split(' '))).toMatchObject({ limitsHistory });
+  });
+
   it('warns about ignored settings and unauthenticated client ports', () => {
     const argv = [
       '--metrics=extensive',

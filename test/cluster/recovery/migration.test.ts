@@ -1,0 +1,128 @@
+/**
+ * `leasehold restore --migrate` on the data of real etcd members, whose clients keep running.
+ * @module-tag slow
+ * @module-tag etcd
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
+import { Cluster } from '../../../scripts/compat/cluster.ts';
+import { postJson } from '../../../scripts/compat/gateway.ts';
+import { Prng } from '../../../src/base/prng.ts';
+import { etcdctl, RunningCommand } from '../../real-clients/run-etcdctl.ts';
+import { referenceEtcd } from '../../support/etcd-programs.ts';
+import { restore } from '../support/restored-cluster.ts';
+
+const leasehold = { name: 'leasehold', command: [process.execPath, defaultProgram] };
+const everything = { key: btoa('\0'), range_end: btoa('\0') };
+
+async function startEtcd(program, members, skip) {
+  if (program === undefined || spawnSync(program, ['--version']).error || spawnSync('etcdctl', ['version']).error)
+    skip('etcd or etcdctl is not installed');
+  const cluster = await Cluster.start({ name: 'etcd', command: [program] }, { members });
+  onTestFinished(() => cluster.stop());
+  return { cluster, post: (path, body) => postJson(cluster.endpoints, path, body) };
+}
+
+test('a holder, a waiter, a watcher and a writer continue through the migration of three members', {
+  timeout: 180_000,
+}, async ({ skip }) => {
+  const { cluster, post } = await startEtcd(referenceEtcd, 3, skip);
+  const run = (...args) => {
+    const command = new RunningCommand(cluster.endpoints.join(), args, 170_000);
+    onTestFinished(() => command.child.kill('SIGKILL'));
+    return command;
+  };
+  const holder = run('lock', '--ttl=60', 'job');
+  await holder.waitForOutput('job/');
+  const [waiter, watcher] = [run('lock', '--ttl=60', 'job'), run('watch', '--rev=1', 'count')];
+  await expect.poll(async () => (await post('kv/range', everything)).count).toBe('2');
+  const headers = [];
+  let isWriting = true;
+  const write = async () => {
+    const response = await post('kv/put', { key: btoa('count'), value: btoa(`<${headers.length}>`) }).catch(
+      () => undefined,
+    );
+    if (response === undefined) await new Promise((resolve) => setTimeout(resolve, 100));
+    else headers.push(response.header);
+  };
+  const writer = (async () => {
+    while (isWriting) await write();
+  })();
+  await watcher.waitForOutput('<20>');
+  await cluster.migrateTo(leasehold).finally(() => (isWriting = false));
+  await writer;
+  await write();
+
+  await watcher.waitForOutput(`<${headers.length - 1}>`, 40_000);
+  expect([...new Set(watcher.out.match(/<\d+>/g))]).toEqual(headers.map((_, i) => `<${i}>`));
+  expect(new Set(headers.map(({ cluster_id }) => cluster_id)).size).toBe(1);
+  expect(new Set(headers.map(({ revision }) => revision)).size).toBe(headers.length);
+  expect(Number(headers.at(-1).raft_term)).toBeGreaterThan(Number(headers[0].raft_term));
+  expect(waiter.out).toBe('');
+  await holder.interrupt();
+  await waiter.waitForOutput('job/', 40_000);
+});
+
+test.for([
+  ['3.7', referenceEtcd],
+  ['on the PATH', 'etcd'],
+])('every revision reads as on etcd %s, after a compaction at a deletion', async ([, program], { skip }) => {
+  const { cluster, post } = await startEtcd(program, 1, skip);
+  const prng = new Prng(7n);
+  const key = () => btoa(`k${prng.below(8)}`);
+  const writeSome = async () => {
+    const { ID } = await post('lease/grant', { TTL: 600 });
+    for (let i = 0; i < 30; i++) {
+      const put = { request_put: { key: key(), value: btoa(`${i}`), lease: prng.pick(['0', ID]) } };
+      const success = prng.pick([
+        [put],
+        [{ request_delete_range: { key: key() } }],
+        [put, { request_put: { key: btoa('x'), lease: ID } }],
+      ]);
+      await post('kv/txn', { success });
+    }
+    return Number((await post('lease/revoke', { ID })).header.revision);
+  };
+  const compacted = await writeSome();
+  const latest = await writeSome();
+  await post('kv/compaction', { revision: compacted, physical: true });
+  const readAll = () =>
+    Promise.all(
+      Array.from({ length: latest + 1 }, (_, i) =>
+        post('kv/range', { ...everything, revision: i + 1 }).then(
+          ({ kvs, header }) => [kvs, header.revision, header.cluster_id],
+          ({ message }) => /compacted|future/.exec(message)[0],
+        ),
+      ),
+    );
+  const expected = await readAll();
+  await cluster.migrateTo(leasehold);
+  expect(await readAll()).toEqual(expected);
+  await post('kv/compaction', { revision: latest, physical: true });
+  expect((await readAll())[latest - 1]).toEqual(expected[latest - 1]);
+});
+
+test('a dry run reports on a snapshot and keeps nothing, and a source that may not be final is refused', async ({
+  skip,
+}) => {
+  const { cluster, post } = await startEtcd(referenceEtcd, 1, skip);
+  const [snapshot, target] = ['etcd.db', 'new'].map((name) => join(cluster.folder, name));
+  const migrate = (...args) => restore('--migrate', `--data-dir=${target}`, ...args);
+  await post('kv/put', { key: btoa('k') });
+  await post('lease/grant', { TTL: 600 });
+  await etcdctl(cluster.endpoints[0], ['snapshot', 'save', snapshot]);
+  expect(migrate(snapshot, '--dry-run', '--metrics=extensive').out).toMatch(
+    /^1 key and 1 lease can be.*--metrics has no effect.*memory +about.*outage +about.*leases +0 with/s,
+  );
+  expect(migrate(snapshot).err).toContain('add --cluster-id');
+  expect(migrate(snapshot, '--bump-revision=5').err).toContain('omit --bump-revision');
+  const { dataDir } = cluster.member(0);
+  expect(migrate(dataDir).err).toContain('is in use');
+  await cluster.killLeader();
+  expect(migrate(dataDir).err).toContain('etcd was killed');
+  expect(existsSync(target)).toBe(false);
+  expect(migrate(snapshot, '--cluster-id=cdf818194e3a8c32').out).toContain('id cdf818194e3a8c32');
+});
