@@ -21,7 +21,7 @@ import { createMember, memberExists } from '../../storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../storage/datadir/paths.ts';
 import { NO_MEMBER } from '../../storage/format/entry.ts';
 import { encodeMembership } from '../../storage/format/membership.ts';
-import { pathExists } from '../../storage/fs/durable.ts';
+import { makeDirectory, pathExists } from '../../storage/fs/durable.ts';
 import { checkSameAddresses } from '../bootstrap/initial-cluster.ts';
 import { deriveCluster } from '../bootstrap/membership.ts';
 import { systemResolver } from '../bootstrap/resolve-urls.ts';
@@ -80,6 +80,7 @@ async function restore(options: RestoreOptions, progress: Progress): Promise<str
   try {
     if (options.dryRun) {
       await removePath(paths.memberNew);
+      await makeDirectory(paths.memberNew);
       return await reportDryRun(await restoreInto(dataPaths(paths.memberNew), sourcePath, options, progress));
     }
     const summary = formatSummary(await restoreInto(paths, sourcePath, options, progress));
