@@ -14,7 +14,7 @@ const remedies: Readonly<Partial<Record<ErrorName, string>>> = {
   requestTooLarge: 'Send less, or raise `--max-request-bytes`.',
   compacted: 'Read the current keys, and continue from their revision.',
   noSpace:
-    'See [Space](../OPERATING.md#space). Without an alarm, the request is too large for the quota, or the [lease limit](limits.md) is reached.',
+    'See [Space](../OPERATING.md#space). Without an alarm, the request is too large, or the [lease limit](limits.md) is reached.',
   corrupt: 'See [Diverged state](../operate/troubleshooting.md#diverged-state).',
   leaseNotFound: 'The lease has ended. Grant a new one; `leasectl why ID` gives the cause.',
   leaseExists: 'Use another ID, or 0 to let the member choose.',

@@ -73,6 +73,7 @@ export type Input =
 export interface SpaceReport {
   readonly type: 'diskSpace';
   readonly freeBytes: number;
+  readonly totalBytes?: number | undefined;
   /** The free disk space below which this member has a shortage. */
   readonly reserveBytes: number;
   /** Whether too little memory is left for the state to grow. */

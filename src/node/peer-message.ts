@@ -127,10 +127,12 @@ export interface HealthReport extends Envelope {
 
 export type Shortage = 'disk' | 'memory';
 
-/** `shortage` and `capacityBytes` are those of `LocalSpace` (`space/local-space.ts`). */
+/** The shortage and the capacities are those of `LocalSpace` (`space/local-space.ts`). */
 export interface SpaceStatus {
   readonly shortage: Shortage | undefined;
   readonly capacityBytes: number;
+  readonly safeCapacityBytes: number;
+  readonly diskCapacityBytes: number;
   readonly quotaBytes: number;
   /** While the quota is full, the size of the command that did not fit. Otherwise 0. */
   readonly rejectedBytes: number;

@@ -9,7 +9,7 @@ export function usesTerminal(): boolean {
   return [0, 1, 2].some(isatty);
 }
 
-/** Most shells put the command that they run in `_`. GNU's `nohup` also replaces a terminal on standard input with a write-only /dev/null. */
+/** Most shells put their command in `_`. GNU's `nohup` also replaces a terminal on standard input with a write-only /dev/null. */
 export function isUnderNohup(): boolean {
   if (process.platform === 'win32' || isatty(1) || isatty(2)) return false;
   if (basename(process.env['_'] ?? '') === 'nohup') return true;

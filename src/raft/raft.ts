@@ -315,6 +315,12 @@ export class Raft {
     return this.#core.transferTerm === this.term;
   }
 
+  /** Whether this member leads, and the follower acknowledges no entries because it is silent or waits for a snapshot. */
+  isStalled(member: MemberId): boolean {
+    const progress = this.#core.leadership?.followers.get(member);
+    return progress !== undefined && (progress.state === 'snapshot' || progress.silentTicks > this.#core.electionTicks);
+  }
+
   /** Sets `Core.pausedFollowers`. */
   pauseReplication(members: readonly MemberId[]): void {
     this.#core.pausedFollowers = members;

@@ -92,29 +92,35 @@ export function createHostPorts(options: HostPortsOptions): Ports {
   };
 }
 
-/** The delay after the last failed transfer to each member, and when it ended. */
-type SnapshotFailures = Map<MemberId, { readonly delayMs: number; readonly endMs: number }>;
+/** For each member whose last transfer failed: the time without attempts after it, its end, and the reconnects of the link until then. */
+type SnapshotFailures = Map<
+  MemberId,
+  { readonly delayMs: number; readonly endMs: number; readonly reconnects: number | undefined }
+>;
 
-/** Never rejects. A failure is reported after a growing delay, because the node then retries if the snapshot is still needed. */
+/**
+ * Never rejects. A failure is reported after a delay, because the node then retries if the snapshot is still needed. That delay is short,
+ * since the node retains its log meanwhile. Retries back off by failing without an attempt, unless the member has reconnected.
+ */
 async function sendSnapshot(
   options: HostPortsOptions,
   failures: SnapshotFailures,
   to: MemberId,
   term: number,
 ): Promise<void> {
-  for (const [member, { endMs }] of failures)
-    if (performance.now() - endMs > snapshotRetryMsMax) failures.delete(member);
-  const lastDelayMs = failures.get(to)?.delayMs ?? 0;
-  failures.delete(to);
-  const result = await streamSnapshot(options, to, term).catch((error: unknown) => {
-    options.log.warn('failed to send a snapshot', { to, error });
-    return { index: 0, ok: false, damaged: error instanceof BackendUnreadableError };
-  });
-  if (!result.ok) {
-    const delayMs = Math.min(snapshotRetryMsMax, Math.max(snapshotRetryMs, 2 * lastDelayMs));
-    failures.set(to, { delayMs, endMs: performance.now() + delayMs });
-    await new Promise((resolve) => setTimeout(resolve, delayMs).unref());
+  const reconnects = options.peers.counters().find(({ member }) => member === to)?.outgoing.reconnects;
+  const last = failures.get(to)?.reconnects === reconnects ? failures.get(to) : undefined;
+  let result = { index: 0, ok: false, damaged: false };
+  if (last === undefined || performance.now() >= last.endMs) {
+    result = await streamSnapshot(options, to, term).catch((error: unknown) => {
+      options.log.warn('failed to send a snapshot', { to, error });
+      return { index: 0, ok: false, damaged: error instanceof BackendUnreadableError };
+    });
+    const delayMs = last === undefined ? snapshotRetryMs : Math.min(snapshotRetryMsMax, 2 * last.delayMs);
+    if (result.ok) failures.delete(to);
+    else failures.set(to, { delayMs, endMs: performance.now() + delayMs, reconnects });
   }
+  if (!result.ok) await new Promise((resolve) => setTimeout(resolve, snapshotRetryMs).unref());
   options.enqueue({ type: 'snapshotSent', to, ...result });
 }
 

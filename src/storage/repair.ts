@@ -74,7 +74,11 @@ export class DiskRepair {
       join(generationPaths(member, identity.generation).backend, 'CURRENT'),
     ];
     const found = await Promise.all(paths.map(pathExists));
-    return found.includes(false) && (this.damage === undefined || this.isIntact) && current === this.#storage.current;
+    const missing = paths[found.indexOf(false)];
+    if (missing === undefined || current !== this.#storage.current) return false;
+    // A generation that found the disk full cannot be scrubbed.
+    if (this.isIntact) current.backend.owner.onDamage(`${missing} is missing`);
+    return this.damage === undefined;
   }
 
   /** Verifies all files, and reports damage to `callbacks.onDamage`. Rejects if an error other than damage prevents the verification. */

@@ -4,7 +4,7 @@ import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/r
 import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
-import { checkRestartedMember } from '../sim/api/restarted-member.ts';
+import { checkReturningMember } from '../sim/api/returning-member.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
 import {
@@ -87,7 +87,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'late-renewal-beside-backlog': lateRenewalBesideBacklog,
   'slowness-follows-the-leader': slownessFollowsTheLeader,
   'lagging-leader': checkLaggingLeader,
-  'restarted-member': checkRestartedMember,
+  'restarted-member': checkReturningMember,
   'link-flaps': linkFlaps,
   'requests-from-two-boots': requestsFromTwoBoots,
   'abandoned-snapshot': abandonedSnapshot,

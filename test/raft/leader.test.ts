@@ -162,6 +162,15 @@ describe('leader', () => {
     member.ackHeartbeat(2n);
     member.tick(2);
     expect(member.last?.snapshotsWanted).toEqual([3n]);
+    // A silent follower is sent no further snapshot until it responds.
+    for (let i = 0; i < 20; i++) {
+      if (i === 10) member.raft.reportSnapshot(3n, 6, false);
+      member.ackHeartbeat(2n);
+      member.tick();
+      expect(member.last?.snapshotsWanted).toEqual([]);
+    }
+    member.ackHeartbeat(3n);
+    expect(member.last?.snapshotsWanted).toEqual([3n]);
     member.raft.reportSnapshot(3n, 6, true);
     member.turn();
     expect(member.ack(3n, 6)).toMatchObject([{ type: 'append', prevIndex: 6, entries: [{ index: 7 }] }]);

@@ -21,7 +21,7 @@ test('a failed snapshot transfer closes its source immediately, and is reported 
   };
   const options = {
     repair: { openSnapshot: () => Promise.resolve(source).finally(() => open++) },
-    peers: { sendSnapshot: () => Promise.resolve({ ok: false, reason: 'refused', bytes: 0 }) },
+    peers: { counters: () => [], sendSnapshot: () => Promise.resolve({ ok: false, reason: 'refused', bytes: 0 }) },
     log: { info: () => undefined, warn: () => undefined },
     enqueue: (input: Input) => inputs.push(input),
   } as unknown as HostPortsOptions;
@@ -39,7 +39,7 @@ test('backend damage is reported to the node, whether it is found before or duri
     const input = await new Promise<Input>((enqueue) => {
       const options = {
         repair: { openSnapshot },
-        peers: { sendSnapshot: () => Promise.resolve({ ok: false, reason: 'damaged', bytes: 0 }) },
+        peers: { counters: () => [], sendSnapshot: () => Promise.resolve({ ok: false, reason: 'damaged', bytes: 0 }) },
         log: { info: () => undefined, warn: () => undefined },
         enqueue,
       } as unknown as HostPortsOptions;
@@ -49,11 +49,13 @@ test('backend damage is reported to the node, whether it is found before or duri
   }
 });
 
-test('the delay after failed snapshot transfers doubles, up to 30 s', async () => {
+test('the delay after failed snapshot transfers doubles, up to 30 s, and ends when the member reconnects', async () => {
   vi.useFakeTimers();
   const attempts = [];
   const startMs = performance.now();
+  const outgoing = { reconnects: 0 };
   const ports = createHostPorts({
+    peers: { counters: () => [{ member: 2n, outgoing }] },
     repair: { openSnapshot: () => Promise.reject(new Error('refused')) },
     log: { warn: () => attempts.push((performance.now() - startMs) / 1_000) },
     enqueue: () => ports.snapshots.send(2n, 2),
@@ -61,4 +63,7 @@ test('the delay after failed snapshot transfers doubles, up to 30 s', async () =
   ports.snapshots.send(2n, 2);
   await vi.advanceTimersByTimeAsync(100_000);
   expect(attempts).toEqual([0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]);
+  outgoing.reconnects++;
+  await vi.advanceTimersByTimeAsync(600);
+  expect(attempts.at(-1)).toBe(100.5);
 });

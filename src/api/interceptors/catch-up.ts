@@ -11,7 +11,7 @@ import type { Api, Interceptor } from '../method.ts';
 import { RpcError, rpcError, TryAnotherMember, toRpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
 import { type CallContext, hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../wire/transport.ts';
-import { clientVersionKey } from './guards.ts';
+import { clientVersionKey, forwardsRenewals } from './guards.ts';
 
 /** Long enough for a client to connect to another member, and half of the dial timeout of `etcdctl` and `leasectl`. */
 const prefaceDelayMs = 1_000;
@@ -39,11 +39,11 @@ const memberMethods: ReadonlySet<string> = new Set([
   '/etcdserverpb.Maintenance/Hash',
   '/etcdserverpb.Maintenance/HashKV',
   '/etcdserverpb.Maintenance/Defragment',
-  '/etcdserverpb.Maintenance/Snapshot',
   '/leasehold.v1.Cluster/Look',
   '/leasehold.v1.Lease/Explain',
   '/leasehold.v1.Lease/Soonest',
 ]);
+const snapshotMethod = '/etcdserverpb.Maintenance/Snapshot';
 const memberListMethod = '/etcdserverpb.Cluster/MemberList';
 
 /** An RPC that has not reached its method. */
@@ -65,7 +65,9 @@ export function guardCatchUp(api: Api): Interceptor {
     const isServed = (request?: Uint8Array): boolean => {
       if (!member.catchUp.isInProgress) return true;
       // The leader responds to renewals, and they have no time to wait.
-      if (isKeepAlive) return member.catchUp.phase === 'checking' && member.suspendReason === undefined;
+      if (isKeepAlive) return forwardsRenewals(member) && member.suspendReason === undefined;
+      // A state that has stopped advancing would replace good backups.
+      if (name === snapshotMethod) return member.catchUp.phase !== 'outOfSpace';
       return name === memberListMethod && request !== undefined && !wire.MemberListRequest.decode(request).linearizable;
     };
     switch (method.kind) {

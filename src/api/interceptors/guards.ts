@@ -192,13 +192,18 @@ function requiresLeader(ctx: CallContext): boolean {
   return ctx.metadata.get(hasLeaderKey) === 'true';
 }
 
+/** Whether a member that has not caught up serves renewals. One that is out of space may never learn that a user was deleted (A1). */
+export function forwardsRenewals({ catchUp, state }: Member): boolean {
+  return catchUp.phase === 'checking' || (catchUp.phase === 'outOfSpace' && !state.users.enabled);
+}
+
 /** How often the credentials of idle streams are checked. Each read and write is also checked individually. */
 const credentialCheckIntervalMs = 1_000;
 
 /**
  * Guards the services that access keys and leases. If this member's state differs from that of the other members (D6), RPCs fail with
  * etcd's `corrupt cluster`, and so do open streams, which may have delivered wrong data. A member that still waits for a snapshot responds
- * with `no leader`. One that is out of space ends its streams, except for keep-alives, to which the leader responds.
+ * with `no leader`. One that is out of space ends its streams, except as `forwardsRenewals` allows.
  *
  * Also ends idle streams whose credentials are stale: the user was deleted, its password was set, or authentication was enabled. Clients
  * reopen them with a new token. Keep-alive streams are left to fail at their next request, with etcd's error.
@@ -224,7 +229,7 @@ export function guardState(member: Member): Interceptor {
     if (member.catchUp.phase !== 'outOfSpace') return;
     for (const { outgoing, ctx } of streams.all()) {
       ctx.connection?.goAway?.();
-      if (!keepAlives.has(ctx)) outgoing.fail(rpcError('memberLacksSpace'));
+      if (!keepAlives.has(ctx) || !forwardsRenewals(member)) outgoing.fail(rpcError('memberLacksSpace'));
     }
   });
   const createGuard = (name: string): Guard => ({

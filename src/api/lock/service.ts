@@ -94,7 +94,9 @@ function lockUnary<Name extends RpcName>(name: Name, handler: NoInfer<UnaryHandl
 
 function throwUnknown(error: unknown): never {
   if (error instanceof UnavailableError) throw unknownError(unavailableError(error.reason));
-  throw error instanceof RpcError ? unknownError(error) : error;
+  // Clients retry on another member only after Unavailable.
+  const keepsCode = !(error instanceof RpcError) || error.message === rpcError('memberLacksSpace').message;
+  throw keepsCode ? error : unknownError(error);
 }
 
 function parseLeaderKey(leader: Message<'LeaderKey'> | null) {

@@ -27,6 +27,7 @@ import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
 import { type CallContext, type Incoming, type Outgoing, onCallEnd } from '../wire/transport.ts';
+import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
 import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
 
 /** Shared by all watch streams of a member. */
@@ -108,6 +109,8 @@ export class WatchStream implements Sender {
   /** Responses with events that have been pulled but not yet sent. */
   readonly #responses = new WatchResponses();
   readonly #progressTimer: HostTimer;
+  /** The watchers for which `isLockWait` holds, each with the last revision that it was told. It is created for the first. */
+  #lockWaits: { readonly revisions: Map<StreamWatcher, number>; readonly timer: HostTimer } | undefined;
   #progressRequested = false;
   #isNotifyingProgress = false;
   /** The send buffer is full, or a large response is being sent. */
@@ -190,6 +193,7 @@ export class WatchStream implements Sender {
     const { progressNotify, fragment } = message;
     entry = { id, idField: watchIdField(id), watcher: result, progressNotify, fragment, quiet: true };
     this.#watchers.live.set(id, entry);
+    if (isLockWait(spec, this.#ctx, this.#member)) this.#addLockWait(entry, start);
     if (hub.isSynced(result)) return;
     this.#lagging.add(entry);
     this.#shared.scheduler.add(this);
@@ -241,6 +245,7 @@ export class WatchStream implements Sender {
   #remove(entry: StreamWatcher): void {
     this.#unwatch(entry.watcher);
     this.#watchers.live.delete(entry.id);
+    this.#lockWaits?.revisions.delete(entry);
     this.#lagging.remove(entry);
   }
 
@@ -377,8 +382,25 @@ export class WatchStream implements Sender {
     this.#isNotifyingProgress = false;
   }
 
+  #addLockWait(entry: StreamWatcher, revision: number): void {
+    const check = (): void => this.#shared.tasks.add(this.#notifyLockWaits());
+    this.#lockWaits ??= { revisions: new Map(), timer: this.#member.clock.every(lockWaitCheckMs, check) };
+    this.#lockWaits.revisions.set(entry, revision);
+  }
+
+  *#notifyLockWaits(): WatchTasks {
+    const { hub } = this.#member;
+    for (const [entry, revision] of this.#lockWaits?.revisions ?? []) {
+      if (this.#closed || this.#blocked) return;
+      if (!isNearCompaction(revision, this.#member) || hub.waking || !hub.isSynced(entry.watcher)) continue;
+      this.#lockWaits?.revisions.set(entry, hub.revision);
+      yield this.#send({ watchId: toInt64(entry.id) });
+    }
+  }
+
   #close(): void {
     this.#closed = true;
+    this.#lockWaits?.timer.cancel();
     this.#progressTimer.cancel();
     this.#shared.scheduler.remove(this);
     this.#shared.tasks.add(this.#removeAll());

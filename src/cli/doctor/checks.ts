@@ -56,6 +56,7 @@ export function diagnose(
     checkSnapshots(members),
     checkCatchUp([...members, ...unreachable]),
     checkDiskDamage(members),
+    checkRewrites(members),
     ...(members.length === 0 ? [] : [checkAlarms(members), checkVersions(members)]),
     checkClocks(members),
     ...metricChecks.map((check) => checkMetric(members, check)),
@@ -227,6 +228,13 @@ function checkDiskDamage(members: readonly MemberStatus[]): Finding | undefined 
     says: damaged.map(({ name }) => `the data directory of ${name} is damaged`).join('; '),
     fix: 'do not restart it while it repairs itself; if this lasts, save a snapshot and see leasectl endpoint status for the cause',
   };
+}
+
+function checkRewrites(members: readonly MemberStatus[]): Finding | undefined {
+  const pending = members.filter(({ metrics }) => metrics.value('leasehold_disk_rewrite_pending') === 1);
+  if (pending.length === 0) return undefined;
+  const says = pending.map(({ name }) => `the WAL of ${name} keeps growing after a full disk`).join('; ');
+  return finding('full disk', false, says, 'free the amount that its log names, or free some space and restart it');
 }
 
 function checkAlarms(members: readonly MemberStatus[]): Finding {

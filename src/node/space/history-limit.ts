@@ -23,7 +23,7 @@ const changesPerCompactionMax = 4 * sweepChangesMax;
 
 export interface HistoryBounds {
   readonly quotaBytes: number;
-  /** The state size that the disks and memory of a majority can hold. */
+  /** The state size that the disks and the memory can hold. */
   readonly capacityBytes: number;
   /** Whether a shortage already stops writes. */
   readonly isStopped: boolean;

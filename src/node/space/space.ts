@@ -17,17 +17,21 @@ import type { SpaceReport } from '../input.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';
-import { HistoryLimit } from './history-limit.ts';
+import { type HistoryBounds, HistoryLimit } from './history-limit.ts';
 import { LocalSpace } from './local-space.ts';
 
 /** Below this share of the quota, a command that does not fit is rejected without an alarm. */
 const alarmRatioMin = 0.5;
 /** The alarm clears when the rejected command would fit with this share of the quota to spare. */
 const clearMarginRatio = 0.05;
+/** After this many election timeouts without another command that does not fit, that share alone is enough. */
+const rejectionTimeouts = 60;
 /** The share of the disk reserve by which a member may exceed its capacity for replication that the majority does not need. */
 const overshootRatio = 1 / 2;
 /** Report intervals in which a member with a new shortage still receives entries, so that the requests of its clients complete. */
 const drainIntervals = 3;
+/** Election timeouts between the starts of two leadership transfers. */
+const transferIntervalTimeouts = 3;
 
 export class Space {
   readonly local = new LocalSpace();
@@ -43,6 +47,10 @@ export class Space {
   /** The voters with a shortage if no majority has room, and otherwise none. */
   #blockingMembers: readonly MemberId[] = [];
   #hasMajorityRoom = true;
+  /** Raft ticks: so far, at the last command that did not fit, and before which no leadership transfer starts. */
+  #ticks = 0;
+  #rejectionTick = 0;
+  #nextTransferTick = 0;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, health: Health, machine: () => StateMachine) {
     this.#options = options;
@@ -54,8 +62,15 @@ export class Space {
   }
 
   get status(): SpaceStatus {
-    const { shortage, capacityBytes } = this.local;
-    return { shortage, capacityBytes, quotaBytes: this.#options.quotaBytes, rejectedBytes: this.#rejectedBytes };
+    const { shortage, capacityBytes, safeCapacityBytes, diskCapacityBytes } = this.local;
+    return {
+      shortage,
+      capacityBytes,
+      safeCapacityBytes,
+      diskCapacityBytes,
+      quotaBytes: this.#options.quotaBytes,
+      rejectedBytes: this.#rejectedBytes,
+    };
   }
 
   /** The size that makes the leader reject writes when it reaches the quota. */
@@ -102,16 +117,12 @@ export class Space {
   }
 
   tick(nowMs: number): void {
+    this.#ticks++;
+    if (this.#raft.role !== 'leader') this.#rejectionTick = this.#ticks;
     this.local.tick(nowMs);
     this.#updateMajority();
-    const quotas = this.#ofVoters('quotaBytes');
-    this.#quotaBytes = majorityValue(quotas);
-    if (this.#options.limitsHistory !== false) {
-      // A compaction cannot free anything on a disk that another program has filled completely.
-      const capacityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(this.#ofVoters('capacityBytes'));
-      const isStopped = this.alarmCause === 'shortage';
-      this.historyLimit.setBounds({ quotaBytes: Math.min(...quotas), capacityBytes, isStopped }, nowMs);
-    }
+    this.#quotaBytes = majorityValue(this.#ofVoters('quotaBytes'));
+    if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
     // Followers do this too, so that a new leader does not begin by sending a snapshot.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
     if (this.#raft.role !== 'leader') return;
@@ -127,10 +138,12 @@ export class Space {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;
     if (newBytes === 0) return true;
     const machine = this.#machine();
-    if (this.alarmCause !== undefined || (isLatest && machine.alarms.checkCommand(command) === 'noSpace')) return false;
+    if (this.alarmCause === 'shortage' || (isLatest && machine.alarms.checkCommand(command) === 'noSpace'))
+      return false;
     const bytes = newBytes + rewrittenBytes(command, machine.valueBytes);
-    if (this.usedBytes + bytes < this.#quotaBytes) return true;
-    if (this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
+    if (this.usedBytes + bytes < this.#quotaBytes) return this.#rejectedBytes === 0;
+    this.#rejectionTick = this.#ticks;
+    if (this.#rejectedBytes === 0 && this.usedBytes >= alarmRatioMin * this.#quotaBytes) this.#setRejectedBytes(bytes);
     return false;
   }
 
@@ -141,7 +154,8 @@ export class Space {
   }
 
   #isQuotaFreed(): boolean {
-    const alarmRatio = Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes);
+    const isRecent = this.#ticks - this.#rejectionTick < rejectionTimeouts * this.#options.electionTicks;
+    const alarmRatio = isRecent ? Math.max(alarmRatioMin, 1 - this.#rejectedBytes / this.#quotaBytes) : 1;
     return this.usedBytes < (alarmRatio - clearMarginRatio) * this.#quotaBytes;
   }
 
@@ -157,11 +171,23 @@ export class Space {
   #hasRoom(member: MemberId): boolean {
     if (member === this.#raft.id) return this.local.shortage === undefined;
     const peer = this.#health.peers.get(member);
+    if (this.#raft.isStalled(member)) return false;
     return peer === undefined || (peer.shortage === undefined && peer.canStore);
   }
 
-  /** A voter that has not reported the value is assumed to have ours. */
-  #ofVoters(field: 'quotaBytes' | 'capacityBytes'): number[] {
+  /** History must fit every voter's quota and disk, but only a majority's free space, which other programs can take. */
+  #historyBounds(): HistoryBounds {
+    // A compaction cannot free anything on a disk that another program has filled completely.
+    const majorityBytes = this.local.isDiskExhausted ? Infinity : majorityValue(this.#ofVoters('safeCapacityBytes'));
+    return {
+      quotaBytes: Math.min(...this.#ofVoters('quotaBytes')),
+      capacityBytes: Math.min(majorityBytes, ...this.#ofVoters('diskCapacityBytes')),
+      isStopped: this.alarmCause === 'shortage',
+    };
+  }
+
+  /** A voter that is down keeps its last value, and one that has reported none is assumed to have ours. */
+  #ofVoters(field: 'quotaBytes' | 'safeCapacityBytes' | 'diskCapacityBytes'): number[] {
     const { status } = this;
     return this.#raft.configuration.voters.map(
       (voter) => (this.#health.peers.get(voter)?.report?.space ?? status)[field],
@@ -176,9 +202,12 @@ export class Space {
     return this.#machine().sizeBytes > peer.report.space.capacityBytes + overshootRatio * this.local.reserveBytes;
   }
 
+  /** No command is proposed during an attempt, so attempts are spaced out. */
   #transferLeadership(): void {
-    for (const { member } of this.#raft.status().followers.toSorted((a, b) => b.match - a.match))
-      if (this.#hasRoom(member) && this.#raft.transferLeader(member)) return;
+    if (this.#ticks < this.#nextTransferTick) return;
+    const followers = this.#raft.status().followers.toSorted((a, b) => b.match - a.match);
+    if (followers.some(({ member }) => this.#hasRoom(member) && this.#raft.transferLeader(member)))
+      this.#nextTransferTick = this.#ticks + transferIntervalTimeouts * this.#options.electionTicks;
   }
 }
 

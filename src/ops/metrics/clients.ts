@@ -8,6 +8,7 @@ type LimitName = (typeof limits)[number];
 const logIntervalMs = 60_000;
 /** Shorter waits for admission are not logged. */
 const loggedDelayMsMin = 500;
+const loggedRequestsMin = 5;
 
 /** `ClientLoad` of `proto/leasehold/v1/cluster.proto`. */
 export interface ClientLoad {
@@ -60,8 +61,11 @@ export class ClientMetrics {
   /** `Admission` (`src/api/admission/admission.ts`) calls this every five seconds, with the load that it measured in that period. */
   recordSample(heaviest: readonly ClientLoad[]): void {
     this.heaviest = heaviest;
-    // A client whose requests only waited for an election has none queued afterwards.
-    const delayed = heaviest.find(({ delayMs, queued }) => delayMs >= loggedDelayMsMin && queued > 0);
+    // A client with few requests has only waited for something else, such as an election.
+    const delayed = heaviest.find(
+      ({ delayMs, queued, requestsPerSecond }) =>
+        delayMs >= loggedDelayMsMin && queued + requestsPerSecond >= loggedRequestsMin,
+    );
     if (delayed !== undefined && this.#takeLogSlot('delay'))
       this.log?.warn('a client sends requests faster than they complete, so they are queued', { ...delayed });
   }

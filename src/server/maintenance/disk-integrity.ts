@@ -77,6 +77,8 @@ export class DiskIntegrity {
     const damaged = 'Whether the data directory has damage that is not repaired yet.';
     gauge('leasehold_disk_damaged', damaged, () => selfRepair.status !== undefined);
     counter('leasehold_disk_repairs_total', 'Completed repairs of the data directory.', () => selfRepair.repairs);
+    const pending = 'Whether a write has found the disk full, and the data directory has yet to be rewritten.';
+    gauge('leasehold_disk_rewrite_pending', pending, () => this.#options.diskRepair.isIntact);
     const failed = 'Failed attempts to repair the data directory.';
     counter('leasehold_disk_repair_failures_total', failed, () => selfRepair.failures);
     const completed = 'Unix time at which the last scrub ended, or the member started.';

@@ -49,9 +49,9 @@ export class SpaceMonitor {
   async measure(): Promise<void> {
     const { storage, log, node, config } = this.#deps;
     try {
-      const { freeBytes, reserveBytes } = await storage.space();
+      const { freeBytes, reserveBytes, totalBytes } = await storage.space();
       // The WAL and the backend together write a request up to four times, so the space kept free must fit four of the largest.
-      const space = { freeBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
+      const space = { freeBytes, totalBytes, reserveBytes: Math.max(reserveBytes, 4 * config.requestBytesMax) };
       const memoryLow = this.#memory.check(this.#clock(), node.machine.lessor.keys);
       const memorySpareBytes = this.#memory.availableBytes - this.#memory.reserveBytes;
       node.enqueue({ type: 'diskSpace', ...space, memoryLow, memorySpareBytes });

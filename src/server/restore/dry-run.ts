@@ -34,14 +34,16 @@ export async function reportDryRun(restored: RestoreResult): Promise<string> {
   const quotaBytes = effectiveQuota(config.quotaBytes);
   const outageMs = convertMs + startMs;
   const shortLeases = [...source.contents.leases()].filter(({ grantedMs }) => remainingTtlRatio * grantedMs < outageMs);
+  const quotaNote = liveBytes < quotaBytes ? '' : ', which is too small';
+  const steps = `${formatMs(convertMs)} to convert, ${formatMs(startMs)} to start`;
   const lines = [
     `${describeContents(restored)} can be restored from ${sourcePath}`,
     ...(config.warnings.length === 0 ? ['all are supported'] : config.warnings).map((text) => `  flags       ${text}`),
     `  size        ${formatBytes(liveBytes)} of live data and ${formatBytes(sizeBytes - liveBytes)} of history`,
-    `  quota       ${Number.isFinite(quotaBytes) ? formatBytes(quotaBytes) : 'none'}${liveBytes < quotaBytes ? '' : ', which is too small'}`,
+    `  quota       ${Number.isFinite(quotaBytes) ? formatBytes(quotaBytes) : 'none'}${quotaNote}`,
     `  memory      about ${formatBytes(sizeBytes + processBytes + memoryReserve())} needed, ${formatBytes(availableBytes)} available`,
-    `  outage      about ${formatMs(outageMs)} after the old members have exited: ${formatMs(convertMs)} to convert, ${formatMs(startMs)} to start`,
-    `  leases      ${shortLeases.length} with a TTL below ${formatMs(outageMs / remainingTtlRatio)}, whose holders may give up in that time`,
+    `  outage      about ${formatMs(outageMs)} after the old members have exited: ${steps}`,
+    `  leases      ${shortLeases.length} with a TTL below ${formatMs(outageMs / remainingTtlRatio)}, whose holders may give up`,
     'This was a dry run, and nothing was kept.',
   ];
   return `${lines.join('\n')}\n`;

@@ -1,6 +1,6 @@
 /**
- * What `leasehold restore --migrate` keeps of a stopped etcd cluster, so that its clients see only a restart: the history, the revision, the
- * cluster ID, and a Raft term that does not go back (docs/decisions/0063).
+ * What `leasehold restore --migrate` keeps of a stopped etcd cluster, so that its clients see only a restart: the history, the revision,
+ * the cluster ID, and a Raft term that does not go back (docs/decisions/0063).
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

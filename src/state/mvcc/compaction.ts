@@ -115,8 +115,8 @@ export class Compaction {
   }
 
   /**
-   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota obsolete. Stops at the
-   * current revision, or after `changesMax` changes.
+   * Returns the lowest revision above the compacted one whose changes, with those before it, make `bytes` of the quota obsolete. Stops at
+   * the current revision, or after `changesMax` changes.
    */
   revisionThatFrees(bytes: number, changesMax: number): number {
     const { history, revisions } = this.#kv;

@@ -10,6 +10,7 @@ export interface DiskSpace {
   readonly freeBytes: number;
   /** Growth is rejected while less than this is free. */
   readonly reserveBytes: number;
+  readonly totalBytes?: number;
 }
 
 /** Type of FUSE and virtiofs in `statfs`. */
@@ -37,5 +38,7 @@ export function computeFreeBytes({ type, bavail, bsize, frsize }: FileSystemSpac
 
 /** Measures the disk of `path`, which must exist. */
 export async function measureSpace(path: string): Promise<DiskSpace> {
-  return { freeBytes: computeFreeBytes(await statfs(path)), reserveBytes: diskReserveBytes };
+  const measured = await statfs(path);
+  const totalBytes = computeFreeBytes({ ...measured, bavail: measured.blocks });
+  return { freeBytes: computeFreeBytes(measured), reserveBytes: diskReserveBytes, totalBytes };
 }

@@ -14,7 +14,6 @@ import { createServer, type ListenOptions, type Server, type Socket } from 'node
 import { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import { steadyClockMs } from '../../platform/steady-clock.ts';
 import type { MemberId } from '../../storage/format/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
 import { writeProbeResponse } from './bootstrap-probe.ts';
@@ -32,6 +31,7 @@ import { checkSecrets, computeProof, readSecrets, type SecretMap, selectNewSecre
 import { type Schemes, TlsNegotiator } from './handshake/tls-negotiator.ts';
 import { type ConnectedBoot, checkDialer, checkFormat, hex } from './handshake/validate.ts';
 import { SnapshotAcceptor, type SnapshotReceiver } from './snapshot-stream.ts';
+import { steadyClockMs } from './steady-clock.ts';
 import { ByteReader } from './wire/byte-reader.ts';
 import type { ByteWriter } from './wire/byte-writer.ts';
 import type { Frame, FrameType } from './wire/frame.ts';

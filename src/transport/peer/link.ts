@@ -10,7 +10,6 @@
  */
 import { peerConnectingBytesMax, peerQueueBytesMax, peerSocketBytesMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import { steadyClockMs } from '../../platform/steady-clock.ts';
 import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { onAbort, sleep } from './abort.ts';
 import type { Channel } from './channel.ts';
@@ -19,6 +18,7 @@ import type { PeerEndpoints } from './endpoints.ts';
 import type { Hello } from './handshake/hello.ts';
 import { readRejection } from './handshake/rejection.ts';
 import { Outbox } from './outbox.ts';
+import { steadyClockMs } from './steady-clock.ts';
 import { backoffMs } from './timings.ts';
 import { messageTypes } from './wire/message-types.ts';
 

@@ -1,6 +1,8 @@
 /** Tests the validation of the client API version, and the methods that a learner serves. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { wire } from '../../../src/api/wire/messages.ts';
+import { runLeasectl } from '../../cli/run-leasectl.ts';
+import { tempDir } from '../../support/temp.ts';
 import { bytes, Fixture, type WireClient } from '../wire-client.ts';
 
 let fixture: Fixture;
@@ -34,6 +36,18 @@ test('a learner serves status, snapshots and serializable reads, and rejects the
   expect(await client.raw('/grpc.health.v1.Health/Check', bytes(''))).toBeInstanceOf(Uint8Array);
   const snapshot = client.serverStream('/etcdserverpb.Maintenance/Snapshot', bytes(''));
   expect(wire.SnapshotResponse.decode(await snapshot.next()).version).toBe('3.7.0');
+});
+
+test('a learner reports its release, and is backed up only while it has a leader', async () => {
+  const { member, port } = fixture;
+  const status = { ...member.status(), isLearner: true };
+  Object.assign(member, { isLearner: true, status: () => status });
+  expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toBeInstanceOf(Uint8Array);
+  const backUp = () =>
+    runLeasectl(['snapshot', 'backup', tempDir('leasehold-learner-'), `--endpoints=127.0.0.1:${port}`]);
+  expect(await backUp()).toMatchObject({ code: 0, err: '' });
+  status.leader = 0n;
+  expect((await backUp()).err).toContain('this learner may be out of date');
 });
 
 test('a version that is not UTF-8 is rejected', async () => {

@@ -304,3 +304,24 @@ describe('bounds', () => {
     expect(summarize(await watch.next())).toBe('r2 #9999 +k9999@2');
   });
 });
+
+test('of all watchers, only a waiting Go mutex is told the revision unasked when history is compacted', async () => {
+  fixture.member.apply({ type: 'grant', id: 0xabcn, ttlMs: 600_000 });
+  const [other, go] = [client.watch(), client.watch({ 'client-api-version': '3.7' })];
+  for (const [watch, key] of [
+    [other, 'job/abc'],
+    [go, 'job/def'],
+    [go, 'job/abc'],
+  ]) {
+    watch.send({ createRequest: { key: bytes(key), startRevision: 2 } });
+    await watch.next();
+  }
+  for (let i = 0; i < 9; i++) put('x');
+  fixture.member.apply({ type: 'compact', revision: 5 });
+  expect(summarize(await go.next())).toBe('r10 #1');
+  put('job/abc');
+  expect([summarize(await other.next()), summarize(await go.next())]).toEqual([
+    'r11 #0 +job/abc@11',
+    'r11 #1 +job/abc@11',
+  ]);
+});

@@ -1,7 +1,7 @@
 /**
  * S12: locks worth ten times the quota, on real members with authentication. `NAME_BYTES=40` takes the 700,000 locks that this needs with
  * usual names, and prints the members' memory and disk use.
- * @module-tag slow
+ * @module-tag extended
  * @module-tag linux
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -64,6 +64,13 @@ test('no lock is refused through leader changes, space levels off, and a waiting
   expect(await metric(members[0], 'etcd_server_leader_changes_seen_total', 10_000)).toBeGreaterThan(5);
   for (const member of members) expect(member.logTail(10_000).match(/oldest part is compacted/g)).toHaveLength(1);
   expect(await leasectl('doctor')).toMatch(/ok +space +\d+ % used: 0 % live data, [789]\d % history/);
+  // The waiter must reconnect, long after the revision at which it began was compacted.
+  await new Promise((resolve) => setTimeout(resolve, 1_500));
+  for (const member of members) {
+    await member.stop('SIGKILL');
+    member.start();
+    await cluster.ready(60_000);
+  }
   await holder.interrupt();
   await waiter.waitForOutput('long/');
 });

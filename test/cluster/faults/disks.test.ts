@@ -260,6 +260,9 @@ test('S5: one full disk costs no lock and no watch, three lose nothing, and all 
   await client.lock('job', () => fillUp(ballast(sick)));
   for (const endMs = performance.now() + 4_000; performance.now() < endMs; ) await client.lock('job', () => pause(10));
   for (const response of await Promise.all(waits)) expect(response).toContain('short of disk space or memory');
+  expect(JSON.parse(await waits[0]).code).toBe(14);
+  expect(await post(sick, 'lease/keepalive', { ID: String(await healthy.grant(60)) })).toContain('"TTL":"60"');
+  expect(await post(sick, 'maintenance/snapshot', {})).toContain('short of disk space');
   expect(await cluster.leader()).not.toBe(sick);
   expect((await fetch(`http://${sick.endpoint}/readyz`)).status).toBe(503);
   expect((await runLeasectl(['--endpoints', sick.endpoint, 'doctor'])).out).toContain(
@@ -301,6 +304,7 @@ test.each(['before', 'after'])(
       until(() => client.put(`key/${count++}`).then(() => member.logTail().includes(text)), text);
     writeFileSync(`${full}.backend`, '');
     await putUntilLogged('cannot rewrite the data directory yet');
+    expect((await runLeasectl(['--endpoints', member.endpoint, 'doctor'])).out).toContain('after a full disk');
     if (when === 'after') {
       rmSync(`${full}.backend`);
       await putUntilLogged('rewrote the data directory');
@@ -312,6 +316,23 @@ test.each(['before', 'after'])(
     expect(await connectTo(member).count('key/', 'key0')).toBe(count);
   },
 );
+
+test('S10: files that are deleted after ENOSPC count as damage, and are written again before a shutdown', async () => {
+  const full = join(home, 'disk');
+  const cluster = await start({ members: 1, faultEnv: { FAULT_DISK_FULL: full } });
+  const [member] = cluster.members;
+  writeFileSync(`${full}.backend`, '');
+  await connectTo(member).put('k');
+  await until(() => member.logTail().includes('cannot rewrite'), 'a rewrite fails');
+  rmSync(storagePaths(member).wal, { recursive: true });
+  member.signal('SIGTERM');
+  await until(() => member.logTail().includes('shutdown is postponed'), 'it waits');
+  rmSync(`${full}.backend`);
+  await member.exited;
+  member.start();
+  await cluster.ready(60_000);
+  expect(await connectTo(member).count('k')).toBe(1);
+});
 
 test('V4: a leader repairs its damaged backend and sends a snapshot to a follower', {
   timeout: 240_000,

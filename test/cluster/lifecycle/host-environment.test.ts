@@ -85,7 +85,11 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
 });
 
 test('with a low open file limit, excess connections are refused with a reason and the member keeps serving', async () => {
-  const member = await start({ command: ['prlimit', '--nofile=256:256'] });
+  const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+  const member = await start({
+    command: ['prlimit', '--nofile=256:256'],
+    flags: [`--listen-metrics-urls=${metricsUrl}`],
+  });
   expect(member.stderr).toContain('this process may open 256 files');
   const connection = openConnection(member.endpoint);
   connections.push(connection);
@@ -104,6 +108,7 @@ test('with a low open file limit, excess connections are refused with a reason a
     await pause(50);
   }
   expect(member.running, member.stderr).toBe(true);
+  expect((await fetch(`${metricsUrl}/livez`)).status).toBe(200);
   const served = idle.filter(({ closed }) => !closed).length;
   expect(served).toBeGreaterThan(100);
   expect(served).toBeLessThan(200);

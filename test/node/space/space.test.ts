@@ -125,6 +125,19 @@ describe('the quota', () => {
     expect(propose(sim, sim.leader, put('k', ''))).toBe('ok');
   });
 
+  test('clears the alarm a minute after the last command that did not fit, if small ones do', () => {
+    const sim = startCluster(1, 8_000);
+    const large = put('k', 'v'.repeat(5_000));
+    expect(propose(sim, sim.leader, large)).toBe('ok');
+    for (let i = 0; i < 2; i++) {
+      expect(propose(sim, sim.leader, large)).toBe('noSpace');
+      sim.run(50_000);
+      expect(propose(sim, sim.leader, put('small', ''))).toBe('noSpace');
+    }
+    sim.run(15_000);
+    expect(propose(sim, sim.leader, put('small', ''))).toBe('ok');
+  });
+
   test('does not clear an alarm that an operator raised', () => {
     const sim = startCluster(3, 8_000);
     fill(sim, sim.leader);
@@ -242,6 +255,18 @@ describe('S12: history', () => {
     },
   );
 
+  test.each([
+    ['the smallest disk', 1, { totalBytes: 150 * mebibyte }],
+    ['the free space of a majority', 2, { freeBytes: 70 * mebibyte }],
+  ])('leaves room for a second copy of the state in %s', (_, count, disk) => {
+    const sim = startCluster(3);
+    for (let i = 0; i < 18; i++) propose(sim, sim.leader, put('k', 'v'.repeat(mebibyte)));
+    sim.run(200);
+    for (const follower of followersOf(sim).slice(0, count)) follower.enqueue({ ...enough, ...disk });
+    sim.run(15_000);
+    expect(Math.round(sim.leader.node.machine.sizeBytes / mebibyte)).toBe(13);
+  });
+
   test('fills the quota if the limit is off', () => {
     const sim = startCluster(1, 10_000, false);
     const outcomes = Array.from({ length: 10 }, () => propose(sim, sim.leader, put('k', value)));
@@ -277,6 +302,7 @@ describe.each([
   test.each([
     ['has one too', (member) => member.enqueue(shortage)],
     ['is down', (member) => member.crash()],
+    ['takes no part in Raft', (member) => (member.node.raft.step = () => undefined)],
   ])('stops growth, but not deletes or expiry, while another member %s', (_, harm) => {
     const sim = startCluster(3);
     const { leader } = sim;
@@ -298,6 +324,17 @@ describe.each([
     sick.enqueue(enough);
     sim.run(6_000);
     expect([alarms(leader), propose(sim, sick, put('b', ''))]).toEqual([[], 'ok']);
+  });
+
+  test('on a leader that finds no successor does not block commands', () => {
+    const sim = startCluster(3);
+    for (const { node } of followersOf(sim)) {
+      const step = node.raft.step.bind(node.raft);
+      node.raft.step = (message) => message.type === 'timeoutNow' || step(message);
+    }
+    sim.leader.enqueue(shortage);
+    sim.run(500);
+    expect(propose(sim, sim.leader, del('k'))).toBe('ok');
   });
 
   test('does not end for a brief or marginal relief, unless the alarm is disarmed', () => {

@@ -53,6 +53,7 @@ describe('valid configurations', () => {
       electionMs: 1000,
       quotaBytes: 2 * 1024 * 1024 * 1024,
       learnersMax: 1,
+      limitsHistory: true,
       steadyMs: 5_000,
       txnOpsMax: 128,
       requestBytesMax: 1_572_864,

@@ -13,9 +13,10 @@ function observeNode({ registry }: Metrics) {
   const lessor = { count: 9, attachedKeyCount: 8 };
   const node = {
     raft: { id, leader: 3n, role: 'follower', term: 5, base: { index: 0 }, lastIndex: 20, commit: 19, configuration },
-    machine: { appliedIndex: 18, sizeBytes: 512, revision: 7, compactRevision: 0, keyCount: 4, lessor },
+    machine: { appliedIndex: 18, sizeBytes: 512, liveBytes: 256, revision: 7, compactRevision: 0, keyCount: 4, lessor },
     watchHub: { count: 6, unsyncedCount: 2, delivered: 12 },
     options: { quotaBytes: 1024 },
+    space: { usedBytes: 256 },
     health: { problems: () => [], pendingMs: { wal: 0, backend: 0 }, slowLeader: { transfers: 0 } },
     status: () => ({
       waiting: 2,

@@ -107,6 +107,15 @@ describe('restart', () => {
     expect(lines).toEqual(patterns.map((text) => expect.stringMatching(text)));
   });
 
+  it('an outdated --initial-cluster causes no warning after a membership change', () => {
+    const booted = fakeBootResult(firstOfThree());
+    const flags = { ...config('--initial-cluster=default=http://127.0.0.1:2380'), advertisePeerUrls: [] };
+    expect(flagConflictWarnings(flags, booted)).toHaveLength(1);
+    expect(
+      flagConflictWarnings(flags, { ...booted, membership: { ...booted.membership, change: { number: 2 } } }),
+    ).toEqual([]);
+  });
+
   it('--peer-dial accepts both initial and published names', () => {
     const { identity, membership } = fakeBootResult(firstOfThree());
     const n2 = membership.members.find(({ name }) => name === 'n2')?.id ?? 0n;

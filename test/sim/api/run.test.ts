@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { faults } from './faults.ts';
 import { checkLaggingLeader } from './lagging-leader.ts';
-import { checkRestartedMember } from './restarted-member.ts';
+import { checkReturningMember } from './returning-member.ts';
 import { runApiSimulation } from './run.ts';
 
 test('a seed passes, and gives the same run again', { timeout: 60_000 }, async () => {
@@ -30,11 +30,11 @@ test('V13: a new leader that is behind in applying hands over to a member that c
 });
 
 test('K5: a restarted member serves reads only once it has caught up', { tags: ['slow'] }, () =>
-  checkRestartedMember(1),
+  checkReturningMember(1),
 );
 
 test('K5: a member that returns over a slow link serves reads only once it has caught up', {
   tags: ['slow'],
 }, async () => {
-  for (let seed = 1; seed <= 4; seed++) await checkRestartedMember(seed, 'partition');
+  for (let seed = 1; seed <= 4; seed++) await checkReturningMember(seed, 'partition');
 });

@@ -134,6 +134,8 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
           space: {
             shortage: prng.pick([undefined, 'disk', 'memory']),
             capacityBytes: number(),
+            safeCapacityBytes: number(),
+            diskCapacityBytes: number(),
             quotaBytes: number(),
             rejectedBytes: number(),
           },

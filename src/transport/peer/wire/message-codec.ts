@@ -267,9 +267,10 @@ function writeHealth(writer: ByteWriter, report: HealthReport): void {
   if (report.space !== undefined) writeSpace(writer, report.space);
 }
 
-function writeSpace(writer: ByteWriter, { shortage, capacityBytes, quotaBytes, rejectedBytes }: SpaceStatus): void {
+function writeSpace(writer: ByteWriter, space: SpaceStatus): void {
+  const { shortage, capacityBytes, safeCapacityBytes, diskCapacityBytes, quotaBytes, rejectedBytes } = space;
   writer.u8(shortages.indexOf(shortage ?? 'none'));
-  for (const bytes of [capacityBytes, quotaBytes, rejectedBytes])
+  for (const bytes of [capacityBytes, safeCapacityBytes, diskCapacityBytes, quotaBytes, rejectedBytes])
     writer.varint(Math.min(Math.floor(bytes), Number.MAX_SAFE_INTEGER));
 }
 
@@ -278,6 +279,8 @@ function readSpace(reader: ByteReader): SpaceStatus {
   return {
     shortage: shortage === 'none' ? undefined : shortage,
     capacityBytes: reader.varint(),
+    safeCapacityBytes: reader.varint(),
+    diskCapacityBytes: reader.varint(),
     quotaBytes: reader.varint(),
     rejectedBytes: reader.varint(),
   };

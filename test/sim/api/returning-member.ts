@@ -49,7 +49,7 @@ async function readAfterReturn(cluster: Cluster, absence: Absence): Promise<void
 }
 
 /** Throws if the member serves the read before it has caught up (K5), or never (V1). */
-export async function checkRestartedMember(seed: number, absence: Absence = 'restart'): Promise<void> {
+export async function checkReturningMember(seed: number, absence: Absence = 'restart'): Promise<void> {
   const cluster = new Cluster(BigInt(seed), 3);
   try {
     await cluster.driver.until(readAfterReturn(cluster, absence), 120_000);

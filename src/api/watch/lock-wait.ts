@@ -1,0 +1,26 @@
+/**
+ * Go's mutex and election wait by watching the key before theirs. After a reconnect they resume at the last revision that they were told,
+ * and fail if that has been compacted. Such a watcher therefore gets progress notifications without asking, which those clients ignore.
+ */
+import { byteString } from '../../base/bytes.ts';
+import { NO_SLOT } from '../../base/collections/id-table.ts';
+import type { WatchSpec } from '../../state/watch/watcher.ts';
+import { clientVersionKey } from '../interceptors/guards.ts';
+import type { Member } from '../member.ts';
+import type { CallContext } from '../wire/transport.ts';
+
+export const lockWaitCheckMs = 1_000;
+/** A slash and a lease ID in hexadecimal. */
+const suffixBytesMax = 17;
+
+/** Whether Go's clientv3 watches, from a given revision, a single key whose name ends with the ID of an existing lease. */
+export function isLockWait({ key, rangeEnd, startRevision }: WatchSpec, ctx: CallContext, { state }: Member): boolean {
+  if (rangeEnd.length > 0 || startRevision === 0 || ctx.metadata.get(clientVersionKey) === undefined) return false;
+  const id = /\/([0-9a-f]+)$/.exec(byteString(key.subarray(-suffixBytesMax)))?.[1];
+  return id !== undefined && state.lessor.slotOf(BigInt.asIntN(64, BigInt(`0x${id}`))) !== NO_SLOT;
+}
+
+/** Whether history is being compacted, and `revision` is no later than its older half. */
+export function isNearCompaction(revision: number, { state }: Member): boolean {
+  return state.compactRevision > 0 && revision < (state.compactRevision + state.revision) / 2;
+}
