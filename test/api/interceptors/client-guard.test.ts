@@ -41,7 +41,7 @@ test('a learner serves status, snapshots and serializable reads, and rejects the
 test('a learner reports its release, and is backed up only while it has a leader', async () => {
   const { member, port } = fixture;
   const status = { ...member.status(), isLearner: true };
-  Object.assign(member, { isLearner: true, status: () => status });
+  Object.assign(member, { isLearner: true, status: () => status, snapshotData: { pieces: [Buffer.alloc(4096)] } });
   expect(await client.raw('/leasehold.v1.Cluster/Look', bytes(''))).toBeInstanceOf(Uint8Array);
   const backUp = () =>
     runLeasectl(['snapshot', 'backup', tempDir('leasehold-learner-'), `--endpoints=127.0.0.1:${port}`]);

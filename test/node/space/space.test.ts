@@ -302,7 +302,6 @@ describe.each([
   test.each([
     ['has one too', (member) => member.enqueue(shortage)],
     ['is down', (member) => member.crash()],
-    ['takes no part in Raft', (member) => (member.node.raft.step = () => undefined)],
   ])('stops growth, but not deletes or expiry, while another member %s', (_, harm) => {
     const sim = startCluster(3);
     const { leader } = sim;
@@ -324,6 +323,18 @@ describe.each([
     sick.enqueue(enough);
     sim.run(6_000);
     expect([alarms(leader), propose(sim, sick, put('b', ''))]).toEqual([[], 'ok']);
+  });
+
+  test('does not pause replication to a member if the other follower sends reports but acknowledges nothing', () => {
+    const sim = startCluster(3);
+    const { leader } = sim;
+    const [sick, other] = followersOf(sim);
+    sick.enqueue(shortage);
+    sim.run(1_500);
+    fill(sim, leader);
+    other.node.raft.step = () => undefined;
+    expect(propose(sim, leader, del('00'))).toBe('ok');
+    expect(propose(sim, leader, put('b', ''))).toBe('noSpace');
   });
 
   test('on a leader that finds no successor does not block commands', () => {
