@@ -63,7 +63,11 @@ function createBinFolder(parent: string, server: Server, tools: string): string 
   mkdirSync(bin);
   for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(join(tools, tool), join(bin, tool));
   const quoted = server.command.map((word) => `'${word}'`).join(' ');
-  writeFileSync(join(bin, 'etcd'), `#!/bin/sh\nexec ${quoted} "$@"\n`);
+  // TestAlarm overwrites one key until its history fills the quota.
+  writeFileSync(
+    join(bin, 'etcd'),
+    `#!/bin/sh\nexport LEASEHOLD_AUTO_COMPACTION_WHEN_FULL=false\nexec ${quoted} "$@"\n`,
+  );
   chmodSync(join(bin, 'etcd'), 0o755);
   return bin;
 }

@@ -38,7 +38,7 @@ test('a learner serves status, snapshots and serializable reads, and rejects the
   expect(wire.SnapshotResponse.decode(await snapshot.next()).version).toBe('3.7.0');
 });
 
-test('a learner reports its release, and is backed up only while it has a leader', async () => {
+test('a learner reports its release, and is backed up only while it is up to date', async () => {
   const { member, port } = fixture;
   const status = { ...member.status(), isLearner: true };
   Object.assign(member, { isLearner: true, status: () => status, snapshotData: { pieces: [Buffer.alloc(4096)] } });
@@ -46,7 +46,8 @@ test('a learner reports its release, and is backed up only while it has a leader
   const backUp = () =>
     runLeasectl(['snapshot', 'backup', tempDir('leasehold-learner-'), `--endpoints=127.0.0.1:${port}`]);
   expect(await backUp()).toMatchObject({ code: 0, err: '' });
-  status.leader = 0n;
+  member.lacksSpace = true;
+  member.catchUp.update();
   expect((await backUp()).err).toContain('this learner may be out of date');
 });
 

@@ -49,7 +49,7 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
   cluster = await ProcessCluster.start({
     proxied: false,
     faultEnv: heap,
-    flags: [`--quota-backend-bytes=${quotaBytes}`],
+    flags: [`--quota-backend-bytes=${quotaBytes}`, '--auto-compaction-retention=0'],
   });
   await cluster.ready(90_000);
   const [member] = cluster.members as [MemberProcess];
@@ -66,7 +66,7 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
   await pause(2_500);
   for (const one of cluster.members) {
     const log = readFileSync(one.logFile, 'utf8');
-    expect(log.match(/rejecting puts and grants: .*leasectl alarm disarm/g)).toHaveLength(1);
+    expect(log.match(/rejecting puts and grants: .*leasectl compaction/g)).toHaveLength(1);
   }
 
   await Promise.all(cluster.members.map((one) => one.stop('SIGKILL')));
@@ -75,6 +75,8 @@ test('a state larger than the heap reaches the quota, survives a restart, and ca
 
   const restarted = connectTo(member);
   await retry(() => restarted.delete('k/0'));
+  await expect(fill(restarted)).rejects.toMatchObject({ code: 8 });
+  await pause(2_500);
   const revision = String(await readRevision(restarted));
   const all = ['--endpoints', cluster.endpoints.join(',')];
   // Both commands rewrite the backend, which can be slow.

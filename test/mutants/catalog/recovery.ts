@@ -62,7 +62,7 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N8',
     what: 'the requests that waited are served when the member turns out to be behind',
-    edits: [edit(guard, "      else if (member.catchUp.phase === 'behind') refuse(call);\n", '')],
+    edits: [edit(guard, '      else if (member.catchUp.refusal !== undefined) refuse(call, member.catchUp);\n', '')],
     caughtBy: ['K5'],
     searches: ['scenario:restarted-member'],
   },
