@@ -298,7 +298,10 @@ export class Checks implements Observer {
 
   watchEnded(watch: WatchRecord): void {
     this.#watches.delete(watch);
-    this.#watchChecks.ended(watch);
+    const compacting = this.#context.members.map(({ node }) =>
+      node?.machine.isBetweenEntries === false ? node.machine.compactRevision : -1,
+    );
+    this.#watchChecks.ended(watch, Math.max(...compacting));
   }
 
   watchesDue(watches: readonly WatchRecord[], revision: number): void {

@@ -72,12 +72,12 @@ export class WatchChecks {
       );
   }
 
-  /** W9: if the watch ended as compacted, its next revision must really be compacted. */
-  ended(watch: WatchRecord): void {
+  /** W9: if the watch ended as compacted, its next revision must really be compacted. `compacting` is as for `watched`. */
+  ended(watch: WatchRecord, compacting = -1): void {
     const { compactRevision, seenRevision } = watch;
     if (compactRevision === 0) return;
     const nextRevision = watch.createdRevision === undefined ? watch.startRevision : seenRevision + 1;
-    if (compactRevision > this.#model.compacted || compactRevision <= nextRevision)
+    if (compactRevision > Math.max(this.#model.compacted, compacting) || compactRevision <= nextRevision)
       fail(
         'W9',
         `${describeWatch(watch)}: revision ${nextRevision} was reported as compacted at ${compactRevision}; the compacted revision is ${this.#model.compacted}`,
