@@ -149,12 +149,12 @@ async function runScenario(endpoints: readonly string[]): Promise<unknown[]> {
   return outcomes;
 }
 
-test('with a full quota, all three members behave like a real etcd', { timeout: 240_000 }, async ({ skip }) => {
+test('with a full quota and no compaction, all members act like etcd', { timeout: 240_000 }, async ({ skip }) => {
   if (!etcdInstalled) skip('etcd is not installed');
   const etcd = await RealEtcd.start({ 'quota-backend-bytes': String(quotaBytes) });
   open.push(etcd);
   const theirs = await runScenario([etcd.address]);
-  const cluster = await start([`--quota-backend-bytes=${quotaBytes}`]);
+  const cluster = await start([`--quota-backend-bytes=${quotaBytes}`, '--auto-compaction-retention=0']);
   const ours = await runScenario(cluster.endpoints);
   // The read and the renewal were sent to three of our members, but to only one etcd.
   const each = JSON.stringify([1, 3_600]);
