@@ -47,9 +47,11 @@ export class Space {
   /** The voters with a shortage if no majority has room, and otherwise none. */
   #blockingMembers: readonly MemberId[] = [];
   #hasMajorityRoom = true;
-  /** Raft ticks: so far, at the last command that did not fit, and before which no leadership transfer starts. */
+  /** The number of Raft ticks so far. */
   #ticks = 0;
+  /** The tick of the last command that did not fit, or of this member's election if that is later. */
   #rejectionTick = 0;
+  /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, health: Health, machine: () => StateMachine) {

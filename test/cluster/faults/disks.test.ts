@@ -231,7 +231,7 @@ test('S5: puts are rejected as soon as a WAL segment cannot be created, whatever
   await fill.expectStored(client, 1);
 });
 
-test('S5: one full disk costs no lock and no watch, three lose nothing, and all recover by themselves', {
+test('S5: one full disk fails no new library lock, three lose nothing, and all recover by themselves', {
   timeout: 240_000,
 }, async ({ skip, onTestFinished }) => {
   for (const name of ['n1', 'n2', 'n3']) {
