@@ -178,7 +178,7 @@ describe('snapshot', () => {
   });
 
   const backupName = (year) => `leasehold-${year}0101T000000Z.db`;
-  const healthy = { Range: () => ({ header }), Snapshot: () => ({ messages }) };
+  const healthy = { Status: () => ({ header }), Range: () => ({ header }), Snapshot: () => ({ messages }) };
 
   it.each([2001, 2901])('backup keeps the new file, the newest from after %i, and unrelated files', async (year) => {
     const kept = [backupName(year + 2), 'manual.db'];
