@@ -223,22 +223,25 @@ export class Node {
     else this.#finishTurn(didApply, nowMs);
   }
 
-  /** Queues a client's command, unless this member rejects all requests or has no space for it. */
+  /** Queues a client's command, unless this member rejects all requests. */
   #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: number): void {
     const machine = this.#machine;
     const { proposals, rejectReason } = this.#clients;
     if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
-    else if (this.space.admit(command, this.#leaderTasks.hasLatestState)) {
+    else {
       const identity = machine.authorizer.proposalCaller(caller);
       proposals.submit(command, timeoutMs, reply, nowMs, identity, rewrittenBytes(command, machine.valueBytes));
-    } else reply({ type: 'unavailable', reason: 'noSpace' });
+    }
   }
 
   /** Proposes the waiting commands, or forwards them to the leader. */
   #submit(nowMs: number): void {
-    const { leaderTerm } = this.#leaderTasks;
+    const { leaderTerm, hasLatestState } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
-    else this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+    else {
+      this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
+      this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+    }
     this.#proposer.membershipChanges.advance(this.#machine);
     // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.
     this.#installer.proceed(this.#machine, this.#backendWriter.writing);

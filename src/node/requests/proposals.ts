@@ -32,6 +32,8 @@ export interface Proposal {
   readonly reply: (response: ProposalResponse) => void;
   deadlineMs: number;
   sentTerm: Term;
+  /** The term in which this member, as the leader, last found space for the command. */
+  spaceTerm: Term | undefined;
   /** When the command last became unsent. `extendDeadlines` moves it forward. */
   queuedAtMs: number;
 }
@@ -85,6 +87,7 @@ export class Proposals {
       reply,
       deadlineMs: nowMs + timeoutMs,
       sentTerm: UNSENT,
+      spaceTerm: undefined,
       queuedAtMs: nowMs,
     };
     this.#waiting.add(seq, proposal);
@@ -95,6 +98,15 @@ export class Proposals {
   /** Returns the unsent commands in order. They stay unsent until `markSent`. */
   unsent(): readonly Proposal[] {
     return this.#unsent;
+  }
+
+  /** Fails the unsent commands for which this member, as the leader of `term`, has no space. Each is checked once per term. */
+  checkSpace(term: Term, hasSpace: (command: Command) => boolean): void {
+    this.#unsent = this.#unsent.filter((proposal) => {
+      if (proposal.spaceTerm === term || hasSpace(proposal.command)) proposal.spaceTerm = term;
+      else this.#fail(proposal, 'noSpace');
+      return proposal.spaceTerm === term;
+    });
   }
 
   /** Marks the first `count` unsent commands as sent to the leader of `term`. */

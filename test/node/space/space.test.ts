@@ -119,6 +119,17 @@ describe('the quota', () => {
     expect(fill(sim, sim.leader)).toBe(5);
   });
 
+  test('rejects a command that a member accepted just before its election', () => {
+    const sim = startCluster(3, 4_300);
+    const [successor] = followersOf(sim);
+    fill(sim, successor);
+    sim.run(200);
+    sim.leader.enqueue({ type: 'transfer', target: successor.id, reply: () => undefined });
+    for (let ms = 0; ms < 1_000 && successor.node.raft.role === 'follower'; ms++) sim.run(1);
+    expect(successor.node.raft.role).toBe('candidate');
+    expect(propose(sim, successor, put('k', 'v'.repeat(10_000)))).toBe('noSpace');
+  });
+
   test('rejects one oversized command without stopping the others', () => {
     const sim = startCluster(1, 8_000);
     expect(propose(sim, sim.leader, put('k', 'v'.repeat(9_000)))).toBe('noSpace');
