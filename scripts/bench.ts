@@ -1,4 +1,5 @@
 /** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
+import { busyClient } from './bench/busy-client.ts';
 import { capacity } from './bench/capacity.ts';
 import { peak } from './bench/compare/peak.ts';
 import { roundTrips } from './bench/compare/round-trips.ts';
@@ -25,6 +26,7 @@ const benchmarks = new Map<string, Benchmark>(
     'mass-expiry': massExpiry,
     capacity,
     waiters,
+    'busy-client': busyClient,
   }),
 );
 

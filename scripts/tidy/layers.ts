@@ -35,7 +35,9 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ['transport/http2', pure(['base'])],
   ['storage/bbolt', pure(state)],
   ['platform', impure([])],
-  ['client', impure([])],
+  // This one also runs in a browser.
+  ['client/listing', impure([])],
+  ['client', impure(['client/listing'])],
   ['storage', impure([...state, 'platform', 'raft', 'node', 'storage/bbolt'])],
   ['transport/socket', impure(['base'])],
   ['transport/tls', impure(['base', 'platform', 'client'])],
@@ -62,12 +64,27 @@ export const layers: ReadonlyMap<string, Layer> = new Map([
   ],
   ['server/restore', impure([...core, 'platform', 'storage/bbolt', 'storage', 'ops', 'server'])],
   // These two run in a browser.
-  ['cli/why', impure([])],
-  ['console', impure(['cli/why'])],
+  ['cli/why', impure(['client/listing'])],
+  ['console', impure(['cli/why', 'client/listing'])],
   ['testing', impure([...core, ...api, 'storage', 'transport/peer', 'server', 'client'])],
   // `leasectl log` and `leasectl snapshot` read a member's files.
-  ['cli', impure([...formats, 'platform', 'raft', 'storage', 'storage/bbolt', 'client', 'transport/tls', 'cli/why'])],
-  ['programs', impure(['base', 'platform', 'ops', 'server', 'server/restore', 'cli'])],
+  [
+    'cli',
+    impure([
+      ...formats,
+      'platform',
+      'raft',
+      'storage',
+      'storage/bbolt',
+      'client',
+      'client/listing',
+      'transport/tls',
+      'cli/why',
+    ]),
+  ],
+  // It runs members as processes, and reads only the member list from their directories.
+  ['embed', impure(['platform', 'client', 'storage'])],
+  ['programs', impure(['base', 'client', 'platform', 'ops', 'server', 'server/restore', 'cli'])],
   ['bin', impure(['programs'])],
 ]);
 
@@ -127,7 +144,8 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
     .flatMap((source) =>
       importsOf(source)
         .filter(
-          ({ specifier }) => !/^(leasehold\/client(\/(testing|msgpack))?|@grpc\/grpc-js|node:.+)$/.test(specifier),
+          ({ specifier }) =>
+            !/^(leasehold(\/server|\/client(\/(testing|msgpack))?)?|@grpc\/grpc-js|node:.+)$/.test(specifier),
         )
         .map(({ specifier, line }) => ({
           file: source.path,

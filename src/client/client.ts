@@ -4,18 +4,21 @@
  * @privateRemarks Invariants (docs/internals/invariants.md): V10 (closed clients leave nothing running).
  * @module leasehold/client
  */
+import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
 import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
+import type { LockInfo } from './listing/read.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
 import type { Held } from './lock/held.ts';
 import { type LockCallback, type LockOptions, Locks, type SemaphoreOptions } from './lock/locks.ts';
 import type { QueueContext } from './lock/queue.ts';
+import { type ScanLocksOptions, scanLocks } from './lock/scan.ts';
 import { type Session, type SessionOptions, Sessions } from './lock/session.ts';
 import { type ClientOptions, resolveOptions } from './options.ts';
 import type { RegistrationContext } from './registry/registrar.ts';
@@ -23,11 +26,13 @@ import { type RegisterSettings, Registration } from './registry/registration.ts'
 import { Registry, type RegistryOptions } from './registry/registry.ts';
 import { Balancer } from './transport/balancer.ts';
 import { type CallSettings, Calls } from './transport/calls.ts';
+import type { Connection } from './transport/connection.ts';
 import { preferLeader } from './transport/leader-hint.ts';
 import { discover, listMembers, type MemberInfo } from './transport/member-list.ts';
 import { Streams } from './transport/streams.ts';
 import { Tokens } from './transport/tokens.ts';
 import { type Codec, encodeValue, type KeyLike, type KeyRange, type ValueLike } from './values.ts';
+import { WatchStreamPool } from './watch/stream-pool.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
@@ -57,10 +62,13 @@ export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
+export type { LockParticipant, LockQueue } from './listing/queues.ts';
+export type { LockHolder, LockInfo } from './listing/read.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
 export type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';
 export type { Leader } from './lock/observe.ts';
+export type { ScanLocksOptions } from './lock/scan.ts';
 export type { Session, SessionOptions } from './lock/session.ts';
 export type { Term } from './lock/term.ts';
 export type { ClientOptions } from './options.ts';
@@ -71,6 +79,7 @@ export type { RegisterSettings, Registration } from './registry/registration.ts'
 export type { FollowOptions, Registry, RegistryOptions } from './registry/registry.ts';
 export type { Stoppable } from './stoppable.ts';
 export type { CallSettings } from './transport/calls.ts';
+export type { ConnectedEvent, Connection, DisconnectedEvent } from './transport/connection.ts';
 export type { TlsOptions } from './transport/grpc-channel.ts';
 export type { MemberInfo } from './transport/member-list.ts';
 export type { Credentials } from './transport/tokens.ts';
@@ -84,9 +93,13 @@ export type { Watch, WatchOptions } from './watch/watch.ts';
 
 /** How long `close` tries to delete the keys of waiters. */
 const closeMsMax = 1_000;
+/** Locks spread their watches over up to this many streams. With one, contended hand-offs in a busy process take ten times as long. */
+const lockStreamsMax = 32;
 
 /** A client for one cluster, configured with `ClientOptions`. Close it after use, or create it with `await using`. */
 export class Client extends LeaseClient implements AsyncDisposable {
+  /** Reports when the cluster becomes unavailable to this client, and when it is available again. */
+  readonly connection: Connection;
   readonly #kv: Kv;
   readonly #queueContext: QueueContext;
   readonly #sessions: Sessions;
@@ -116,14 +129,20 @@ export class Client extends LeaseClient implements AsyncDisposable {
       closed: closed.signal,
       explain: (message) => balancer.explain(message),
     });
+    this.connection = balancer.connection;
     this.#balancer = balancer;
     this.#closed = closed;
     this.#closingCalls = new Calls(balancer, clock, tokens, closeMsMax);
     this.#kv = new Kv(this.core, this.leasedTxns);
     const cleanup = new Cleanup(this.core);
-    this.#queueContext = { core: this.core, watchPool: this.lanes, cleanup };
+    this.#queueContext = { core: this.core, watchPool: new WatchStreamPool(this.core, lockStreamsMax), cleanup };
     this.#sessions = new Sessions((leaseOptions) => this.lease(leaseOptions), clock);
-    this.#locks = new Locks(this.#queueContext, this.#sessions, new TryLockFastPath(this.leaseParts, cleanup));
+    this.#locks = new Locks(
+      this.#queueContext,
+      this.#sessions,
+      new TryLockFastPath(this.leaseParts, cleanup),
+      options.label,
+    );
   }
 
   /** Reads one key. Returns undefined if it does not exist. */
@@ -200,13 +219,14 @@ export class Client extends LeaseClient implements AsyncDisposable {
 
   /**
    * Waits for an exclusive lock, first come, first served, even across outages. Locks are not reentrant. Rejects with `cancelled`,
-   * `timeout` or `lease_lost` if the wait ends early, which leaves no key behind.
+   * `timeout` or `lease_lost` if the wait ends early, which leaves no key behind. Without a timeout or signal, it also rejects if the
+   * client has never reached the cluster.
    *
    * Without a callback, returns the lock for you to release. With one, runs it, releases the lock and returns its result, even if the
    * release fails. If the lock was lost before the callback finished, rejects with `lease_lost` or `not_held`, and `mayHaveApplied`.
    * @example
    * await client.lock('invoice/42', { ttl: '15s', signal: request.signal }, async (held) => {
-   *   await db.query('update … where fence < $1', [held.token]);
+   *   await db.query('update invoices set paid = true, fence = $1 where id = 42 and fence <= $1', [held.token]);
    * });
    * await using held = await client.lock('report');
    */
@@ -263,6 +283,17 @@ export class Client extends LeaseClient implements AsyncDisposable {
   }
 
   /**
+   * Iterates over the locks, semaphores and elections in use, including those of etcd's clients. It reads page by page at one revision, and
+   * throws `compacted` if that revision is compacted meanwhile.
+   * @example
+   * for await (const { name, holders, waiters } of client.scanLocks({ prefix: 'invoice/' }))
+   *   log.info(`${name}: held on ${holders[0]?.host}, ${waiters.length} waiting`);
+   */
+  scanLocks(options: ScanLocksOptions = {}): AsyncGenerator<LockInfo, void, undefined> {
+    return scanLocks(this.leaseParts, options);
+  }
+
+  /**
    * Returns the election with this name, to campaign in or to observe. As in etcd's clients, every key under `<name>/` counts as a
    * candidate, so keep other keys elsewhere.
    */
@@ -307,7 +338,7 @@ export class Client extends LeaseClient implements AsyncDisposable {
     const keys = this.#queueContext.cleanup.tracked;
     this.#closed.abort();
     if (keys.length > 0) {
-      const deleted = deleteKeys(this.#closingCalls, keys);
+      const deleted = deleteKeys(this.#closingCalls, keys, closeMsMax);
       await (this.core.clock.advanceUntil?.(deleted, closeMsMax) ?? deleted);
     }
     this.#balancer.close();
@@ -317,3 +348,29 @@ export class Client extends LeaseClient implements AsyncDisposable {
     return { ...this.leaseParts, watchPool: this.lanes };
   }
 }
+
+checkMethods(Client.prototype, [
+  'await client.get(key, { codec, revision, timeout, signal }?)',
+  'await client.list(range, { codec, limit, sort, revision, timeout, signal }?)',
+  'await client.count(range, { revision, timeout, signal }?)',
+  'for await (const kv of client.scan(range, { codec, pageSize, revision, timeout, signal }?))',
+  'await client.put(key, value, { codec, lease, ttl, timeout, signal }?)',
+  'await client.delete(range, { codec, prevKv, timeout, signal }?)',
+  'await client.compact(revision, { physical, timeout, signal }?)',
+  'client.txn().if(…).then(…).commit()',
+  'for await (const event of client.watch(range, { codec, from, only, signal }?))',
+  'await client.view(range, codec?, { timeout, signal }?)',
+  'await client.members({ timeout, signal }?)',
+  'await client.session({ ttl, timeout, signal }?)',
+  'for await (const lock of client.scanLocks({ prefix, timeout, signal }?))',
+  'client.election(name, { session, ttl }?)',
+  'await client.register(key, value, { codec, session, ttl, timeout, signal }?)',
+  'client.registry({ format, prefix, ttl }?)',
+  ...['lock', 'tryLock', 'readLock', 'tryReadLock'].flatMap((method) => [
+    `await client.${method}(name, { ttl, timeout, signal, session, label }?, callback?)`,
+    `await client.${method}(name, callback)`,
+  ]),
+  ...['semaphore', 'trySemaphore'].map(
+    (method) => `await client.${method}(name, { limit, ttl, timeout, signal, session, label }, callback?)`,
+  ),
+]);

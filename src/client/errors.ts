@@ -182,6 +182,11 @@ export function needsNewToken({ code, message }: LeaseError): boolean {
   return code === 'invalid_auth_token' || message.includes(emptyUserMessage);
 }
 
+/** Whether a member sent the error, rather than the network or a proxy. */
+export function isFromMember({ message }: LeaseError): boolean {
+  return /etcdserver:|is catching up/.test(message);
+}
+
 export function hasCode(error: unknown, code: ErrorCode): error is LeaseError {
   return error instanceof LeaseError && error.code === code;
 }

@@ -1,4 +1,5 @@
 /** Client options, with their defaults and validation. */
+import { checkCall } from './arguments/check.ts';
 import { type Clock, systemClock } from './clock.ts';
 import { invalidArgument } from './errors.ts';
 import type { Connect } from './transport/channel.ts';
@@ -13,6 +14,8 @@ export interface ClientOptions {
   readonly endpoints: readonly string[];
   /** Prefix for every key of this client, added and removed automatically. */
   readonly namespace?: KeyLike;
+  /** Text that lists of locks show beside this client's host and process ID, such as the name of the service. */
+  readonly label?: string | undefined;
   /** Timeout for calls that set none, including retries; 5 s by default. */
   readonly timeout?: Duration;
   /** User and password, or a token, if the cluster has authentication enabled. */
@@ -45,6 +48,7 @@ export const pingMsDefault = 6_000;
 
 /** Checks the options and adds the defaults. Throws `invalid_argument`. */
 export function resolveOptions(options: ClientOptions) {
+  checkCall('new Client({ endpoints, tls, auth })', [options]);
   const { endpoints, tls, auth, prefer = 'any' } = options;
   const pingMs = durationMs(options.ping ?? pingMsDefault, 'ping');
   const pingTimeoutMs = options.pingTimeout === undefined ? undefined : durationMs(options.pingTimeout, 'pingTimeout');

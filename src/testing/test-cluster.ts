@@ -18,7 +18,9 @@
  *
  * @module leasehold/client/testing
  */
+
 import { Prng } from '../base/prng.ts';
+import { checkMethods } from '../client/arguments/check.ts';
 import type { Client } from '../client/client.ts';
 import type { Clock } from '../client/clock.ts';
 import { invalidArgument, LeaseError } from '../client/errors.ts';
@@ -292,3 +294,12 @@ export class TestCluster implements AsyncDisposable {
     if (this.#stopped) throw new LeaseError('closed', 'the test cluster is stopped');
   }
 }
+
+checkMethods(TestCluster, ['await TestCluster.start({ members, seed }?)']);
+checkMethods(TestCluster.prototype, [
+  'cluster.client({ namespace, timeout }?)',
+  'cluster.process({ drift }?)',
+  'await cluster.advance(duration)',
+  'await cluster.until(work, { within }?)',
+  'await cluster.untilLeader({ within }?)',
+]);

@@ -41,7 +41,7 @@ test('the client imports no server code and only two direct dependencies', async
 
 test('the msgpack codec is separate and imports msgpackr without its native addon', async () => {
   const { own, packages } = await listBundleInputs('src/client/msgpack.ts');
-  expect([own, [...packages]]).toEqual([['src/client/msgpack.ts'], ['msgpackr']]);
+  expect([own, [...packages]]).toEqual([['src/client/errors.ts', 'src/client/msgpack.ts'], ['msgpackr']]);
 });
 
 test('the client runs from a single-file bundle', async () => {

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../cluster/launcher/layout.ts';
 import { Client } from '../../src/client/client.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import type { LeakReport } from './leaks-process.ts';
 import { startTarget } from './target.ts';
 

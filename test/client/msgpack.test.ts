@@ -1,4 +1,6 @@
 /** Tests that the msgpack codec follows the specification, so that other languages can read its output. */
+import { inspect } from 'node:util';
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/client/msgpack.ts';
 
@@ -22,6 +24,7 @@ test.each([
 
 test('treats undefined and toJSON as JSON does', () => {
   class Point {
+    readonly [Symbol.toStringTag] = 'Point';
     readonly x = 1;
     readonly y = undefined;
   }
@@ -45,4 +48,54 @@ test('throws a SyntaxError on invalid input', () => {
   const others = ['{"a":1}', 'text'].map((text) => Buffer.from(text).toString('hex'));
   for (const bytes of [...others, `${whole}00`, 'ddffffffff', `${'91'.repeat(100_000)}01`, 'd50102'])
     expect(() => decodeHex(bytes)).toThrow(SyntaxError);
+});
+
+const circular = [];
+circular.push(circular);
+
+test.each([
+  [new Float32Array(1_000), 'Float32Array'],
+  [new Int8Array([-1]), 'Int8Array'],
+  [new BigInt64Array(1), 'BigInt64Array'],
+  [new DataView(new ArrayBuffer(8)), 'DataView'],
+  [new Error('text'), 'Error'],
+  [/a/, 'RegExp'],
+  [Promise.resolve(), 'Promise'],
+  [() => {}, 'a function'],
+  [Symbol.iterator, 'a symbol'],
+  [2n ** 64n, '64 bits'],
+  ['\ud800', 'surrogate'],
+  [JSON.parse('{"__proto__":1}'), '__proto__'],
+  [new Map([[{}, 1]]), 'key of type object'],
+  [new Map().set(1, 1).set('1', 2), 'would not be decoded'],
+  [circular, 'circular'],
+])('refuses value %# wherever it is nested', (value, problem) => {
+  for (const outer of [value, [value], new Set([value]), new Map([['k', value]]), { toJSON: () => value }])
+    expect(() => codec.encode(outer)).toThrow(problem);
+  expect(() => codec.encode({ a: [0, value] })).toThrow('value.a[1]');
+});
+
+test('random values are decoded as they were, or refused', () => {
+  const options = { withDate: true, withTypedArray: true, withBoxedValues: true, withUnicodeString: true };
+  const values = [
+    fc.constant(null),
+    fc.boolean(),
+    fc.maxSafeInteger(),
+    fc.double().filter((n) => n !== 0),
+    fc.string({ unit: 'binary' }),
+  ];
+  const show = (value) => inspect(structuredClone(value), { depth: null });
+  let accepted = 0;
+  for (const value of fc.sample(fc.anything({ ...options, values }), { numRuns: 3_000, seed: 1 })) {
+    let bytes: Uint8Array;
+    try {
+      bytes = codec.encode(value);
+    } catch (error) {
+      expect(error.code).toBe('invalid_argument');
+      continue;
+    }
+    accepted++;
+    expect(show(codec.decode(bytes)).replace(/\s/g, '')).toBe(show(value).replace(/\s|Clamped/g, ''));
+  }
+  expect(accepted).toBeGreaterThan(500);
 });

@@ -1,4 +1,5 @@
 /** Builds transaction conditions, which compare one key, or every key of a range, with a constant. */
+import { checkMethods } from '../arguments/check.ts';
 import {
   checkNonNegativeInt64,
   type KeyLike,
@@ -82,3 +83,5 @@ export class Compares {
     };
   }
 }
+
+checkMethods(Compares.prototype, ['c.key(key)', 'c.range(range)']);

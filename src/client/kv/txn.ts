@@ -2,6 +2,7 @@
  * The transaction builder. A transaction evaluates its conditions and runs one of two branches, atomically. One that writes is sent once; a
  * read-only one is retried like any read.
  */
+import { checkMethods, usageError } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -97,6 +98,11 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
     const guards = conditions.flatMap((condition) =>
       typeof condition === 'function' ? condition(compares) : condition,
     );
+    if (!guards.every((guard) => Array.isArray(guard?.compare)))
+      throw usageError(
+        'a condition must be a guard, or a function that returns comparisons',
+        'txn.if(held.guard, (c) => c.key(key).missing())',
+      );
     const compare = [...this.#clauses.compare, ...guards.flatMap((guard) => guard.compare)];
     return new Txn(this.#core, { ...this.#clauses, compare });
   }
@@ -116,7 +122,9 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
 
   /** Operations to run if a condition does not hold. */
   else<const M extends Made>(build: Branch<M>): Txn<S, OperationsOf<M>>;
-  else(build: Branch<Made>): Txn<S, AnyOperations> {
+  else(build: Branch<Made>, surplus?: unknown): Txn<S, AnyOperations> {
+    if (typeof surplus === 'function')
+      throw usageError('a branch is a single function', 'txn.else((t) => [t.get(a), t.get(b)])');
     if (this.#clauses.failure !== undefined) throw invalidArgument('else was already called');
     return new Txn(this.#core, { ...this.#clauses, failure: this.#buildBranch(build) });
   }
@@ -150,10 +158,20 @@ export class Txn<S extends AnyOperations = readonly [], F extends AnyOperations 
   }
 
   #buildBranch(build: Branch<Made>): AnyOperations {
-    const operations = build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core)));
-    return 'request' in operations ? [operations] : operations;
+    if (typeof build === 'function') {
+      const operations = [
+        build(new TxnOperations(new Operations(this.#core.namespace), () => new Txn(this.#core))),
+      ].flat();
+      if (operations.every((operation) => operation?.request !== undefined)) return operations;
+    }
+    throw usageError(
+      'a branch must be a function that returns operations, and is not async',
+      'txn.then((t) => [t.put(key, value), t.get(key)])',
+    );
   }
 }
+
+checkMethods(Txn.prototype, ['await txn.commit({ timeout, signal }?)']);
 
 /** Builds operations for `then` and `else` of a txn. The options are those of the client's methods of the same names. */
 export class TxnOperations {
@@ -217,6 +235,15 @@ export class TxnOperations {
     };
   }
 }
+
+checkMethods(TxnOperations.prototype, [
+  't.get(key, { codec, revision }?)',
+  't.list(range, { codec, limit, sort, revision }?)',
+  't.count(range, { revision }?)',
+  't.put(key, value, { codec, lease }?)',
+  't.delete(range, { codec, prevKv }?)',
+  't.txn(callback)',
+]);
 
 function rangeOperation<R>({ request, read }: RangeOperation<R>): TxnOperation<R> {
   return {

@@ -1,4 +1,5 @@
 /** The lease API of the client. `LeaseCalls` sends the unary RPCs, `Renewer` keeps leases alive, and `Lease` is the user's handle. */
+import { checkMethods } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration, KeyLike, LeaseIdLike, ValueLike } from '../values.ts';
@@ -104,3 +105,15 @@ export class LeaseClient {
     return scanLeases(this.core, options);
   }
 }
+
+checkMethods(LeaseClient.prototype, [
+  'await client.lease({ ttl, id, label, timeout, signal })',
+  'await client.claim(key, value, { ttl, label, timeout, signal })',
+  'await client.grant(ttl, { id, timeout, signal }?)',
+  'for await (const renewal of client.keepAlive(id, { timeout, signal }?))',
+  'await client.keepAliveOnce(id, { timeout, signal }?)',
+  'await client.revoke(id, { timeout, signal }?)',
+  'await client.timeToLive(id, { keys, timeout, signal }?)',
+  'await client.leases({ timeout, signal }?)',
+  'for await (const lease of client.scanLeases({ prefix, leftBelow, timeout, signal }?))',
+]);

@@ -3,6 +3,7 @@
  * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
  * Invariants (docs/internals/invariants.md): F7 (loss is detected after pauses).
  */
+import { checkMethods } from '../arguments/check.ts';
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -278,3 +279,11 @@ export class Lease extends EventTarget implements AsyncDisposable {
     return leaseLostError(this.#name, this.#loss ?? { reason: 'closed' });
   }
 }
+
+checkMethods(Lease.prototype, [
+  'await lease.put(key, value, codec?, { timeout, signal }?)',
+  'await lease.put(key, value, { timeout, signal }?)',
+  'await lease.delete(key, { timeout, signal }?)',
+  'lease.guard(key)',
+  'await lease.revoke(settings?)',
+]);

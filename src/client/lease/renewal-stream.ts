@@ -211,7 +211,7 @@ export class RenewalStream {
         this.#inFlight.delete(id);
         this.#listener.onResponse(id, ttlMs, batch);
       });
-      if (this.#failures > 0 && this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
+      if (this.#active !== undefined) this.#core.streams.reportSuccess(this.#active.channel);
       this.#failures = 0;
       this.#waitingSinceMs = this.#core.clock.monotonicMs();
       if (this.#inFlight.size <= protocol.inFlightMax / 2) this.#listener.onWritable();

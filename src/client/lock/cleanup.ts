@@ -8,18 +8,22 @@ import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import type { CallSettings, Calls } from '../transport/calls.ts';
 import { retryBackoffMs } from '../watch/stream-pool.ts';
-import { leaveTxn } from './queue-txns.ts';
+import { leaveTxn, rewriteTxn } from './queue-txns.ts';
 import type { SessionHandle } from './session.ts';
 
 export interface Removal {
   readonly key: Uint8Array;
   /** Create revision of the key; undefined if it may not exist. */
   readonly token: bigint | undefined;
+  /** Written to the key just before its deletion, so that the history shows why it was deleted. */
+  readonly lastValue?: Uint8Array | undefined;
   /** An unanswered request to create the key may still arrive. */
   readonly createInDoubt: boolean;
   /** A reference to the session that owns the key's lease. It is released once the key is deleted or left to expire. */
   readonly handle: SessionHandle;
 }
+
+type Deletion = Pick<Removal, 'key' | 'token' | 'lastValue'>;
 
 /** The delay before the first check for a key that was created late. It doubles each time, for 17 minutes in total. */
 const recheckMs = 1_000;
@@ -36,7 +40,8 @@ const batchMax = 64;
 
 export class Cleanup {
   readonly #core: Core;
-  readonly #tracked = new Set<Uint8Array>();
+  /** The removal is known once it has begun. */
+  readonly #tracked = new Map<Uint8Array, Removal | undefined>();
 
   constructor(core: Core) {
     this.#core = core;
@@ -45,13 +50,13 @@ export class Cleanup {
   /**
    * Keys of waiters and of released locks that may still exist. They protect no running work. The client deletes them when it is closed.
    */
-  get tracked(): readonly Uint8Array[] {
-    return [...this.#tracked];
+  get tracked(): readonly Deletion[] {
+    return [...this.#tracked].map(([key, removal]) => removal ?? { key, token: undefined });
   }
 
   /** Adds a key to `tracked`. `untrack` must be given the same object. */
   track(key: Uint8Array): void {
-    this.#tracked.add(key);
+    this.#tracked.set(key, undefined);
   }
 
   untrack(key: Uint8Array): void {
@@ -60,7 +65,7 @@ export class Cleanup {
 
   /** Deletes the key, and resolves to whether it existed. If the request fails, rejects and retries in the background. */
   async remove(removal: Removal, settings: CallSettings = {}): Promise<boolean> {
-    this.track(removal.key);
+    this.#tracked.set(removal.key, removal);
     try {
       const budget = createBudget(this.#core, settings);
       const found = await this.delete(removal, settings);
@@ -88,7 +93,14 @@ export class Cleanup {
   }
 
   /** Like `remove`, but does not track the key, retry in the background or release a session. */
-  async delete({ key, token }: Pick<Removal, 'key' | 'token'>, settings: CallSettings): Promise<boolean> {
+  async delete({ key, token, lastValue }: Deletion, settings: CallSettings): Promise<boolean> {
+    if (token !== undefined && lastValue !== undefined)
+      await this.#core.calls
+        .call('txn', rewriteTxn(key, token, lastValue), { kind: 'repeatable' }, settings)
+        .catch((error) => {
+          // A full quota must not prevent the deletion.
+          if (isTransient(error)) throw error;
+        });
     let inDoubt = false;
     const onAttempt = (mayHaveApplied: boolean): void => {
       inDoubt = mayHaveApplied;
@@ -133,11 +145,16 @@ export class Cleanup {
 }
 
 /** Deletes keys in parallel batches. Never rejects: a key that remains expires with its lease. */
-export async function deleteKeys(calls: Calls, keys: readonly Uint8Array[]): Promise<void> {
+export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeoutMs: number): Promise<void> {
+  const rewrites = keys.flatMap(({ key, token, lastValue }) =>
+    token && lastValue ? [rewriteTxn(key, token, lastValue)] : [],
+  );
+  const timeout = rewrites.length > 0 ? timeoutMs / 2 : timeoutMs;
+  await Promise.allSettled(rewrites.map((txn) => calls.call('txn', txn, { kind: 'repeatable' }, { timeout })));
   const batches: Promise<unknown>[] = [];
   for (let start = 0; start < keys.length; start += batchMax) {
-    const success = keys.slice(start, start + batchMax).map((key) => ({ requestDeleteRange: { key } }));
-    batches.push(calls.call('txn', { success }, { kind: 'repeatable' }));
+    const success = keys.slice(start, start + batchMax).map(({ key }) => ({ requestDeleteRange: { key } }));
+    batches.push(calls.call('txn', { success }, { kind: 'repeatable' }, { timeout }));
   }
   await Promise.allSettled(batches);
 }

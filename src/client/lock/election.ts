@@ -2,7 +2,9 @@
  * Leader election among clients, unrelated to Raft. Candidates queue as they do for a lock. The first in the queue is the leader, and its
  * key holds the proclaimed value. A term is one period of its leadership.
  */
+
 import { withAnySignal } from '../abort.ts';
+import { checkMethods } from '../arguments/check.ts';
 import { backoffMs } from '../backoff.ts';
 import { sleep } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
@@ -107,3 +109,9 @@ export class Election {
     return error.retryable || (error.code === 'lease_lost' && (session === undefined || session.held()));
   }
 }
+
+checkMethods(Election.prototype, [
+  'for await (const term of election.campaign(value, { signal }?))',
+  'for await (const leader of election.observe({ signal }?))',
+  'await election.leader({ timeout, signal }?)',
+]);

@@ -35,7 +35,7 @@ export class TryLockFastPath {
     this.#cleanup = cleanup;
   }
 
-  async try(queue: WireRange, ttl: Duration, wait: Wait): Promise<TryResult> {
+  async try(queue: WireRange, value: Uint8Array, ttl: Duration, wait: Wait): Promise<TryResult> {
     const { clock } = this.#context.core;
     const seconds = ttlSeconds(ttl);
     if (seconds <= this.#lastRejection.seconds && clock.monotonicMs() < this.#lastRejection.untilMs) return 'undecided';
@@ -43,7 +43,7 @@ export class TryLockFastPath {
     const key = candidateKey(queue, exclusive, id, firstSerial);
     const attempts = new Attempts(clock);
     try {
-      const result = await this.#enter({ queue, mode: exclusive, key }, { id, seconds }, attempts, wait);
+      const result = await this.#enter({ queue, mode: exclusive, key, value }, { id, seconds }, attempts, wait);
       if (result !== 'undecided') return result;
     } catch (error) {
       if (!hasCode(error, 'unimplemented')) {
@@ -57,9 +57,14 @@ export class TryLockFastPath {
     return 'undecided';
   }
 
-  async #enter(candidate: QueueKey, { id, seconds }: NewLease, attempts: Attempts, wait: Wait): Promise<TryResult> {
-    const { key } = candidate;
-    const txn = enterTxn(candidate, id, new Uint8Array(), 'ifFree');
+  async #enter(
+    candidate: QueueKey & { readonly value: Uint8Array },
+    { id, seconds }: NewLease,
+    attempts: Attempts,
+    wait: Wait,
+  ): Promise<TryResult> {
+    const { key, value } = candidate;
+    const txn = enterTxn(candidate, id, value, 'ifFree');
     const request = { txn, leases: [{ id, ttlMs: seconds * 1_000n }], shortcut: true };
     const onAttempt = (inDoubt: boolean): void => {
       attempts.recordSend(inDoubt);

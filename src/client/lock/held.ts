@@ -3,10 +3,13 @@
  * key is deleted. Every query compares elapsed time with the lease's TTL instead of relying on a timer, so the result is correct
  * immediately after a process pause.
  */
+
 import { onAbort } from '../abort.ts';
-import { elapsedMs, readClocks } from '../clock.ts';
+import { checkMethods } from '../arguments/check.ts';
+import { elapsedMs, readClocks, type Timer } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
+import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';
@@ -14,6 +17,13 @@ import { Watch } from '../watch/watch.ts';
 import type { AcquiredKey, QueueContext } from './queue.ts';
 import { heldCompares } from './queue-txns.ts';
 import { lostError } from './wait.ts';
+
+interface HoldOptions {
+  /** The time before the key is watched; none by default. */
+  readonly watchDelayMs?: number;
+  /** The value of the key. Undefined in an election, where the value is the application's. */
+  readonly identity?: Identity;
+}
 
 /** An acquired lock. An election's `Term` extends it. */
 export class Held implements AsyncDisposable {
@@ -31,24 +41,29 @@ export class Held implements AsyncDisposable {
   readonly #lost = new AbortController();
   /** Stops listening to the session's signal. */
   readonly #unsubscribe: () => void = () => {};
+  readonly #watchTimer: Timer | undefined;
+  readonly #identity: Identity | undefined;
   #released: Promise<void> | undefined;
   /** The last request to delete the key failed. */
   #releaseFailed = false;
   #deletionCause: DeletionCause | undefined;
 
   /** Use `client.lock`. */
-  constructor(parts: QueueContext, place: AcquiredKey) {
+  constructor(parts: QueueContext, place: AcquiredKey, { watchDelayMs, identity }: HoldOptions = {}) {
     this.parts = parts;
     this.place = place;
     this.key = withoutNamespace(place.key, parts.core.namespace);
     this.token = place.token;
+    this.#identity = identity;
+    if (watchDelayMs === undefined) void this.#watchKey();
+    else this.#watchTimer = parts.core.clock.after(watchDelayMs, () => void this.#watchKey());
     const { session } = place.handle;
     this.#unsubscribe = onAbort(session.signal, () => this.end(lostError(session.signal)));
-    void this.#watchKey();
   }
 
   /**
-   * Aborts before another client can own the lock, and when it is released. Its reason is a `LeaseError`: `lease_lost`, or `not_held` if
+   * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or revokes its lease.
+   * Its reason is a `LeaseError`: `lease_lost`, or `not_held` if
    * the key was deleted or the lock released. Reading it checks whether the lease has timed out.
    */
   get signal(): AbortSignal {
@@ -119,6 +134,13 @@ export class Held implements AsyncDisposable {
     return result;
   }
 
+  /** @internal For a caller that closes the session instead of calling `release`: deletes the key of a lost lock as lost. Never rejects. */
+  async recordLoss(settings: CallSettings): Promise<void> {
+    const lastValue = this.#lostValue();
+    if (lastValue !== undefined)
+      await this.parts.cleanup.delete({ ...this.place, lastValue }, settings).catch(() => {});
+  }
+
   /** Throws if the lock is no longer held. */
   protected check(): void {
     if (!this.held()) throw lostError(this.lost());
@@ -136,7 +158,14 @@ export class Held implements AsyncDisposable {
   /** Marks the lock as no longer held. */
   protected end(reason: LeaseError): void {
     this.#unsubscribe();
+    this.#watchTimer?.cancel();
     this.#lost.abort(reason);
+  }
+
+  /** The key can outlast a lease that the client gave up. This value tells `leasectl why` that its deletion was not a release. */
+  #lostValue(): Uint8Array | undefined {
+    const isGivenUp = this.place.handle.session.lease.lost === 'unreachable';
+    return isGivenUp && this.#identity !== undefined ? encodeIdentity({ ...this.#identity, lost: true }) : undefined;
   }
 
   async #release(settings: CallSettings): Promise<void> {
@@ -146,7 +175,7 @@ export class Held implements AsyncDisposable {
     const { remaining } = this.place.handle.session.lease;
     this.end(new LeaseError('not_held', 'the lock was released'));
     if (lost !== undefined) {
-      cleanup.remove(this.place).catch(() => {});
+      cleanup.remove({ ...this.place, lastValue: this.#lostValue() }).catch(() => {});
       throw lost;
     }
     const found = await cleanup.remove(this.place, settings).catch((error) => this.#failRelease(error));
@@ -165,7 +194,7 @@ export class Held implements AsyncDisposable {
     throw error;
   }
 
-  /** Notices when the key is deleted by an operator or another client. */
+  /** Notices when the key is deleted by an operator or another client, including before this call. */
   async #watchKey(): Promise<void> {
     const options = { from: this.place.revision + 1n, only: 'delete', signal: this.#lost.signal } as const;
     try {
@@ -180,6 +209,8 @@ export class Held implements AsyncDisposable {
     }
   }
 }
+
+checkMethods(Held.prototype, ['await held.release(settings?)']);
 
 function keyDeletedError(): LeaseError {
   return new LeaseError('not_held', 'the lock key was deleted by another client');

@@ -1,5 +1,7 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
-import { invalidArgument, LeaseError, withFlags } from '../errors.ts';
+import { hostname } from 'node:os';
+import { LeaseError, withFlags } from '../errors.ts';
+import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import type { TryLockFastPath } from './fast-path.ts';
@@ -17,8 +19,13 @@ export interface LockOptions extends CallSettings {
   readonly ttl?: Duration | undefined;
   /** Cancels the wait. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
-  /** Maximum wait for the lock, including outages; unlimited by default. With 0, only a free lock is acquired. */
+  /**
+   * Maximum wait for the lock, including outages. With 0, only a free lock is acquired. By default the wait is unlimited, but fails if the
+   * client has never reached the cluster and there is no `signal`. `Infinity` waits then too.
+   */
   readonly timeout?: Duration | undefined;
+  /** Text that lists of locks show beside the holder's host and process ID; by default the client's `label`. Cut to 200 characters. */
+  readonly label?: string | undefined;
 }
 
 /** Options of `client.semaphore`. */
@@ -41,17 +48,20 @@ interface LockRequest {
   readonly callback: LockCallback<unknown> | undefined;
 }
 
-const empty = new Uint8Array();
+/** A lock that is released sooner opens no watch on its key. The release shows whether the key was deleted. */
+const watchDelayMs = 250;
 
 export class Locks {
   readonly #context: QueueContext;
   readonly #sessions: Sessions;
   readonly #fastPath: TryLockFastPath;
+  readonly #identity: Identity;
 
-  constructor(context: QueueContext, sessions: Sessions, fastPath: TryLockFastPath) {
+  constructor(context: QueueContext, sessions: Sessions, fastPath: TryLockFastPath, label?: string) {
     this.#context = context;
     this.#sessions = sessions;
     this.#fastPath = fastPath;
+    this.#identity = { host: hostname(), pid: process.pid, label };
   }
 
   /** `args` are the caller's options and callback, both optional. Resolves to the callback's result, or else to the `Held`. */
@@ -69,8 +79,12 @@ export class Locks {
     return acquired === undefined ? undefined : await this.#hold(acquired, request);
   }
 
-  #hold(acquired: AcquiredKey, { callback }: LockRequest): Held | Promise<unknown> {
-    const held = new Held(this.#context, acquired);
+  #identify({ label = this.#identity.label }: LockOptions): Identity {
+    return { ...this.#identity, label };
+  }
+
+  #hold(acquired: AcquiredKey, { callback, options }: LockRequest): Held | Promise<unknown> {
+    const held = new Held(this.#context, acquired, { watchDelayMs, identity: this.#identify(options) });
     return callback === undefined ? held : held.run(callback);
   }
 
@@ -88,7 +102,7 @@ export class Locks {
     return this.#runWithinWait(timeoutMs === 0 ? undefined : timeoutMs, request, async (wait) => {
       // Without a session to reuse, one request can create both the lease and the key.
       if (mode === exclusive && session === undefined && !this.#sessions.hasImplicit(ttl)) {
-        const result = await this.#fastPath.try(queue, ttl, wait);
+        const result = await this.#fastPath.try(queue, encodeIdentity(this.#identify(request.options)), ttl, wait);
         if (result !== 'undecided') return result === 'taken' ? undefined : result;
       }
       return await (await this.#createCandidate(request, wait)).tryAcquire();
@@ -97,7 +111,7 @@ export class Locks {
 
   async #createCandidate({ queue, mode, options }: LockRequest, wait: Wait): Promise<Candidate> {
     const handle = await this.#sessions.acquire(options.session, options.ttl, wait.signal);
-    return new Candidate(this.#context, { queue, mode, handle, value: empty }, wait);
+    return new Candidate(this.#context, { queue, mode, handle, value: encodeIdentity(this.#identify(options)) }, wait);
   }
 
   async #runWithinWait<T>(
@@ -106,7 +120,8 @@ export class Locks {
     attempt: (wait: Wait) => Promise<T>,
   ): Promise<T> {
     const { signal, session } = request.options;
-    const options = { signal, timeoutMs, subject: request.subject };
+    const failsIfUnreached = signal === undefined && request.timeoutMs === undefined;
+    const options = { signal, timeoutMs, failsIfUnreached, subject: request.subject };
     try {
       return await Wait.run(this.#context.core, options, (wait) => wait.retry(() => attempt(wait)));
     } catch (error) {
@@ -130,12 +145,6 @@ function parseLockRequest(kind: LockKind, name: KeyLike, args: readonly unknown[
     subject: `${kind} ${JSON.stringify(decodeUtf8(toBytes(name)))}`,
     options,
     timeoutMs: timeout === undefined || timeout === Number.POSITIVE_INFINITY ? timeout : durationMs(timeout, 'timeout'),
-    callback: parseCallback(callback),
+    callback: (callback ?? undefined) as LockCallback<unknown> | undefined,
   };
-}
-
-function parseCallback(argument: unknown): LockCallback<unknown> | undefined {
-  if (argument instanceof Promise)
-    throw invalidArgument('the callback is a promise, which already runs without the lock; pass a function');
-  return typeof argument === 'function' ? (argument as LockCallback<unknown>) : undefined;
 }

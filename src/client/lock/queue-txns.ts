@@ -172,6 +172,14 @@ export function heldCompares(key: Uint8Array, token: bigint, lease: bigint): Gua
   return [keyHas(key, 'createRevision', token), keyHas(key, 'lease', lease)];
 }
 
+/** Changes the key's value if it has this token. */
+export function rewriteTxn(key: Uint8Array, token: bigint, value: Uint8Array): Txn {
+  return {
+    compare: [keyHas(key, 'createRevision', token)],
+    success: [{ requestPut: { key, value, ignoreLease: true } }],
+  };
+}
+
 /** Deletes the key if it has this token, or unconditionally if no token is given. */
 export function leaveTxn(key: Uint8Array, token: bigint | undefined): Txn {
   const compare = token === undefined ? [] : [keyHas(key, 'createRevision', token)];

@@ -7,7 +7,8 @@
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import { type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
+import { parseSuffix } from '../listing/lock-key.ts';
+import { decodeUtf8, type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';
 import type { Cleanup } from './cleanup.ts';
@@ -171,9 +172,17 @@ export class Candidate {
       const position = await this.#readPosition(token, signal);
       const blockers = findBlockers(this.#queueKey.mode, position);
       if (blockers === undefined) return position;
-      this.#wait.blockedBy = 'earlier requests were still in its queue';
+      this.#wait.blockedBy = this.#describeBlockers(blockers);
       await this.#waitForDeletions(blockers, position.revision, signal);
     }
+  }
+
+  #describeBlockers({ keys }: Blockers): string {
+    const { length } = this.#queueKey.queue.key;
+    const foreign = keys.find((key) => parseSuffix(decodeUtf8(key.subarray(length))) === undefined);
+    if (foreign === undefined) return 'earlier requests were still in its queue';
+    const text = JSON.stringify(decodeUtf8(withoutNamespace(foreign, this.#context.core.namespace)));
+    return `it waits for the key ${text}, as for every older key under its name; use a name with nothing else under it`;
   }
 
   async #readPosition(token: bigint, signal: AbortSignal): Promise<Position> {
@@ -194,7 +203,7 @@ export class Candidate {
     const blockerKeys = keys.map(stripNamespace);
     const remainingIds = new Set(blockerKeys.map(keyId));
     const ranges: readonly KeyRange[] =
-      keys.length < keyWatchesMax ? [own, ...blockerKeys] : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
+      keys.length < keyWatchesMax ? [...blockerKeys, own] : [{ prefix: stripNamespace(this.#queueKey.queue.key) }];
     const watches = ranges.map((range) => new Watch(watchPool, range, { from: revision + 1n, only: 'delete', signal }));
     const follow = async (watch: Watch): Promise<void> => {
       for await (const event of watch) {

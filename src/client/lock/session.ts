@@ -2,7 +2,9 @@
  * A session is one lease shared by the locks, elections and registrations of a process, so that only one lease needs renewing. `Sessions`
  * manages the implicit sessions that the client creates when the caller supplies none. A term is a period of leadership in an election.
  */
+
 import { unlessAborted } from '../abort.ts';
+import { checkMethods } from '../arguments/check.ts';
 import type { Clock } from '../clock.ts';
 import { invalidArgument } from '../errors.ts';
 import type { Lease, LeaseOptions } from '../lease/lease.ts';
@@ -87,6 +89,8 @@ export class Session implements AsyncDisposable {
     return ++this.#lastSerial;
   }
 }
+
+checkMethods(Session.prototype, ['await session.revoke(settings?)', 'await session.close(settings?)']);
 
 /** A counted reference to a session. */
 export interface SessionHandle {

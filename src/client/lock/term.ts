@@ -2,7 +2,9 @@
  * One period of leadership in a client's `Election`, unrelated to Raft terms. It is a lock (`Held`) whose value can be changed. It inherits
  * `place`, the leader's key in the queue of candidates, and `parts`, the state that all locks of the client share.
  */
+
 import { onAbort } from '../abort.ts';
+import { checkMethods } from '../arguments/check.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
@@ -95,3 +97,5 @@ export class Term extends Held {
     });
   }
 }
+
+checkMethods(Term.prototype, ['await term.proclaim(value, { timeout, signal }?)', 'await term.resign(settings?)']);

@@ -12,6 +12,8 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
   /** May be infinite. If undefined, each request has the client's timeout, and the first failure ends the wait. */
   readonly timeoutMs: number | undefined;
+  /** Ends the wait at a failure if the client has never reached the cluster. */
+  readonly failsIfUnreached?: boolean;
   /** Names the lock or election in the timeout error. */
   readonly subject: string;
 }
@@ -21,6 +23,7 @@ export class Wait {
   blockedBy: string | undefined;
   readonly #core: Core;
   readonly #shouldRetry: boolean;
+  readonly #failsIfUnreached: boolean;
   readonly #controller = new AbortController();
   readonly #cleanups: (() => void)[] = [];
 
@@ -37,10 +40,11 @@ export class Wait {
     }
   }
 
-  private constructor(core: Core, { signal, timeoutMs, subject }: WaitOptions) {
+  private constructor(core: Core, { signal, timeoutMs, subject, failsIfUnreached = false }: WaitOptions) {
     const end = (reason: LeaseError): void => this.#controller.abort(reason);
     this.#core = core;
     this.#shouldRetry = timeoutMs !== undefined;
+    this.#failsIfUnreached = failsIfUnreached;
     this.#cleanups.push(onAbort(core.closed, () => end(closedError('the client'))));
     if (signal !== undefined) this.#cleanups.push(onAbort(signal, () => end(cancelledError(signal))));
     if (timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY) return;
@@ -66,6 +70,7 @@ export class Wait {
       } catch (error) {
         signal.throwIfAborted();
         if (!this.#shouldRetry || !(error instanceof LeaseError) || !error.retryable) throw error;
+        if (this.#failsIfUnreached && !this.#core.calls.hasReachedCluster) throw error;
         this.blockedBy = error.message;
         await sleep(this.#core.clock, retryBackoffMs(this.#core, failures), signal);
       }

@@ -3,6 +3,7 @@
  * API of grpc-js is experimental, so a test checks the installed version.
  */
 import { experimental, Metadata, status } from '@grpc/grpc-js';
+import { checkCall } from '../arguments/check.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { Instance } from './layout.ts';
 import type { Registry, RegistryOptions } from './registry.ts';
@@ -30,10 +31,9 @@ export interface HasRegistry {
  *   'grpc.service_config': '{"loadBalancingConfig":[{"round_robin":{}}]}',
  * });
  */
-export function registerGrpcResolver(
-  client: HasRegistry,
-  { scheme = 'leasehold', registry: given }: GrpcResolverOptions = {},
-): void {
+export function registerGrpcResolver(client: HasRegistry, options: GrpcResolverOptions = {}): void {
+  checkCall('registerGrpcResolver(client, { scheme, registry }?)', [client, options]);
+  const { scheme = 'leasehold', registry: given } = options;
   if (typeof experimental?.registerResolver !== 'function')
     throw new LeaseError('unimplemented', 'this version of @grpc/grpc-js has no experimental.registerResolver');
   if (!/^[a-z][a-z0-9+.-]*$/.test(scheme))

@@ -1,4 +1,5 @@
 /** The public interface of a registration: its key, value and events. `Registrar` does the work. */
+import { checkMethods } from '../arguments/check.ts';
 import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
 import type { ListenOptions } from '../lease/lease.ts';
 import { defaultSessionTtl, type Session } from '../lock/session.ts';
@@ -133,3 +134,5 @@ export class Registration<T> extends EventTarget implements AsyncDisposable {
     super.removeEventListener(type, listener as (event: Event) => void, options);
   }
 }
+
+checkMethods(Registration.prototype, ['await registration.update(newValue, { timeout, signal }?)']);

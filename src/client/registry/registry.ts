@@ -2,7 +2,9 @@
  * A service registry. Each instance is a `Registration` of a key under its service's name, in a format (`Layout`) that other libraries can
  * read too. Clients list or watch the instances of a service.
  */
+
 import { onAbort } from '../abort.ts';
+import { checkCall, checkMethods } from '../arguments/check.ts';
 import { sleep } from '../clock.ts';
 import { closedError, invalidArgument, type LeaseError, wrapError } from '../errors.ts';
 import { listAll } from '../kv/pages.ts';
@@ -73,6 +75,7 @@ export class Registry {
     const spec = {
       keyOf: (lease: bigint) => `${prefix}${idOf(lease)}`,
       encode: (input: InstanceInput) => {
+        checkCall('await registration.update(instance)', [input]);
         if (input.addr === '') throw invalidArgument('addr is empty');
         // A value is encoded before a lease is granted, and is reused under later leases. The lease id is therefore given as 0.
         return toBytes(layout.encode(service, idOf(0n), input));
@@ -189,3 +192,9 @@ export class Registry {
     }
   }
 }
+
+checkMethods(Registry.prototype, [
+  'await registry.register(service, instance, { session, ttl, timeout, signal }?)',
+  'await registry.instances(service, { timeout, signal }?)',
+  'for await (const instances of registry.watch(service, { gone, troubled, signal }?))',
+]);

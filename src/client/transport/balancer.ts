@@ -5,8 +5,9 @@
 import { onAbort } from '../abort.ts';
 import { backoffMs } from '../backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
-import { closedError, type LeaseError } from '../errors.ts';
+import { closedError, isFromMember, LeaseError } from '../errors.ts';
 import type { Channel, Connect } from './channel.ts';
+import { ConnectedEvent, Connection, DisconnectedEvent } from './connection.ts';
 import { type WaitLimit, waitWithLimit } from './wait-limit.ts';
 
 /** Delay before the next parallel attempt to connect. */
@@ -16,6 +17,7 @@ const avoidMsMin = 100;
 const avoidMsMax = 5_000;
 /** Maximum number of endpoints, including discovered ones. */
 const endpointsMax = 64;
+const outageCodes: readonly string[] = ['unavailable', 'timeout', 'no_leader'];
 
 interface Endpoint {
   readonly channel: Channel;
@@ -28,6 +30,9 @@ interface Endpoint {
 }
 
 export class Balancer {
+  readonly connection = new Connection();
+  /** Whether a member has ever responded, if only with an error. */
+  hasReachedCluster = false;
   readonly #connect: Connect;
   readonly #clock: Clock;
   readonly #connectTimeoutMs: number;
@@ -39,6 +44,8 @@ export class Balancer {
   #preferred: Endpoint | undefined;
   /** The pending choice, shared by all callers. */
   #pendingChoice: Promise<Endpoint> | undefined;
+  /** Failures of any endpoint since a member last served this client. */
+  #failures = 0;
 
   /** `connectTimeoutMs` limits one connection attempt, after which the endpoint counts as failed and is retried later. */
   constructor(endpoints: readonly string[], connect: Connect, clock: Clock, connectTimeoutMs = 3_000) {
@@ -74,16 +81,22 @@ export class Balancer {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint === undefined) return;
     endpoint.lastError = error?.message;
+    this.hasReachedCluster ||= error !== undefined && isFromMember(error);
     if (this.#preferred === endpoint) this.#preferred = undefined;
-    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#recordFailure(endpoint);
+    if (endpoint.avoidedUntilMs <= this.#clock.monotonicMs()) this.#recordFailure(endpoint, error);
     if (this.#current !== endpoint) return;
     this.#current = undefined;
     this.#notify();
   }
 
-  reportSuccess(channel: Channel): void {
+  /** A response that a member can give `withoutLeader` does not show that the cluster is available. */
+  reportSuccess(channel: Channel, withoutLeader = false): void {
     const endpoint = this.#findEndpoint(channel);
     if (endpoint !== undefined) endpoint.failures = 0;
+    this.hasReachedCluster = true;
+    if (withoutLeader) return;
+    this.#failures = 0;
+    if (this.connection.state !== 'connected') this.connection.change(new ConnectedEvent(channel.endpoint));
   }
 
   /** Directs new calls and streams to this member, unless it has failed lately. */
@@ -108,8 +121,7 @@ export class Balancer {
 
   /** Appends the last error of each endpoint to a timeout message, unless a member is in use. */
   explain(message: string): string {
-    if (this.#current !== undefined) return message;
-    return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
+    return this.#current === undefined ? this.#withLastErrors(message) : message;
   }
 
   get channels(): readonly Channel[] {
@@ -134,9 +146,19 @@ export class Balancer {
     for (const listener of this.#listeners) listener();
   }
 
-  #recordFailure(endpoint: Endpoint): void {
+  #withLastErrors(message: string): string {
+    return [message, ...new Set(this.#endpoints.flatMap(({ lastError }) => lastError ?? []))].join('; ');
+  }
+
+  /** The client is disconnected after as many consecutive failures as it has endpoints. */
+  #recordFailure(endpoint: Endpoint, error?: LeaseError): void {
     const avoidMs = backoffMs(this.#clock, endpoint.failures++, avoidMsMin, avoidMsMax);
     endpoint.avoidedUntilMs = this.#clock.monotonicMs() + avoidMs;
+    if (error !== undefined && !outageCodes.includes(error.code)) return;
+    if (++this.#failures < this.#endpoints.length || this.connection.state === 'disconnected' || this.closed.aborted)
+      return;
+    const message = this.#withLastErrors('the cluster is unavailable');
+    this.connection.change(new DisconnectedEvent(new LeaseError('unavailable', message, { retryable: true })));
   }
 
   /** Retries until a member is connected or the client is closed. */

@@ -91,6 +91,11 @@ export class Calls {
     this.#timeoutMs = timeoutMs;
   }
 
+  /** Whether a member has ever responded. Until then, the endpoints or the certificates may be wrong. */
+  get hasReachedCluster(): boolean {
+    return this.#balancer.hasReachedCluster;
+  }
+
   /** Sends an RPC, and retries it as `plan` allows. Rejects with a `LeaseError`. */
   async call<N extends CallName>(
     name: N,
@@ -151,7 +156,7 @@ export class Calls {
     try {
       const response = await channel.unary(path, body, { metadata, timeoutMs, wholeMs, signal });
       this.#unresponsive.delete(channel);
-      this.#balancer.reportSuccess(channel);
+      this.#balancer.reportSuccess(channel, plan.withoutLeader);
       return response;
     } catch (failure) {
       if (failure instanceof CallFailure && signal?.aborted !== true) {

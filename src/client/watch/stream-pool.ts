@@ -1,5 +1,5 @@
 /**
- * Multiplexes a client's watches over as few streams as possible. A broken stream is reopened with backoff, on another member if necessary,
+ * Multiplexes a client's watches over a few streams. A broken stream is reopened with backoff, on another member if necessary,
  * and its watches resume where they were. Permanent errors are passed to the watches. No stream is open while there are no watches.
  */
 import { onAbort } from '../abort.ts';
@@ -12,6 +12,8 @@ import { type Subscriber, WatchStream } from './stream.ts';
 
 /** The maximum number of watches per stream. Members reject more than 10,000. */
 const watchesPerStreamMax = 5_000;
+/** A stream with this many pending requests is busy. grpc-js sends one message per stream in each iteration of the event loop. */
+const busyBacklog = 2;
 /** Maximum time to reach a member, per attempt. Attempts continue while the client is open. */
 const openTimeoutMs = 5_000;
 const backoffMsMin = 50;
@@ -38,9 +40,12 @@ export class WatchStreamPool {
   readonly #openWatches = new Set<OpenWatch>();
   readonly #groups: WatchGroup[] = [];
   readonly #groupBySubscriber = new Map<Subscriber, WatchGroup>();
+  readonly #parallelStreams: number;
 
-  constructor(core: Core) {
+  /** While all streams are busy, further ones are opened, up to `parallelStreams`. */
+  constructor(core: Core, parallelStreams = 1) {
     this.core = core;
+    this.#parallelStreams = parallelStreams;
     onAbort(core.closed, () => this.#close());
   }
 
@@ -57,11 +62,7 @@ export class WatchStreamPool {
   /** Creates the watch on a stream, and on a new stream whenever that one breaks, until `leave` is called. */
   join(subscriber: Subscriber): void {
     if (this.core.closed.aborted) return;
-    let group = this.#groups.find(({ size }) => size < watchesPerStreamMax);
-    if (group === undefined) {
-      group = new WatchGroup(this.core);
-      this.#groups.push(group);
-    }
+    const group = this.#chooseGroup();
     this.#groupBySubscriber.set(subscriber, group);
     group.join(subscriber);
   }
@@ -79,6 +80,16 @@ export class WatchStreamPool {
   /** Requests the progress of all watches on open streams. */
   requestProgress(): void {
     for (const group of this.#groups) group.requestProgress();
+  }
+
+  #chooseGroup(): WatchGroup {
+    const withRoom = this.#groups.filter(({ size }) => size < watchesPerStreamMax);
+    const idle = withRoom.find(({ backlog }) => backlog < busyBacklog);
+    if (idle !== undefined) return idle;
+    if (withRoom.length >= this.#parallelStreams) return withRoom.reduce((a, b) => (b.backlog < a.backlog ? b : a));
+    const group = new WatchGroup(this.core);
+    this.#groups.push(group);
+    return group;
   }
 
   #close(): void {
@@ -108,6 +119,10 @@ class WatchGroup {
 
   get size(): number {
     return this.#subscribers.size;
+  }
+
+  get backlog(): number {
+    return this.#stream?.backlog ?? this.size;
   }
 
   join(subscriber: Subscriber): void {
@@ -146,7 +161,7 @@ class WatchGroup {
     let channel: Channel | undefined;
     let streamFailure: LeaseError | undefined;
     const requestsCauses = this.#requestsCauses;
-    const stream = new WatchStream((failure) => {
+    const onEnd = (failure: CallFailure | undefined): void => {
       const error = this.#core.calls.classify(streamError(failure));
       if (error.code === 'unimplemented' && requestsCauses) {
         this.#requestsCauses = false;
@@ -156,7 +171,8 @@ class WatchGroup {
       streamFailure = error;
       if (channel !== undefined) streams.reportFailure(channel, streamFailure);
       this.#onStreamLost(stream, streamFailure);
-    });
+    };
+    const stream = new WatchStream(onEnd, () => channel && streams.reportSuccess(channel));
     this.#stream = stream;
     this.#channel = undefined;
     for (const subscriber of this.#subscribers) stream.create(subscriber);

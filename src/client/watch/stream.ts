@@ -31,6 +31,7 @@ export interface Subscriber {
 const allWatches = -1n;
 
 export class WatchStream implements StreamSink {
+  readonly #onFirstResponse: () => void;
   readonly #onEnd: (failure: CallFailure | undefined) => void;
   #call: StreamCall | undefined;
   #closed = false;
@@ -39,12 +40,14 @@ export class WatchStream implements StreamSink {
   #creating: (Subscriber | undefined)[] = [];
   readonly #byId = new Map<bigint, Subscriber>();
   readonly #idBySubscriber = new Map<Subscriber, bigint>();
-  #outbox: Uint8Array[] = [];
+  /** Unsent requests, in order. A watch stands for the request that creates it, which is dropped if the watch leaves first. */
+  readonly #outbox = new Set<Subscriber | Uint8Array>();
   #awaitingDrain = false;
 
   /** `onEnd` is called once, unless `close` comes first. */
-  constructor(onEnd: (failure: CallFailure | undefined) => void) {
+  constructor(onEnd: (failure: CallFailure | undefined) => void, onFirstResponse: () => void) {
     this.#onEnd = onEnd;
+    this.#onFirstResponse = onFirstResponse;
   }
 
   attach(call: StreamCall): void {
@@ -54,8 +57,8 @@ export class WatchStream implements StreamSink {
   }
 
   create(subscriber: Subscriber): void {
-    this.#creating.push(subscriber);
-    this.#send({ createRequest: subscriber.request() });
+    this.#outbox.add(subscriber);
+    this.#flush();
   }
 
   /** Removes a watch, which gets no further calls. */
@@ -64,7 +67,7 @@ export class WatchStream implements StreamSink {
     if (id !== undefined) {
       this.#forget(id);
       this.#send({ cancelRequest: { watchId: id } });
-    } else {
+    } else if (!this.#outbox.delete(subscriber)) {
       const i = this.#creating.indexOf(subscriber);
       if (i >= 0) this.#creating[i] = undefined;
     }
@@ -75,13 +78,18 @@ export class WatchStream implements StreamSink {
     this.#send({ progressRequest: {} });
   }
 
+  /** The number of requests that a new watch would wait for. */
+  get backlog(): number {
+    return this.#outbox.size + this.#creating.length;
+  }
+
   get hasResponded(): boolean {
     return this.#hasResponded;
   }
 
   close(): void {
     this.#closed = true;
-    this.#outbox = [];
+    this.#outbox.clear();
     this.#call?.cancel();
   }
 
@@ -98,11 +106,12 @@ export class WatchStream implements StreamSink {
   end(failure: CallFailure | undefined): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#outbox = [];
+    this.#outbox.clear();
     this.#onEnd(failure);
   }
 
   #dispatch(response: WatchResponse): void {
+    if (!this.#hasResponded) this.#onFirstResponse();
     this.#hasResponded = true;
     const { watchId } = response;
     if (response.created) this.#onCreated(response);
@@ -139,17 +148,18 @@ export class WatchStream implements StreamSink {
 
   #send(request: Sparse<WatchRequest>): void {
     if (this.#closed) return;
-    this.#outbox.push(encode('WatchRequest', request));
+    this.#outbox.add(encode('WatchRequest', request));
     this.#flush();
   }
 
   /** Writes until the stream is full; continues when it has drained. */
   #flush(): void {
     const call = this.#call;
-    if (call === undefined || this.#awaitingDrain) return;
-    for (let i = 0; i < this.#outbox.length; i++) {
-      if (call.write(this.#outbox[i] as Uint8Array)) continue;
-      this.#outbox = this.#outbox.slice(i + 1);
+    if (call === undefined || this.#awaitingDrain || this.#closed) return;
+    for (const item of this.#outbox) {
+      this.#outbox.delete(item);
+      if ('request' in item) this.#creating.push(item);
+      if (call.write('request' in item ? encode('WatchRequest', { createRequest: item.request() }) : item)) continue;
       this.#awaitingDrain = true;
       void call.whenWritable().then(() => {
         this.#awaitingDrain = false;
@@ -157,7 +167,6 @@ export class WatchStream implements StreamSink {
       });
       return;
     }
-    this.#outbox = [];
   }
 }
 

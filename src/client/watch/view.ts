@@ -2,7 +2,9 @@
  * Mirrors a range in a local map, using a list followed by a watch. After a compaction it diffs the map against a new list, so that
  * subscribers still see every changed key.
  */
+
 import { onAbort } from '../abort.ts';
+import { checkMethods } from '../arguments/check.ts';
 import { type LeaseError, wrapError } from '../errors.ts';
 import { listAll, type Page } from '../kv/pages.ts';
 import type { KeyValue } from '../kv/results.ts';
@@ -151,6 +153,12 @@ export class View<T = Uint8Array> implements AsyncDisposable {
     for (const subscriber of this.#subscribers) subscriber.add(id, { keyText, kv, prev, cause });
   }
 }
+
+checkMethods(View.prototype, [
+  'view.get(key)',
+  'view.has(key)',
+  'for await (const change of view.changes({ signal }?))',
+]);
 
 async function* iterateChanges<T>(changes: ChangeQueue<T>): AsyncGenerator<Change<T>, void, undefined> {
   for (let change = await changes.next(); change !== undefined; change = await changes.next()) yield change;

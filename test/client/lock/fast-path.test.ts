@@ -80,7 +80,7 @@ test('its guard holds, and a deleted key is reported as not_held', () =>
     const held = await client.tryLock('a');
     expect(held && (await client.txn().if(held.guard).commit()).succeeded).toBe(true);
     await other.delete({ prefix: 'a/' });
-    await cluster.advance('100ms');
+    await cluster.advance('350ms');
     expect(held?.signal.reason).toMatchObject({ code: 'not_held' });
   }));
 

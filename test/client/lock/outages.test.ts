@@ -170,3 +170,16 @@ test('a release that failed with a retryable error can be retried', () =>
     await held.release();
     expect(await client.count(queue)).toBe(0);
   }));
+
+test('a lost lock is marked as lost before its deletion, even if the client is closed at once', () =>
+  simulated(async ({ cluster, client, other }) => {
+    const held = await client.lock('job');
+    cluster.kill(0);
+    await cluster.advance('20s');
+    cluster.restart(0);
+    await cluster.advance('5s');
+    await expect(held.release()).rejects.toMatchObject({ code: 'lease_lost' });
+    await client.close();
+    const { items, revision } = await other.list(queue);
+    expect([items, (await other.get(held.key, { revision: revision - 1n })).json().lost]).toEqual([[], true]);
+  }));

@@ -3,9 +3,9 @@
  * @module-tag etcd
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { Client, LeaseError } from '../../../src/client/client.ts';
 import type { TlsOptions } from '../../../src/client/transport/grpc-channel.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { RealEtcd } from '../../support/real-etcd.ts';
 import { Authority, opensslInstalled } from './certificates.ts';
 

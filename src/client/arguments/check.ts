@@ -1,0 +1,105 @@
+/**
+ * Checks the arguments of public methods, for callers without type checking. A *usage* such as `await client.get(key, { codec }?)` both
+ * specifies a method and appears in its errors. `?` marks an optional parameter, and `kinds.ts` says what each name accepts. All options
+ * are optional here, and unlisted ones are ignored, as TypeScript ignores them in a variable.
+ */
+import { invalidArgument, type LeaseError } from '../errors.ts';
+import { describe, type Kind, kinds, objectKind } from './kinds.ts';
+
+interface Parameter {
+  readonly name: string;
+  readonly kind: Kind;
+  readonly isOptional: boolean;
+  readonly options: readonly string[];
+}
+
+/** Captures the name and the parameters of the first call in a usage. */
+const callPattern = /(\w+)\((.*?)\)/;
+
+const warnedUsages = new Set<string>();
+
+/** Throws `invalid_argument` unless the arguments match the usage. */
+export function checkCall(usage: string, args: readonly unknown[]): void {
+  const mistake = findMistake(parseParameters(usage), args);
+  if (mistake !== undefined) throw usageError(mistake, usage);
+}
+
+/**
+ * Makes each method that a usage names check its arguments. It rejects if the usage begins with `await`, and throws otherwise. If a
+ * method has several usages, a call must match one of them, and the error describes the first.
+ */
+export function checkMethods(owner: object, usages: readonly string[]): void {
+  const methods = owner as Record<string, (...args: unknown[]) => unknown>;
+  const methodOf = (usage: string): string => callPattern.exec(usage)?.[1] ?? '';
+  for (const name of new Set(usages.map(methodOf))) {
+    const [usage = '', ...others] = usages.filter((each) => methodOf(each) === name);
+    const [parameters, alternatives] = [parseParameters(usage), others.map(parseParameters)];
+    const method = methods[name] as (...args: unknown[]) => unknown;
+    function checked(this: unknown, ...args: unknown[]): unknown {
+      // `keys.map(method)` also passes the index and the array.
+      if (typeof args[1] === 'number' && Array.isArray(args[2])) args.length = 1;
+      const mistake = findMistake(parameters, args);
+      if (mistake === undefined || alternatives.some((each) => findMistake(each, args) === undefined)) {
+        for (const [index, each] of args.entries()) if (parameters[index]?.isOptional) warnIfMisread(each, usage);
+        // Null stands for an omitted argument, as undefined does.
+        const given = args.map((each, index) => (parameters[index]?.isOptional ? (each ?? undefined) : each));
+        return method.apply(this, given);
+      }
+      if (usage.startsWith('await ')) return Promise.reject(usageError(mistake, usage));
+      throw usageError(mistake, usage);
+    }
+    methods[name] = Object.defineProperties(checked, { name: { value: name }, length: { value: method.length } });
+  }
+}
+
+export function usageError(mistake: string, usage: string): LeaseError {
+  return invalidArgument(`${mistake}. Usage: ${usage}`);
+}
+
+function parseParameters(usage: string): readonly Parameter[] {
+  const matches = (callPattern.exec(usage)?.[2] ?? '').matchAll(/(?:\{ (.*?) \}|(\w+))(\?)?/g);
+  return Array.from(matches, ([, options, name = 'the options', optional]) => ({
+    name,
+    kind: kinds[name] ?? objectKind,
+    isOptional: optional !== undefined,
+    options: options?.split(', ') ?? [],
+  }));
+}
+
+function findMistake(parameters: readonly Parameter[], args: readonly unknown[]): string | undefined {
+  for (const [index, { name, kind, isOptional, options }] of parameters.entries()) {
+    const value = args[index];
+    if (isOptional && isOmitted(value)) continue;
+    if (!kind.accepts(value, args))
+      return `argument ${index + 1} is ${describe(value)}, but ${name} must be ${kind.expected}`;
+    for (const option of options) {
+      const given = (value as Readonly<Record<string, unknown>>)[option];
+      const isGiven = given === null ? ['signal', 'session'].includes(option) : given !== undefined;
+      if (isGiven && kinds[option]?.accepts(given, args) === false)
+        return `the option ${option} must be ${kinds[option].expected}; it is ${describe(given)}`;
+    }
+  }
+  // A surplus argument can be harmless, such as the key that `forEach` passes. A function is not, and nor is anything after a callback.
+  const endsWithCallback = parameters.at(-1)?.name === 'callback';
+  const isMisplaced = (value: unknown): boolean => (endsWithCallback ? !isOmitted(value) : typeof value === 'function');
+  const surplus = args.findIndex((each, index) => index >= parameters.length && isMisplaced(each));
+  return surplus < 0 ? undefined : `argument ${surplus + 1} is ${describe(args[surplus])}, which would be ignored`;
+}
+
+/** The types allow these options, so they cannot be refused. */
+function warnIfMisread(options: unknown, usage: string): void {
+  if (typeof options !== 'object' || options === null || warnedUsages.has(usage)) return;
+  let mistake: string;
+  if ('prefix' in options && options.prefix === true)
+    mistake = "there is no option prefix; a range is written { prefix: 'a/' }";
+  else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage))
+    mistake = 'a lease or session takes the place of the options';
+  else if ('codec' in options && usage.includes('codec?')) mistake = 'the codec is not an option here';
+  else return;
+  warnedUsages.add(usage);
+  process.emitWarning(usageError(mistake, usage).message, 'LeaseholdWarning');
+}
+
+function isOmitted(value: unknown): boolean {
+  return value === undefined || value === null;
+}

@@ -1,0 +1,56 @@
+/** The value of a lock's key: a JSON object that identifies the process that holds or awaits the lock. */
+
+export interface Identity {
+  readonly host?: string | undefined;
+  readonly pid?: number | undefined;
+  readonly label?: string | undefined;
+  /** The holder could not renew its lease in time, and is about to delete the key. */
+  readonly lost?: boolean;
+}
+
+/** Distinguishes an identity from an election's value with similar fields. */
+const client = 'leasehold';
+const labelLengthMax = 200;
+const utf8Encoder = new TextEncoder();
+const utf8Decoder = new TextDecoder();
+
+export function encodeIdentity({ label, ...rest }: Identity): Uint8Array {
+  const text = typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined;
+  return utf8Encoder.encode(JSON.stringify({ client, ...rest, label: text }));
+}
+
+/** Any other value, such as that of an election's candidate, becomes the label. */
+export function decodeIdentity(value: Uint8Array): Identity {
+  if (value.length === 0) return {};
+  const text = utf8Decoder.decode(value);
+  const { client: writer, host, pid, label, lost } = parseObject(text);
+  if (writer !== client || typeof host !== 'string' || typeof pid !== 'number')
+    return { label: text.slice(0, labelLengthMax) };
+  return {
+    host: host.slice(0, labelLengthMax),
+    pid,
+    label: typeof label === 'string' ? label.slice(0, labelLengthMax) : undefined,
+    lost: lost === true,
+  };
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return text.startsWith('{') ? JSON.parse(text) : {};
+  } catch {
+    return {};
+  }
+}
+
+/** Returns one line, such as `web-1 pid 812 (order 42)`. It is empty if nothing is known. */
+export function formatIdentity({ host, pid, label = '' }: Identity): string {
+  return escapeControls(host === undefined ? label : `${host} pid ${pid}${label === '' ? '' : ` (${label})`}`);
+}
+
+/** Escapes the characters that would control a terminal or reorder the surrounding text. */
+export function escapeControls(text: string): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}

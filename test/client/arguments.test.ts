@@ -1,0 +1,107 @@
+/** Calls from plain JavaScript whose arguments are misplaced or of the wrong kind. */
+import { expect, test, vi } from 'vitest';
+import { Client, json, registerGrpcResolver } from '../../src/client/client.ts';
+import { TestCluster } from '../../src/testing/test-cluster.ts';
+import { simulated } from './simulated.ts';
+
+const work = () => 'ran';
+const controller = new AbortController();
+
+const mistakes = [
+  [(c) => c.lock('a', 5000, {}, work), /argument 2 is a number.*client\.lock\(name, \{.*\}\?, callback\?\)/],
+  [(c) => c.lock('a', work, { timeout: 1 }), /argument 2 is a function.*client\.lock\(/],
+  [(c) => c.tryLock('a', 60_000, work), /client\.tryLock\(/],
+  [(c) => c.readLock('a', Promise.resolve()), /argument 2 is a promise/],
+  [(c) => c.lock('a', {}, 'ran'), /callback must be a function/],
+  [(c) => c.lock('a', {}, undefined, work), /argument 4 is a function/],
+  [(c) => c.lock('a', controller.signal), /argument 2 is an AbortSignal/],
+  [(c) => c.lock('a', { signal: controller }), /controller\.signal/],
+  [(c) => c.lock('a', { session: Promise.resolve() }), /await client\.session\(\)/],
+  [(c) => c.lock(['a', 'b']), /argument 1 is an array/],
+  [(c) => c.semaphore('a', 3, work), /\{ limit/],
+  [(c) => c.session('60s'), /client\.session\(\{ ttl/],
+  [(c) => c.lease(10), /client\.lease\(\{ ttl/],
+  [(c) => c.claim('a', 'b'), /argument 3 is missing/],
+  [(c) => c.get({ prefix: 'a' }), /key must be a string/],
+  [(c) => c.get('a', json()), /argument 2 is a codec/],
+  [(c) => c.get('a', { codec: json }), /such as json\(\)/],
+  [(c) => c.put({ prefix: 'a' }, 'v'), /key must be a string/],
+  [(c) => c.put('a', { n: 1 }), /unless there is a codec/],
+  [(c) => c.put('a', 'v', 7n), /client\.put\(key, value, \{ codec, lease/],
+  [(c) => c.list('a', { sort: { by: 'key', order: 'desc' } }), /'descending'/],
+  [(c) => c.view('a', { codec: json() }), /client\.view\(range, codec\?/],
+  [(c) => c.watch('a', work), /for await \(const event of client\.watch/],
+  [(c) => c.watch('a', { only: 'PUT' }), /'put' or 'delete'/],
+  [(c) => c.scanLocks('a/'), /scanLocks\(\{ prefix/],
+  [(c) => c.election('a').campaign('me', work), /for await \(const term of/],
+  [(c) => c.registry().register('svc', 'host:80'), /\{ addr: 'host:80' \}/],
+  [
+    (c) =>
+      c.txn().else(
+        (t) => t.get('a'),
+        (t) => t.get('b'),
+      ),
+    /a single function/,
+  ],
+  [(c) => c.lock('a', { signal: null }), /signal must be.*it is null/],
+  [(c) => c.txn(work), /client\.txn\(\)\.if/],
+  [(c) => c.txn().if(false), /txn\.if\(/],
+  [(c) => c.txn().if((k) => k.key('a').version === 0), /txn\.if\(/],
+  [(c) => c.txn().then(async (t) => t.put('a', 'v')), /not async/],
+  [(c) => c.txn().else((t) => void t.put('a', 'v')), /returns operations/],
+  [() => new Client('127.0.0.1:1'), /new Client\(\{ endpoints/],
+  [() => new Client({ endpoints: '127.0.0.1:1' }), /must be an array of strings/],
+  [() => new Client({ endpoints: ['127.0.0.1:1'], auth: 'root:secret' }), /^(?!.*secret).*\{ user, password \}/],
+  [(c) => registerGrpcResolver(c, 'scheme'), /registerGrpcResolver\(client, \{ scheme/],
+  [() => TestCluster.start(5), /\{ members/],
+];
+
+test('a mistake fails with the right call, and changes nothing', () =>
+  simulated(async ({ client }) => {
+    for (const [call, message] of mistakes) {
+      const error = await (async () => call(client))().catch((each) => each);
+      expect.soft(`${error?.code}: ${error?.message}`, String(call)).toMatch(message);
+      expect.soft(error?.code, String(call)).toBe('invalid_argument');
+    }
+    expect([(await client.list({ all: true })).revision, await client.leases()]).toEqual([1n, []]);
+  }));
+
+test('every method of the client checks its arguments, and those that return a promise reject', () =>
+  simulated(async ({ client }) => {
+    const names = [Client.prototype, Object.getPrototypeOf(Client.prototype)].flatMap(Object.getOwnPropertyNames);
+    const synchronous = ['scan', 'txn', 'watch', 'scanLocks', 'election', 'registry', 'keepAlive', 'scanLeases'];
+    for (const name of names.filter((each) => !['constructor', 'close', 'leaseParts'].includes(each))) {
+      if (synchronous.includes(name)) expect(() => client[name](work)).toThrow(`client.${name}(`);
+      else await expect(client[name](work)).rejects.toThrow(`client.${name}(`);
+    }
+  }));
+
+test('unusual calls that the types allow keep working', () =>
+  simulated(async ({ client }) => {
+    const lease = await client.lease({ ttl: '10s', label: undefined });
+    await client.put('a', null, { codec: json(), lease });
+    await lease.put('b', 1, json(), controller);
+    const request = { signal: controller.signal, session: { user: 'ann' }, id: 7, ttl: {} };
+    for (const options of [undefined, controller, lease, request])
+      expect((await client.get('a', options)).text).toBe('null');
+    expect(await client.lock('job', null, work)).toBe('ran');
+    const view = await client.view({ all: true }, undefined, {});
+    expect(['a', 'c'].map(view.has, view)).toEqual([true, false]);
+    expect(await Promise.all(['a', 'c'].map(client.count, client))).toEqual([1, 0]);
+    await (await client.lock('job')).release('SIGTERM', 15);
+    await (await client.session()).close('SIGTERM', 15);
+  }));
+
+test('a likely mistake that the types allow causes one warning', () =>
+  simulated(async ({ client }) => {
+    using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const session = await client.session();
+    for (const key of ['a', 'b']) await client.put(key, 'v', session.lease);
+    await client.lock('job', session, work);
+    await client.delete('a/', { prefix: true });
+    expect(warn.mock.calls.map(([text]) => /client\.\w+/.exec(text)[0])).toEqual([
+      'client.put',
+      'client.lock',
+      'client.delete',
+    ]);
+  }));
