@@ -12,7 +12,12 @@ const dist = join(root, 'dist');
 const library = join(dist, 'library');
 
 /** The module behind each entry point. */
-const entries = { client: 'client/client', msgpack: 'client/msgpack', testing: 'testing/test-cluster' };
+const entries = {
+  client: 'client/client',
+  msgpack: 'client/msgpack',
+  testing: 'testing/test-cluster',
+  server: 'embed/embed',
+};
 
 /**
  * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules. esbuild falls back
@@ -49,6 +54,7 @@ export async function buildLibrary(common, plugins) {
   await Promise.all([
     buildClient(common),
     buildTestCluster(common, plugins),
+    buildServer(common),
     ...Object.entries(entries).map(([name, module]) => writeEntry(name, module)),
   ]);
 }
@@ -73,6 +79,21 @@ function buildTestCluster(common, plugins) {
     // Its only use there is `createRequire`, which also accepts a path.
     define: { 'import.meta.url': '__filename' },
     plugins: [...plugins, sharedClient()],
+  });
+}
+
+function buildServer(common) {
+  return build({
+    ...common,
+    entryPoints: [`src/${entries.server}.ts`],
+    outfile: join(library, `${entries.server}.js`),
+    packages: 'external',
+    // `packageUrl` expects a file two levels below the package, as the bundle's folder is. An application's own bundle may lack `__dirname`.
+    define: { 'import.meta.url': 'folderUrl' },
+    banner: {
+      js: `'use strict'; const folderUrl = require('node:url').pathToFileURL(typeof __dirname === 'string' ? __dirname : '.').href;`,
+    },
+    plugins: [sharedClient()],
   });
 }
 

@@ -1,7 +1,7 @@
 /** Assigns names, ports, data directories and flags to the members of a local cluster, and finds free ports. */
-import { createSocket, type Socket } from 'node:dgram';
-import { createServer } from 'node:net';
+
 import { join } from 'node:path';
+import { freePorts, listenError } from '../../src/platform/free-ports.ts';
 import type { ExistingCluster } from './existing-cluster.ts';
 import { memberAddress, ownAddress } from './namespaces.ts';
 
@@ -24,8 +24,6 @@ export interface LayoutOptions {
   readonly dataDir: string;
   readonly existing?: Pick<ExistingCluster, 'peerPorts'> | undefined;
 }
-
-const host = '127.0.0.1';
 
 /** Client ports 2379, 22379, 32379 … with peers one above; with a base port B: B, B+10, B+20 … */
 export function layout({ members, basePort, dataDir, existing }: LayoutOptions): readonly MemberSpec[] {
@@ -134,46 +132,4 @@ export async function checkPortsFree(specs: readonly MemberSpec[]): Promise<stri
     }
   }
   return undefined;
-}
-
-const portRangeStart = 12_000;
-const portRangeSize = 20_000;
-const allocatedPorts = new Set<number>();
-/** UDP sockets that reserve the most recent ports, so that other processes do not pick one while its member is not listening. */
-const reservations: Socket[] = [];
-const reservationsMax = 64;
-
-/** Free ports, outside the range that the system uses for outgoing connections, of which tests make many. */
-export async function freePorts(count: number): Promise<number[]> {
-  const ports: number[] = [];
-  while (ports.length < count) {
-    const port = portRangeStart + Math.floor(Math.random() * portRangeSize);
-    if (allocatedPorts.has(port) || !(await reservePort(port)) || (await listenError(port)) !== undefined) continue;
-    allocatedPorts.add(port);
-    ports.push(port);
-  }
-  return ports;
-}
-
-/**
- * Returns false if another process has reserved the port. The reservation uses a different port number, because a DNS server needs its own
- * for UDP.
- */
-function reservePort(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = createSocket('udp4').unref();
-    socket.once('error', (error: NodeJS.ErrnoException) => socket.close(() => resolve(error.code !== 'EADDRINUSE')));
-    socket.bind({ port: port + portRangeSize, address: host, exclusive: true }, () => {
-      if (reservations.push(socket) > reservationsMax) reservations.shift()?.close();
-      resolve(true);
-    });
-  });
-}
-
-function listenError(port: number): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
-    server.listen({ port, host, exclusive: true }, () => server.close(() => resolve(undefined)));
-  });
 }

@@ -11,6 +11,7 @@ import { createLogger, type Logger } from '../ops/log/logger.ts';
 import { openFilesWarning } from '../ops/open-files.ts';
 import { createNotifier } from '../ops/systemd.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
+import { attachToApplication } from '../platform/embedding.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
 import { runRestore } from '../server/restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
@@ -34,14 +35,20 @@ async function serve(given: MemberConfig): Promise<void> {
   // Install the handler before logging anything, because a launcher may react to the first line. Further signals are ignored.
   const stop = new AbortController();
   onShutdownRequest(() => stop.abort());
+  const notifyApplication = attachToApplication();
   const config = { ...given, dataDir: resolveDataDir(given) };
   // Each of these returns an error message if it fails.
   const log = checkDataDir(config.dataDir) ?? openLogger(config);
   if (typeof log === 'string') return fail(log, 1);
-  for (const warning of [...config.warnings, openFilesWarning()]) if (warning !== undefined) log.warn(warning);
+  // An embedded member is unlikely to need thousands of connections.
+  const limitWarning = notifyApplication === undefined ? openFilesWarning() : undefined;
+  for (const warning of [...config.warnings, limitWarning]) if (warning !== undefined) log.warn(warning);
   const notify = createNotifier(process.env, log);
   stop.signal.addEventListener('abort', () => notify('STOPPING=1'));
-  const code = await runMember(config, log, stop.signal, () => notify('READY=1'));
+  const code = await runMember(config, log, stop.signal, () => {
+    notify('READY=1');
+    notifyApplication?.({ clientUrls: config.advertiseClientUrls });
+  });
   log.flush();
   // Everything is closed and synced. Pending work for disconnected callers would only keep the process alive.
   exitProcess(code);

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { freePorts } from '../../cluster/launcher/layout.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import { Fixture, until } from '../api/wire-client.ts';
 import { tempDir } from '../support/temp.ts';
 

@@ -68,7 +68,8 @@ function node(...args) {
 const imports = `import { Client, LeaseError } from 'leasehold/client';
   import { msgpack } from 'leasehold/client/msgpack';
   import { TestCluster } from 'leasehold/client/testing';`;
-const requires = imports.replace(/import (.*) from (.*);/g, 'const $1 = require($2);');
+const toRequires = (text) => text.replace(/import (.*) from (.*);/g, 'const $1 = require($2);');
+const requires = toRequires(imports);
 
 /** Uses all three entry points, with a real member and with the test cluster. It is valid JavaScript and TypeScript. */
 const scenario = `async function scenario() {
@@ -85,18 +86,52 @@ const scenario = `async function scenario() {
 const expected = '[{"n":7},true,"lease_not_found",false]';
 const program = `${imports}\n${scenario}\nscenario().then(console.log);`;
 
+const embedImports = `import * as root from 'leasehold';
+  import { startMember } from 'leasehold/server';`;
+const embedRequires = toRequires(embedImports.replace('* as ', ''));
+const embed = `async function embed() {
+  const member = await startMember();
+  const client = member.client();
+  const token = await client.lock('job', (held) => held.token);
+  await member.close();
+  return String([token, client instanceof root.Client]);
+}`;
+const embedTest = `${embed}\ntest('embed', async () => expect(await embed()).toBe('2,true'), 60000);`;
+
+test("the README's embedded member exits by itself, and finds its data in the next run", () => {
+  write('embedded.mjs', /```js\n(import \{ startMember.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8'))[1]);
+  expect([node('embedded.mjs'), node('embedded.mjs')]).toEqual(['run 1\n', 'run 2\n']);
+});
+
+test('Vitest starts a member without configuration', () => {
+  write('embed.vitest.spec.ts', `${embedImports}\n${embedTest}`);
+  const report = node(
+    join(root, 'node_modules/vitest/vitest.mjs'),
+    'run',
+    'embed.vitest',
+    '--globals',
+    '--reporter=json',
+  );
+  expect(JSON.parse(report).numPassedTests).toBe(1);
+});
+
+test.each(['cjs', 'esm'])('a bundle (%s) that includes leasehold/server says to make it external', async (format) => {
+  const outfile = join(home, `embed.${format === 'cjs' ? 'cjs' : 'mjs'}`);
+  const stdin = { contents: `${embedImports}\nstartMember().catch(console.log);`, resolveDir: app };
+  await build({ stdin, absWorkingDir: app, bundle: true, platform: 'node', format, outfile });
+  expect(node(outfile)).toContain('make leasehold external');
+});
+
 test('an ES module imports it', () => {
   write('main.mjs', program);
   expect(node('main.mjs')).toBe(`${expected}\n`);
 });
 
 test('Jest loads it without configuration', { timeout: 180_000 }, () => {
-  write(
-    'app.test.js',
-    `${requires}\n${scenario}\ntest('scenario', async () => expect(await scenario()).toBe('${expected}'), 60000);`,
-  );
-  const report = node(installJest(), '--json', `--cacheDirectory=${join(home, 'cache')}`);
-  expect(JSON.parse(report).numPassedTests).toBe(1);
+  const scenarioTest = `test('scenario', async () => expect(await scenario()).toBe('${expected}'), 60000);`;
+  write('app.test.js', [requires, embedRequires, embedTest, scenario, scenarioTest].join('\n'));
+  const report = node(installJest(), 'app.test', '--json', `--cacheDirectory=${join(home, 'cache')}`);
+  expect(JSON.parse(report).numPassedTests).toBe(2);
 });
 
 const tsc = (...args) =>
@@ -104,7 +139,9 @@ const tsc = (...args) =>
 
 test('TypeScript compiles it to CommonJS with moduleResolution node', { timeout: 180_000 }, () => {
   write('classic.ts', `${program}\n// @ts-expect-error\nconst wrong = () => new Client({ endpoints: 1 });`);
-  tsc('--module', 'commonjs', '--moduleResolution', 'node', 'classic.ts');
+  write('embed.ts', `${embedImports}\n${embed}\nembed().then(console.log);`);
+  tsc('--module', 'commonjs', '--moduleResolution', 'node', 'classic.ts', 'embed.ts');
+  expect(node('embed.js')).toBe('2,true\n');
   expect(node('classic.js')).toBe(`${expected}\n`);
 });
 

@@ -9,8 +9,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { freePorts } from '../../cluster/launcher/layout.ts';
 import { etcdVersion } from '../../src/ops/version.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import { cloneTo, gitMissing } from '../support/clone.ts';
 import { tempDir } from '../support/temp.ts';
 

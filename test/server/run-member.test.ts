@@ -4,11 +4,11 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { freePorts } from '../../cluster/launcher/layout.ts';
 import { Applier } from '../../src/node/applier.ts';
 import { type MemberConfig, readConfig } from '../../src/ops/config/config.ts';
 import { openLogDestinations } from '../../src/ops/log/destinations.ts';
 import { createLogger } from '../../src/ops/log/logger.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';

@@ -1,8 +1,8 @@
 /** The leader failure and the membership changes that `npm run members` and the soak scenario repeat. */
 import { rmSync } from 'node:fs';
 import type { Prng } from '../../../src/base/prng.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { type DynamicCluster, type Ports, retryChange } from '../../launcher/dynamic-cluster.ts';
-import { freePorts } from '../../launcher/layout.ts';
 import { isReady, type MemberProcess } from '../../launcher/member-process.ts';
 
 /** The kinds of rounds. */

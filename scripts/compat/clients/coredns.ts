@@ -4,7 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { Checks, until } from '../checks.ts';
 import { killOnExit } from '../child-processes.ts';
 import type { Check, Client, Log } from '../client.ts';

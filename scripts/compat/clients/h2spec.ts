@@ -1,7 +1,7 @@
 /** The HTTP/2 conformance suite h2spec, with and without TLS. It cannot present a client certificate, so it starts its own member. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { BackgroundProcess } from '../background.ts';
 import { until } from '../checks.ts';
 import type { Check, Client, Log } from '../client.ts';

@@ -18,7 +18,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { mountSmallDisk, unmount, writeBallast } from '../../../cluster/chaos/small-disk.ts';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { cacheDir, findEtcd } from '../../etcd/program.ts';
 import { cachedBuild, runCommand } from '../build-cache.ts';
 import { Checks, until } from '../checks.ts';

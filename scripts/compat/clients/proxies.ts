@@ -1,7 +1,7 @@
 /** Runs HAProxy and nginx with the configurations of docs/operate/networking.md, replacing only addresses and paths. */
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { root } from '../../steps.ts';
 import { BackgroundProcess } from '../background.ts';
 import { runCommand } from '../build-cache.ts';

@@ -1,7 +1,7 @@
 /** gRPC service names kept in the cluster (clientv3's `naming/resolver`). */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import type { Client } from '../client.ts';
 import { goPrograms } from '../go-module.ts';
 import { runProgram } from '../program.ts';

@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { root } from '../../../scripts/steps.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 
 const programs = ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'];
 

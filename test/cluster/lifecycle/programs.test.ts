@@ -8,8 +8,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { checkPortsFree, freePorts, layout } from '../../../cluster/launcher/layout.ts';
+import { checkPortsFree, layout } from '../../../cluster/launcher/layout.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 

@@ -8,9 +8,10 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { createMemberSpec, freePorts } from '../../../cluster/launcher/layout.ts';
+import { createMemberSpec } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { tempDir } from '../../support/temp.ts';
 import {
   type GrpcConnection,

@@ -14,9 +14,10 @@ import {
   retryChange,
   waitForExit,
 } from '../../../cluster/launcher/dynamic-cluster.ts';
-import { createMemberSpec, freePorts, peerUrl } from '../../../cluster/launcher/layout.ts';
+import { createMemberSpec, peerUrl } from '../../../cluster/launcher/layout.ts';
 import { fetchPage, isReady, MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { retry, until } from '../../../cluster/launcher/poll.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];

@@ -17,8 +17,9 @@ import {
   updateMember,
   waitForExit,
 } from '../../../cluster/launcher/dynamic-cluster.ts';
-import { freePorts, peerUrl } from '../../../cluster/launcher/layout.ts';
+import { peerUrl } from '../../../cluster/launcher/layout.ts';
 import { isReady, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];

@@ -4,8 +4,9 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import { DynamicCluster, listMembers, retryChange } from '../../../cluster/launcher/dynamic-cluster.ts';
-import { createMemberSpec, freePorts } from '../../../cluster/launcher/layout.ts';
+import { createMemberSpec } from '../../../cluster/launcher/layout.ts';
 import { MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { type GrpcConnection, openConnection, TestClient } from '../support/helpers.ts';
 
 const open: DynamicCluster[] = [];

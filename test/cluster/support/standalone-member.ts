@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram } from '../../../cluster/launcher/member-process.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 
 export interface StandaloneOptions {
   readonly env?: Readonly<Record<string, string>>;

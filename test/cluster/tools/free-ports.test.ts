@@ -6,11 +6,11 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-const layout = new URL('../../../cluster/launcher/layout.ts', import.meta.url).href;
+const source = new URL('../../../src/platform/free-ports.ts', import.meta.url).href;
 
 /** Allocates a port with a fixed random sequence, then runs `others` nested copies of itself. */
 const program = `
-  const { freePorts } = await import(${JSON.stringify(layout)});
+  const { freePorts } = await import(${JSON.stringify(source)});
   const { execFileSync } = await import('node:child_process');
   let draws = 0;
   Math.random = () => ++draws / 1000;

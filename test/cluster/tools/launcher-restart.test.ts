@@ -8,8 +8,9 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { checkPortsFree, freePorts, layout } from '../../../cluster/launcher/layout.ts';
+import { checkPortsFree, layout } from '../../../cluster/launcher/layout.ts';
 import { retry } from '../../../cluster/launcher/poll.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { tempDir } from '../../support/temp.ts';
 import { openConnection, TestClient } from '../support/helpers.ts';
 

@@ -1,6 +1,6 @@
 import type { LookupAddress } from 'node:dns';
 import { expect, test } from 'vitest';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import type { PeerAddress } from '../../../src/transport/peer/address.ts';
 import type { DnsLookup } from '../../../src/transport/peer/endpoints.ts';
 import { type MemberOptions, proxyTo, TestMember, unreachableUrl, until } from './member.ts';

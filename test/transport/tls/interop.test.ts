@@ -8,7 +8,7 @@ import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../../cluster/launcher/layout.ts';
+import { freePorts } from '../../../src/platform/free-ports.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { admissionCases, admittedBy, buildConfig } from './admission-cases.ts';

@@ -1,0 +1,113 @@
+/** The objects through which an application uses and stops the members that it has started. */
+import { checkMethods } from '../client/arguments/check.ts';
+import { Client, type ClientOptions } from '../client/client.ts';
+import { closedError, type LeaseError } from '../client/errors.ts';
+import type { MemberProcess } from './member-process.ts';
+
+type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
+
+/** A member has exited without a call of `close`. It is not restarted. */
+export class MemberFailedEvent extends Event {
+  readonly memberName: string;
+  /** Has the exit status and the last lines of the member's log. */
+  readonly error: LeaseError;
+
+  constructor(memberName: string, error: LeaseError) {
+    super('failed');
+    this.memberName = memberName;
+    this.error = error;
+  }
+}
+
+/** A running member or cluster. Like a listening server, it keeps the application running until it is closed. */
+export abstract class Server extends EventTarget implements AsyncDisposable {
+  /** The URLs for clients, such as `http://127.0.0.1:21874`. */
+  readonly endpoints: readonly string[];
+  readonly #clients = new Set<Client>();
+  #closing: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(endpoints: readonly string[]) {
+    super();
+    this.endpoints = endpoints;
+  }
+
+  /** Creates a client, by default for `endpoints`. `close` closes it too. */
+  client(options: Partial<ClientOptions> = {}): Client {
+    if (this.#closing !== undefined) throw closedError('the server');
+    const client = new Client({ ...options, endpoints: options.endpoints ?? this.endpoints });
+    this.#clients.add(client);
+    client.core.closed.addEventListener('abort', () => this.#clients.delete(client));
+    return client;
+  }
+
+  /** Closes the clients, stops the members gracefully, and deletes temporary directories. Never rejects. */
+  close(): Promise<void> {
+    this.#closing ??= Promise.all([...this.#clients].map((client) => client.close())).then(() => this.stop());
+    return this.#closing;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  override addEventListener(
+    type: 'failed',
+    listener: (event: MemberFailedEvent) => void,
+    options?: ListenOptions,
+  ): void;
+  override addEventListener(...args: Parameters<EventTarget['addEventListener']>): void;
+  override addEventListener(type: string, listener: unknown, options?: ListenOptions): void {
+    super.addEventListener(type, listener as (event: Event) => void, options);
+  }
+
+  override removeEventListener(type: 'failed', listener: (event: MemberFailedEvent) => void): void;
+  override removeEventListener(...args: Parameters<EventTarget['removeEventListener']>): void;
+  override removeEventListener(type: string, listener: unknown, options?: ListenOptions): void {
+    super.removeEventListener(type, listener as (event: Event) => void, options);
+  }
+
+  protected abstract stop(): Promise<void>;
+}
+
+checkMethods(Server.prototype, ['server.client({ namespace, label, timeout }?)']);
+
+/** The result of `startMember`. */
+export class Member extends Server {
+  readonly name: string;
+  readonly dataDir: string;
+  /** The ID of its process. A test can kill it. */
+  readonly pid: number;
+  readonly #process: MemberProcess;
+
+  /** @internal */
+  constructor(process: MemberProcess, endpoints: readonly string[]) {
+    super(endpoints);
+    this.name = process.name;
+    this.dataDir = process.dataDir;
+    this.pid = process.pid;
+    this.#process = process;
+    void process.failed.then((error) => this.dispatchEvent(new MemberFailedEvent(this.name, error)));
+  }
+
+  protected stop(): Promise<void> {
+    return this.#process.stop();
+  }
+}
+
+/** The result of `startCluster`. It also dispatches the `failed` events of its members. */
+export class Cluster extends Server {
+  readonly members: readonly Member[];
+
+  /** @internal */
+  constructor(members: readonly Member[]) {
+    super(members.flatMap(({ endpoints }) => endpoints));
+    this.members = members;
+    for (const member of members)
+      member.addEventListener('failed', ({ error }) => this.dispatchEvent(new MemberFailedEvent(member.name, error)));
+  }
+
+  protected async stop(): Promise<void> {
+    await Promise.all(this.members.map((member) => member.close()));
+  }
+}
