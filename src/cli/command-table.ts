@@ -9,6 +9,7 @@ import { endpointCommands } from './commands/endpoint.ts';
 import { keyCommands } from './commands/kv.ts';
 import { leaseCommands } from './commands/lease.ts';
 import { lockCommands } from './commands/lock.ts';
+import { locks } from './commands/locks.ts';
 import { log } from './commands/log.ts';
 import { maintenanceCommands } from './commands/maintenance.ts';
 import { memberCommands } from './commands/member.ts';
@@ -26,7 +27,7 @@ import { type Exit, generalError } from './exit.ts';
 export const groups: readonly CommandGroup[] = [
   { title: 'Keys', commands: [...keyCommands, txn, watch] },
   { title: 'Leases', commands: [...leaseCommands, why] },
-  { title: 'Locks and elections', commands: lockCommands },
+  { title: 'Locks and elections', commands: [...lockCommands, locks] },
   {
     title: 'The cluster',
     commands: [

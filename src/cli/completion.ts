@@ -6,8 +6,14 @@ import { globalFlags } from './global-flags.ts';
 /** Scripts by shell. They call `leasectl __complete` with the words typed so far, the last one incomplete. */
 export const completionScripts: Readonly<Record<string, string>> = {
   bash: `_leasectl() {
-  local IFS=$'\\n'
-  COMPREPLY=($(leasectl __complete "\${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null | cut -f1))
+  # bash splits COMP_WORDS at "=" and ":", and replaces only the last part of such a word.
+  local words=() word previous= IFS=$'\\n'
+  for word in "\${COMP_WORDS[@]:1:COMP_CWORD}"; do
+    if [[ -n $previous && ($word == [=:]* || $previous == [=:]*) ]]; then words[\${#words[@]}-1]+=$word; else words+=("$word"); fi
+    previous=$word
+  done
+  COMPREPLY=($(leasectl __complete "\${words[@]}" 2>/dev/null | cut -f1))
+  if [[ $previous == = || $previous != *=* ]]; then COMPREPLY=("\${COMPREPLY[@]#*=}"); fi
 }
 complete -o default -F _leasectl leasectl
 `,
@@ -43,13 +49,13 @@ export function formatCompletions(typed: readonly string[], commands: readonly C
 /** Returns the commands, flags or flag values that are valid in the position of the last word. */
 function findCandidates(typed: readonly string[], commands: readonly Command[]): readonly Candidate[] {
   const last = typed.at(-1) ?? '';
-  const before = typed.slice(0, -1).filter((word) => !word.startsWith('-'));
+  const before = typed.slice(0, -1).filter((word, index) => !word.startsWith('-') && !takesValue(typed[index - 1]));
   const command = commands.find(({ name }) => `${before.join(' ')} `.startsWith(`${name} `));
   const flags = [...(command?.flags ?? []), ...globalFlags];
-  const choices = findChoices(typed.at(-2), flags);
+  const choices = findFlag(typed.at(-2), flags)?.choices;
   if (choices !== undefined) return choices.map((choice) => [choice, '']);
   const flag = /^(--?[\w-]+)=/.exec(last)?.[1];
-  if (flag !== undefined) return findChoices(flag, flags)?.map((choice) => [`${flag}=${choice}`, '']) ?? [];
+  if (flag !== undefined) return findFlag(flag, flags)?.choices?.map((choice) => [`${flag}=${choice}`, '']) ?? [];
   if (last.startsWith('-')) return flags.map(({ name, summary }) => [`--${name}`, summary]);
   if (command !== undefined) return [];
   const next = commands.flatMap(({ name, summary }): readonly Candidate[] => {
@@ -61,8 +67,10 @@ function findCandidates(typed: readonly string[], commands: readonly Command[]):
   return [...new Map(next)];
 }
 
-/** Returns undefined unless `word` is a flag with a fixed set of values. */
-function findChoices(word: string | undefined, flags: readonly Flag[]): Flag['choices'] {
-  return flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`))
-    ?.choices;
+function takesValue(word: string | undefined): boolean {
+  return (findFlag(word, globalFlags)?.kind ?? 'switch') !== 'switch';
+}
+
+function findFlag(word: string | undefined, flags: readonly Flag[]): Flag | undefined {
+  return flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`));
 }

@@ -72,8 +72,9 @@ export class FlagValues {
     return BigInt(this.text(name));
   }
 
+  /** The value of a `duration` or `seconds` flag. */
   ms(name: string): number {
-    return parseDurationMs(this.text(name)) ?? 0;
+    return parseDurationMs(this.text(name)) ?? Number(this.text(name)) * 1_000;
   }
 
   /** Whether the user set the flag, on the command line or, for a global flag, in the environment. */

@@ -81,6 +81,7 @@ interface Invocation extends CommandLine {
 /** Finds the command and reads its flags, or returns the requested help or completions. */
 function parseInvocation(argv: readonly string[], style: Style): Invocation | string {
   if (argv[0] === '__complete') return formatCompletions(argv.slice(1), allCommands);
+  if (argv.length === 1 && argv[0] === '--version') return parseInvocation(['version'], style);
   // The command is not known yet, so this first pass accepts the flags of all commands.
   const firstPass = parseCommandLine(argv, [...allGlobalFlags, ...allCommands.flatMap(({ flags = [] }) => flags)]);
   const wantsHelp = firstPass.flags.get('help') === 'true' || firstPass.args[0] === 'help';

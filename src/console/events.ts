@@ -1,6 +1,6 @@
 /** Merges the logs of all members into a deduplicated list of readable events. Performs no I/O. */
 import type { ClusterStatus, LogLine } from './api.ts';
-import { memberName } from './format.ts';
+import { formatId, memberName } from './format.ts';
 
 /** Why a lease ended. `deleted` applies to a lease that a transaction created, which ends when its last key is deleted. */
 export type Cause = 'expired' | 'revoked' | 'deleted';
@@ -82,7 +82,9 @@ function formatLine(
   { text = '', fields = '{}' }: LogLine,
   names: ReadonlyMap<string, string>,
 ): Pick<ClusterEvent, 'text' | 'details'> {
-  const { leader, term, after, why, ...rest } = JSON.parse(fields) as Readonly<Record<string, unknown>>;
+  const { leader, term, after, why, ...rest } = JSON.parse(fields) as Record<string, unknown>;
+  // The log has decimal lease IDs, and the rest of the page hexadecimal ones.
+  if (/^\d+$/.test(String(rest['lease']))) rest['lease'] = formatId(String(rest['lease']));
   // IDs are strings, like all 64-bit integers.
   const formatScalar = (value: unknown): string =>
     typeof value === 'string' ? (names.get(value) ?? value) : JSON.stringify(value);

@@ -20,6 +20,7 @@ import { showCharts } from './views/charts.ts';
 import { showClients } from './views/clients.ts';
 import { recordExpiries, recordReleases, showEvents } from './views/events.ts';
 import { countDown, type RemovedLease, showLeases } from './views/leases.ts';
+import { clearLocks, refreshLocks } from './views/locks.ts';
 import { findLeader, showMembers } from './views/members.ts';
 import { clearWhy, showWhy } from './views/why.ts';
 import { fetchCause } from './why.ts';
@@ -60,6 +61,7 @@ async function poll(): Promise<void> {
     showClients(lastStatus);
     const leader = findLeader(lastStatus);
     const responding = lastStatus.members.filter(({ report }) => report !== undefined).length;
+    if (leader !== undefined) refreshLocks();
     const leaderText = leader === undefined ? 'no leader' : `${memberName(leader)} is the leader`;
     setText(summary, `${responding} of ${lastStatus.members.length} members responding, ${leaderText}`);
     const rates = history.add(lastStatus, performance.now());
@@ -111,6 +113,7 @@ function showSignIn(): void {
   const wasSignedIn = isSignedIn();
   signOut();
   clearWhy();
+  clearLocks();
   if (wasSignedIn) setText(signInError, 'You are signed out: the token is no longer valid.');
   setText(summary, 'Sign in to see more');
   errorBanner.hidden = true;

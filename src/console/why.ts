@@ -2,17 +2,17 @@
 
 import { explain } from '../cli/why/explain.ts';
 import type { ExplainResponse } from '../cli/why/explain-response.ts';
-import { type HolderHistory, HolderTracker, type KeyEvent } from '../cli/why/holders.ts';
+import { type HolderHistory, HolderTracker } from '../cli/why/holders.ts';
 import type { Row } from '../cli/why/rows.ts';
 import type { MemberReport } from '../cli/why/timeline.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';
 import { decodeBase64, memberName } from './format.ts';
+import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 
 /** The JSON API encodes integers, bytes and enums as strings, and omits fields that are 0 or empty. */
 type StringFields<Name extends string> = Readonly<Partial<Record<Name, string>>>;
-type JsonKey = StringFields<'key' | 'lease' | 'create_revision' | 'mod_revision'>;
 
 /** One member's records of a lease. `remembers_ms` is its uptime. Fields ending in `ago_ms` count back from the response. */
 interface JsonExplainResponse extends StringFields<'remembers_ms'> {
@@ -60,7 +60,6 @@ const causes: Readonly<Record<string, Cause>> = {
 const causeTimeoutMs = 500;
 
 const toBigInt = (text = '0'): bigint => BigInt(text);
-const encodeBase64 = (text: string): string => btoa(String.fromCharCode(...new TextEncoder().encode(text)));
 
 /** Returns the rows that explain a lease, key or lock. */
 export async function fetchExplanation(name: string, { header, members }: ClusterStatus): Promise<readonly Row[]> {
@@ -168,13 +167,4 @@ async function replay(create_request: object, tracker: HolderTracker): Promise<b
       });
   }
   throw new Error('the member closed the stream; try again');
-}
-
-function parseKeyValue({ key, lease, create_revision, mod_revision }: JsonKey): KeyEvent['kv'] {
-  return {
-    key: decodeBase64(key),
-    lease: toBigInt(lease),
-    createRevision: toBigInt(create_revision),
-    modRevision: toBigInt(mod_revision),
-  };
 }

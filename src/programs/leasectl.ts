@@ -2,32 +2,40 @@
  * The program `leasectl`: passes arguments, environment, standard streams, terminal and Ctrl-C to `src/cli/leasectl.ts`, and exits with its
  * code. After an interrupt it dies of the same signal, so that a surrounding shell loop ends too.
  */
+
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
 import { exitCodes } from '../cli/exit.ts';
 import { leasectl } from '../cli/leasectl.ts';
+import { onAbort } from '../client/abort.ts';
+import { keepPipesBlocking } from '../platform/blocking-pipes.ts';
 import { isUnderNohup } from '../platform/hangup.ts';
 import { stopSignals } from '../platform/process-tree.ts';
 
+keepPipesBlocking();
 const interrupt = new AbortController();
 let receivedSignal: NodeJS.Signals | undefined;
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, onSignal);
 const ignoresHangup = isUnderNohup();
 if (ignoresHangup) process.on('SIGHUP', () => undefined);
-// A reader that closes early (`| head`) is not an error.
-process.stdout.on('error', () => process.exit());
+let hasWrittenOutput = false;
+// A reader that closes early (`| head`) is not an error. After `2>&1`, this also receives the errors of stderr, which must not end a job.
+process.stdout.on('error', () => hasWrittenOutput && process.exit());
 
 /** Avoids `process.stdin.isTTY`, because that would open standard input, which most commands do not need. */
 const isInteractive = isatty(0);
 let hasReadLines = false;
 /** How long connections get to close before the process exits. */
 const closeGraceMs = 100;
+/** How long output may wait for its reader after an interrupt. */
+const interruptedFlushMs = 1_000;
 const ctrlC = '\u0003';
 const backspaceKeys = ['\u007f', '\b'];
 
 async function main(): Promise<void> {
   const code = await leasectl(process.argv.slice(2), {
     env: process.env,
-    sink: { out: (text) => void process.stdout.write(text), err: (text) => void process.stderr.write(text) },
+    sink: { out: writeOutput, flush, err: (text) => void process.stderr.write(text) },
     interrupted: interrupt.signal,
     trapStopSignals,
     terminals: { out: isatty(1), err: isatty(2) },
@@ -37,15 +45,31 @@ async function main(): Promise<void> {
     ...(isInteractive ? { promptSecret } : {}),
   });
   process.exitCode = code;
+  const interrupted = new Promise<void>((resolve) => onAbort(interrupt.signal, resolve));
+  const isFlushed = await Promise.race([
+    flush().then(() => true),
+    interrupted.then(() => sleep(interruptedFlushMs, false)),
+  ]);
+  // Only a signal ends a process whose write is blocked.
+  if (receivedSignal !== undefined && !isFlushed)
+    process.removeAllListeners(receivedSignal).kill(process.pid, receivedSignal);
   // Without a handler, the signal has its default effect.
   if (receivedSignal !== undefined && code === exitCodes.interrupted && process.listenerCount(receivedSignal) === 0)
     process.kill(process.pid, receivedSignal);
   // An interrupted command may still wait for standard input, which would keep the process alive.
   if (receivedSignal !== undefined) process.exit();
   if (hasReadLines) process.stdin.destroy();
-  // Flush the output, then force the exit: a pending connection to an unreachable host would keep the process alive for two minutes.
-  for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
+  // Force the exit: a pending connection to an unreachable host would keep the process alive for two minutes.
   setTimeout(() => process.exit(), closeGraceMs).unref();
+}
+
+function writeOutput(text: string | Uint8Array): void {
+  hasWrittenOutput = true;
+  process.stdout.write(text);
+}
+
+async function flush(): Promise<void> {
+  for (const stream of [process.stdout, process.stderr]) await new Promise((done) => stream.write('', done));
 }
 
 function onSignal(signal: NodeJS.Signals): void {

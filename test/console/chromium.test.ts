@@ -2,12 +2,14 @@
  * The console in Chromium, on a three-member cluster. Screenshots are saved in `.cache/console`.
  * @module-tag slow
  */
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
+import { Client } from '../../src/client/client.ts';
 import { findChromium } from './browser.ts';
 
 const program = findChromium();
@@ -34,7 +36,7 @@ describe('the console', () => {
     page = await browser.newPage({ viewport: { width: 1280, height: 900 }, locale: 'en', isMobile: true });
     page.on('console', (message) => errors.push(message.text()));
     page.on('pageerror', (error) => errors.push(error.message));
-    await page.goto(`http://${follower.endpoint}/console`);
+    await page.goto(`http://${follower.endpoint}/`);
   });
   beforeEach((context) => {
     if (program === undefined) context.skip('there is no chromium on the PATH, nor in CHROMIUM');
@@ -54,6 +56,11 @@ describe('the console', () => {
   const search = async (name: string) => {
     await page.locator('#why-name').fill(name);
     await page.locator('#why-name').press('Enter');
+  };
+
+  const listLocks = async (prefix: string) => {
+    await page.locator('#locks-prefix').fill(prefix);
+    await page.locator('#locks-prefix').press('Enter');
   };
 
   /** Checks for overflow and saves a screenshot, in both themes and widths. */
@@ -106,6 +113,35 @@ describe('the console', () => {
     await search('invoice');
     await expectText('#why', 'holds it since before the last compaction');
     await expectText('#why', `through ${leader.name}`);
+  });
+
+  test('lists locks page by page, with their labels as text', async () => {
+    await using client = new Client({ endpoints: cluster.endpoints });
+    await using session = await client.session({ ttl: '60s' });
+    const { token } = await client.semaphore('exports', { session, limit: 3, label: key });
+    client.lock('exports', { session }).catch(() => {});
+    const row = [
+      'exports',
+      'semaphore 1/3',
+      `${token}`,
+      expect.stringMatching(/^\d\d s$/),
+      '1',
+      `${hostname()} pid ${process.pid} (${key})`,
+    ];
+    await expect.poll(() => page.locator('#locks tr:first-child td').allTextContents()).toEqual(row);
+    await expectText('#locks', 'lease a3');
+    await checkLayout('locks');
+    const names = Array.from({ length: 260 }, (_, index) => `shard/${100 + index}`);
+    await Promise.all(names.map((name) => client.lock(name, { session })));
+    await listLocks('shard/');
+    for (let first = 0; first < names.length; first += 25) {
+      if (first > 0) await page.locator('#locks-next').click();
+      await expect
+        .poll(() => page.locator('#locks td:first-child').allTextContents())
+        .toEqual(names.slice(first, first + 25));
+    }
+    expect(await page.locator('#locks-next').isHidden()).toBe(true);
+    await listLocks('');
   });
 
   test('shows a lease freeze with a countdown', async () => {
@@ -185,6 +221,8 @@ describe('the console', () => {
     await signIn('app', 'app-secret');
     await expectText('#leases-note', 'You may not read the keys');
     await expectText('#events-note', 'only to root');
+    await expectText('#locks-note', 'Enter a prefix whose keys you may read');
+    expect(await page.locator('#locks td').count()).toBe(0);
     expect(await page.locator('#why').textContent()).toBe('');
     await search('invoice');
     await expectText('#why-note', 'permission denied');

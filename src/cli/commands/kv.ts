@@ -22,12 +22,15 @@ const put: Command = {
     'put cache/42 page --ttl=30s  # expires after 30 s',
     'put config/tls.pem < tls.pem',
   ],
-  flags: [...putFlags, valueFlag('ttl', '0s', 'Delete the key after this time, unless it is put again', 'duration')],
+  flags: [
+    ...putFlags,
+    valueFlag('ttl', '0s', 'Delete the key after this time, unless it is put again: seconds, or a duration', 'seconds'),
+  ],
   async run(context) {
     const request = await putRequest(context.args, context.values, context.input);
     if (context.values.isGiven('ttl')) {
       const ttlMs = context.values.ms('ttl');
-      if (ttlMs === 0) throw badArgs('--ttl must be greater than 0s; omit it for a permanent key');
+      if (ttlMs <= 0) throw badArgs('--ttl must be greater than 0s; omit it for a permanent key');
       if (request.lease !== 0n || request.ignoreLease === true)
         throw badArgs('--ttl creates a lease and cannot be combined with --lease or --ignore-lease');
       // `leasedTxns` runs a transaction with a new lease of this TTL.

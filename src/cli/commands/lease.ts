@@ -5,7 +5,7 @@ import type { Renewed } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
 import { type Command, type Context, parseLeaseId, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, Exit, exitCodes, formatError, generalError } from '../exit.ts';
-import { switchFlag, valueFlag } from '../flags.ts';
+import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';
 import { formatDuration, hex16, parseInt64 } from '../output/go-format.ts';
 import type { Piece } from '../output/text.ts';
 import { leaseList } from './lease-list.ts';
@@ -13,10 +13,11 @@ import { leaseList } from './lease-list.ts';
 const grant: Command = {
   name: 'lease grant',
   usage: '<ttl>',
-  summary: 'Create a lease with a TTL in seconds',
-  examples: ['lease grant 60'],
+  summary: 'Create a lease with a TTL in seconds, or with a duration',
+  examples: ['lease grant 60', 'lease grant 5m'],
   async run(context) {
-    const ttl = parseInt64(requireOneArgument(context, 'lease grant command needs TTL argument'), 10);
+    const text = requireOneArgument(context, 'lease grant command needs TTL argument');
+    const ttl = parseInt64(parseDurationMs(text) === undefined ? text : String(parseSeconds(text)), 10);
     if (!ttl.ok) throw badArgs(`bad TTL (${ttl.error})`);
     const message = await context.call('leaseGrant', { TTL: ttl.value }, 'once').catch(failedTo('grant'));
     context.output.showLease({

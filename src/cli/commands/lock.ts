@@ -41,6 +41,7 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
     valueFlag('wait', '0', `Exit with ${exitCodes.lockBusy} if the lock is not acquired within this time`, 'duration'),
     switchFlag('shared', 'Take a read lock, which other readers can hold at the same time'),
     valueFlag('limit', '0', 'Take a semaphore with at most N holders', 'number'),
+    valueFlag('label', '', 'Text that `leasectl locks` shows beside the host and process ID'),
     valueFlag('grace', '5s', 'Time between SIGTERM and SIGKILL', 'duration'),
     switchFlag('leave-background', 'Release when the command exits, even if its background processes still run'),
   ],
@@ -48,13 +49,16 @@ lost, and ${exitCodes.lockBusy} if --no-wait or --wait gave up. See docs/develop
   async run(context) {
     const [name, ...argv] = context.args;
     if (name === undefined) throw badArgs('lock takes a lock name argument and an optional command to execute');
+    if (['list', 'ls'].includes(name) && argv.length === 0)
+      context.sink.err(`taking the lock named "${name}"; to list locks, run "leasectl locks"\n`);
     await withLock(context, parseLockRequest(name, context.values), async (holder) => {
       const { held } = holder;
       const ownKey = await readKey(context, held.key);
       // The fencing token is the revision that created the lock's key.
       if (ownKey.kvs[0]?.createRevision !== held.token) throw generalError('lock lost on init');
       if (argv.length > 0) return await runJob(context, holder, argv);
-      context.output.show(rangeView(ownKey));
+      // As with etcdctl, scripts expect an empty value instead of the holder's identity.
+      context.output.show(rangeView({ ...ownKey, kvs: ownKey.kvs.map((kv) => ({ ...kv, value: new Uint8Array() })) }));
       if ((await waitUntilInterruptedOrLost(context, held)) === 'interrupted') return;
       context.sink.err(`lock lost: ${await lossReason(holder)}\n`);
       throw generalError('session expired');
@@ -70,18 +74,19 @@ async function withLock(
 ): Promise<void> {
   const endMs = performance.now() + (request.waitMs ?? 0);
   const remainingMs = (): number => Math.max(0, Math.ceil(endMs - performance.now()));
+  const label = context.values.text('label') || undefined;
   let held: Held | undefined;
   while (held === undefined)
     await withSession(context, { waitMs: remainingMs() }, async (client, session) => {
       try {
-        const acquisition = acquire(client, request, { session, signal: context.interrupted }, remainingMs());
+        const acquisition = acquire(client, request, { session, label, signal: context.interrupted }, remainingMs());
         held = await awaitAcquisition(session, acquisition);
       } catch (error) {
         const { lost } = session.lease;
         if ((lost === 'unreachable' || lost === 'expired') && remainingMs() > 0) return;
         throw error;
       }
-      await body({ client, session, held });
+      await body({ client, session, held }).finally(() => held?.recordLoss({ timeout: closeMsMin }));
     });
 }
 

@@ -102,6 +102,8 @@ async function runForEvent(
     ETCD_WATCH_KEY: quoteGo(event.kv?.key ?? ''),
     ETCD_WATCH_VALUE: quoteGo(event.kv?.value ?? ''),
   };
+  // The event must precede the command's output.
+  await context.sink.flush?.();
   const failure = await startChild(childArgv, { ...context.env, ...env }, context.interrupted).ended;
   if (failure === undefined || context.interrupted.aborted) return;
   const words = childArgv.map((word) => JSON.stringify(word)).join(' ');

@@ -48,11 +48,13 @@ For a key or lock, lists the most recent holders since the last compaction.`,
     const { rows, holders, waiting } = result;
     show(context, rows, {
       key: name,
-      holders: holders.map(({ holder: { key, from, to }, explanation }) => ({
+      holders: holders.map(({ holder: { key, from, to, token, identity }, explanation }) => ({
         key,
         from,
         to: to ?? 0n,
         ...(explanation && toJson(explanation)),
+        token,
+        ...identity,
       })),
       waiting,
     });

@@ -15,6 +15,8 @@ import { FieldLines, type Piece } from './text.ts';
 export interface Sink {
   out(text: string | Uint8Array): void;
   err(text: string): void;
+  /** Resolves when everything so far has been written. */
+  flush?(): Promise<void>;
 }
 
 /** All responses with only a header are encoded alike, so this type represents any of them. */

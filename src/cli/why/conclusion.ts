@@ -57,10 +57,15 @@ export function inferCause(timeline: LeaseTimeline, formatTime: TimeFormatter): 
   return describeClient(renewal, timeline.reappearedAgoMs, formatTime);
 }
 
-function describeRevocation({ revokedBy }: LeaseEnd, { missing, renewal }: LeaseTimeline): string {
-  if (renewal?.address && revokedBy.startsWith(renewal.address)) return 'the client that renewed it revoked it';
+export function isRevokedByHolder({ end, renewal }: LeaseTimeline): boolean {
+  const address = renewal?.address ?? '';
+  return address !== '' && end?.cause === 'revoked' && end.revokedBy.startsWith(address);
+}
+
+function describeRevocation({ revokedBy }: LeaseEnd, timeline: LeaseTimeline): string {
+  if (isRevokedByHolder(timeline)) return 'the client that renewed it revoked it';
   if (revokedBy !== '') return `${revokedBy} revoked it`;
-  const [first] = missing;
+  const [first] = timeline.missing;
   const detail =
     first === undefined
       ? 'its identity is no longer recorded, or is visible only to root'

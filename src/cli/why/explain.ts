@@ -1,7 +1,9 @@
 /** Explains a lease, key or lock, for `leasectl why` and the console. The caller supplies the functions that query the members. */
 
+import { escapeControls } from '../../client/listing/identity.ts';
+import { parseSuffix } from '../../client/listing/lock-key.ts';
 import { inferCause, type TimeFormatter } from './conclusion.ts';
-import { type Holder, type HolderHistory, parseLockMode } from './holders.ts';
+import type { Holder, HolderHistory } from './holders.ts';
 import { formatTimestamp, holderRows, type Row, timelineRows } from './rows.ts';
 import { buildTimeline, type LeaseTimeline, type MemberReport } from './timeline.ts';
 
@@ -44,14 +46,15 @@ export async function explain<R extends MemberReport>(name: string, sources: Sou
   const asLease = digits === undefined ? undefined : await explainLease(sources, BigInt(`0x${digits}`));
   if (asLease !== undefined && (asLease.timeline.live ?? asLease.timeline.end) !== undefined)
     return { type: 'lease', explanation: asLease, rows: asLease.rows };
-  const { past, pastCount, present, waiting } = await sources.readHolderHistory(name, pastMax);
+  const { past, pastCount, present, waiting, others } = await sources.readHolderHistory(name, pastMax);
   const holders = await Promise.all(
     [...past, ...present].map(async (holder, index) => {
       const isExplained = holder.lease !== 0n && index < past.length + explainedMax;
       return { holder, explanation: isExplained ? await explainLease(sources, holder.lease) : undefined };
     }),
   );
-  if (holders.length === 0) {
+  if (holders.length === 0 && others.length === 0) {
+    if (/[^/]\/$/.test(name)) return await explain(name.slice(0, -1), sources);
     // An unreachable or restarted member may have known this lease, so do not claim that it never existed.
     const partialRows = asLease !== undefined && asLease.timeline.missing.length > 0 ? asLease.rows : [];
     const notFound = `no ${partialRows.length > 0 ? '' : 'such lease, and no '}key of that name since the last compaction`;
@@ -61,17 +64,29 @@ export async function explain<R extends MemberReport>(name: string, sources: Sou
     holderRows(holder, explanation?.timeline, explanation?.rows),
   );
   if (pastCount > past.length) rows.unshift([name, `${pastCount - past.length} earlier holders are not shown`]);
-  return { type: 'key', holders, waiting, rows: [...rows, ...modeRows(name, present), ...waiterRows(waiting)] };
+  if (holders.length === 0) rows.push([name, 'no holder since the last compaction']);
+  rows.push(...modeRows(name, present), ...otherKeyRows(name, others), ...waiterRows(waiting));
+  return { type: 'key', holders, waiting, rows };
 }
 
 /** Summarizes a read lock or a semaphore. */
 function modeRows(name: string, present: readonly Holder[]): readonly Row[] {
   const holders = present.filter(({ key }) => key !== name);
-  const { kind, capacity } = parseLockMode(name, holders[0]?.key ?? name);
+  const { kind, capacity } = parseSuffix(holders[0]?.key.slice(name.length + 1) ?? '')?.mode ?? {};
   if (kind === 'semaphore') return [[name, `semaphore, ${holders.length} of ${capacity} permits held`]];
   return kind === 'shared'
     ? [[name, `read lock, ${holders.length} ${holders.length === 1 ? 'reader' : 'readers'}`]]
     : [];
+}
+
+function otherKeyRows(name: string, others: readonly string[]): readonly Row[] {
+  const [oldest] = others;
+  if (oldest === undefined) return [];
+  const keys = `${escapeControls(oldest)}${others.length === 1 ? '' : ` and ${others.length - 1} more`}`;
+  return [
+    [`${name}/`, `has other keys, which would block a lock named ${name}: ${keys}`],
+    ['  see', `"leasectl locks ${name}/" for the locks among them`],
+  ];
 }
 
 function waiterRows(waiting: readonly string[]): readonly Row[] {

@@ -1,11 +1,16 @@
 /**
  * Reconstructs the holders of a key or lock from its event history. A lock is a queue of keys `NAME/…`. The oldest keys hold it, as many as
- * their mode allows, and the others wait.
+ * their mode allows, and the others wait. Other keys under `NAME/`, such as those of the lock `NAME/1`, neither hold it nor wait for
+ * it, but newer requests wait for them.
  */
+import { decodeIdentity, type Identity } from '../../client/listing/identity.ts';
+import { isAdmitted, type LockMode, parseLockKey } from '../../client/listing/lock-key.ts';
 
 type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
-type KeyVersion = { readonly key: Uint8Array } & Readonly<Record<'lease' | 'createRevision' | 'modRevision', bigint>>;
+type KeyVersion = { readonly key: Uint8Array; readonly value: Uint8Array } & Readonly<
+  Record<'lease' | 'createRevision' | 'modRevision', bigint>
+>;
 
 export interface KeyEvent {
   /** 0 for a put, 1 for a deletion. */
@@ -20,6 +25,10 @@ export interface Holder {
   readonly key: string;
   /** 0 if the key has no lease. */
   readonly lease: bigint;
+  /** The fencing token, which is the key's create revision. */
+  readonly token: bigint;
+  /** Undefined for the key `NAME` itself, whose value is arbitrary. */
+  readonly identity: Identity | undefined;
   /** The revisions of acquisition and release. `from` is 0 if it precedes the last compaction. */
   readonly from: bigint;
   readonly to: bigint | undefined;
@@ -35,11 +44,14 @@ export interface HolderHistory {
   readonly present: readonly Holder[];
   /** The keys of the waiters, in queue order. */
   readonly waiting: readonly string[];
+  /** The other keys under `NAME/`, oldest first. */
+  readonly others: readonly string[];
 }
 
 interface QueueEntry {
   readonly lease: bigint;
-  readonly createRevision: bigint;
+  readonly token: bigint;
+  identity: Identity | undefined;
   /** The revision at which the key acquired the lock; undefined while it waits. */
   from: bigint | undefined;
 }
@@ -51,9 +63,10 @@ export class HolderTracker {
   #pastCount = 0;
   /** Existing keys, in order of creation. */
   readonly #live = new Map<string, QueueEntry>();
-  /** Every existing key under `NAME/` is in either `#holders` or `#waiters`. */
-  readonly #holders = new Set<string>();
-  readonly #waiters = new Map<string, QueueEntry>();
+  /** Every existing key under `NAME/` is in one of these three. */
+  readonly #holders = new Map<string, LockMode>();
+  readonly #waiters = new Map<string, LockMode>();
+  readonly #others = new Set<string>();
 
   constructor(name: string, pastMax: number) {
     this.#name = name;
@@ -69,33 +82,37 @@ export class HolderTracker {
     if (!kv) return;
     const key = utf8.decode(kv.key);
     if (key !== this.#name && !key.startsWith(`${this.#name}/`)) return;
-    const { createRevision, lease } = kv;
+    const { createRevision: token, lease } = kv;
     const previous = this.#live.get(key);
     const isPut = type === 0;
-    if (isPut && previous?.lease === lease && previous.createRevision === createRevision) return;
+    const isInQueue = key !== this.#name;
+    const identity = isInQueue ? decodeIdentity(kv.value) : undefined;
+    if (isPut && previous?.lease === lease && previous.token === token) {
+      previous.identity = identity;
+      return;
+    }
     if (previous?.from !== undefined)
-      this.#recordRelease({
-        key,
-        lease: previous.lease,
-        from: previous.from,
-        to: revision,
-        cause: isPut ? 'replaced' : cause,
-      });
+      this.#recordRelease({ key, ...previous, from: previous.from, to: revision, cause: isPut ? 'replaced' : cause });
     // Changing a key's lease does not change its position in the queue.
     if (isPut) {
-      const entry = { lease, createRevision, from: previous?.from === undefined ? undefined : revision };
-      this.#live.set(key, entry);
-      if (key !== this.#name && entry.from === undefined) this.#waiters.set(key, entry);
-    } else for (const keys of [this.#live, this.#holders, this.#waiters]) keys.delete(key);
+      this.#live.set(key, { lease, token, identity, from: previous?.from === undefined ? undefined : revision });
+      if (isInQueue && previous === undefined) this.#enqueue(key, lease);
+    } else for (const keys of [this.#live, this.#holders, this.#waiters, this.#others]) keys.delete(key);
     this.#updateHolders(revision);
   }
 
   get history(): HolderHistory {
-    const present = [...this.#live].flatMap(([key, { lease, from }]) =>
-      from === undefined ? [] : [{ key, lease, from, to: undefined }],
+    const present = [...this.#live].flatMap(([key, { from, ...entry }]) =>
+      from === undefined ? [] : [{ key, ...entry, from, to: undefined }],
     );
     const waiting = [...this.#waiters.keys()];
-    return { past: [...this.#past], pastCount: this.#pastCount, present, waiting };
+    return { past: [...this.#past], pastCount: this.#pastCount, present, waiting, others: [...this.#others] };
+  }
+
+  #enqueue(key: string, lease: bigint): void {
+    const mode = key.lastIndexOf('/') === this.#name.length ? parseLockKey(key, lease) : undefined;
+    if (mode === undefined) this.#others.add(key);
+    else this.#waiters.set(key, mode);
   }
 
   #recordRelease(holder: Holder): void {
@@ -108,27 +125,15 @@ export class HolderTracker {
   #updateHolders(revision: bigint): void {
     const own = this.#live.get(this.#name);
     if (own !== undefined) own.from ??= revision;
-    for (const [key, waiter] of this.#waiters) {
-      const [holder = key] = this.#holders;
-      const { capacity } = parseLockMode(this.#name, key);
-      if (this.#holders.size >= capacity || parseLockMode(this.#name, holder).capacity !== capacity) return;
+    for (const [key, mode] of this.#waiters) {
+      const waiter = this.#live.get(key) as QueueEntry;
+      const [holdersMode = mode] = this.#holders.values();
+      const [oldestOther = key] = this.#others;
+      const isBlocked = (this.#live.get(oldestOther) as QueueEntry).token < waiter.token;
+      if (isBlocked || !isAdmitted(mode, holdersMode, this.#holders.size)) return;
       waiter.from = revision;
       this.#waiters.delete(key);
-      this.#holders.add(key);
+      this.#holders.set(key, mode);
     }
   }
-}
-
-export interface LockMode {
-  readonly kind: 'exclusive' | 'shared' | 'semaphore';
-  /** Maximum number of concurrent holders. */
-  readonly capacity: number;
-}
-
-/** Reads the mode of a lock from a key in its queue. `src/client/lock` writes these keys. */
-export function parseLockMode(name: string, key: string): LockMode {
-  const suffix = key.slice(name.length + 1);
-  if (suffix.startsWith('shared:')) return { kind: 'shared', capacity: Number.POSITIVE_INFINITY };
-  const limit = /^limit:([1-9]\d*):/.exec(suffix)?.[1];
-  return limit === undefined ? { kind: 'exclusive', capacity: 1 } : { kind: 'semaphore', capacity: Number(limit) };
 }

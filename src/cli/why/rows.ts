@@ -1,6 +1,7 @@
 /** Formats lease timelines and lock holders as the rows that `leasectl why` prints. `agoMs` fields count back from now. */
 
-import type { TimeFormatter } from './conclusion.ts';
+import { formatIdentity } from '../../client/listing/identity.ts';
+import { isRevokedByHolder, type TimeFormatter } from './conclusion.ts';
 import type { Holder } from './holders.ts';
 import type { Interval, LeaderChange, LeaseEnd, LeaseTimeline, Renewal } from './timeline.ts';
 
@@ -55,10 +56,17 @@ function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeF
 }
 
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */
-export function holderRows(
-  { key, lease, from, to, cause }: Holder,
+export function holderRows(holder: Holder, timeline: LeaseTimeline | undefined, leaseRows: readonly Row[] = []): Row[] {
+  const rows = [...tenureRows(holder, timeline, leaseRows), ['  token', String(holder.token)] as const];
+  const identity = formatIdentity(holder.identity ?? {});
+  return identity === '' ? rows : [...rows, ['  holder', identity]];
+}
+
+/** Says from when to when the key held the lock, and what ended that. */
+function tenureRows(
+  { key, lease, from, to, cause, identity }: Holder,
   timeline: LeaseTimeline | undefined,
-  leaseRows: readonly Row[] = [],
+  leaseRows: readonly Row[],
 ): Row[] {
   const indented = leaseRows.map(([label, text], at): Row => [at === 0 ? `  ${label}` : label, text]);
   if (to === undefined) {
@@ -66,17 +74,30 @@ export function holderRows(
     return [[key, `holds it since ${formatRevision(from)}${noLeaseNote}`], ...indented];
   }
   const held = `held it from ${formatRevision(from)} to revision ${to}`;
-  if (timeline?.end?.revision === to) return [[key, `${held}, when its lease ended`], ...indented];
+  if (identity?.lost === true)
+    return [
+      [key, `${held}, but had lost it before: an outage, a partition or a pause kept it from renewing its lease`],
+    ];
+  if (timeline?.end?.revision === to)
+    return [
+      [key, `${held}, when its lease ended${isRevokedByHolder(timeline) ? ': the holder released it' : ''}`],
+      ...indented,
+    ];
   if (cause === 'expired' || cause === 'revoked') {
     const verb = cause === 'expired' ? 'expired' : 'was revoked';
     return [[key, `${held}, when its lease ${verb}; the members have restarted since and have no details`]];
   }
-  // A holder that considers its lease lost deletes its key, if it can.
+  // An election's leader, or an older client, deletes its key without recording that it was lost.
   if (timeline?.end?.cause === 'expired')
     return [[key, `${held}, when a client deleted or replaced it; its lease expired later`], ...indented];
   const isKnown = cause !== undefined || lease === 0n || timeline?.live !== undefined;
+  if (!isKnown) return [[key, `${held}, when it was deleted for an unknown reason`]];
+  const isRelease = identity?.lost === false && cause !== 'replaced';
   return [
-    [key, `${held}, when ${isKnown ? 'a client deleted or replaced it' : 'it was deleted for an unknown reason'}`],
+    [
+      key,
+      `${held}, when ${isRelease ? 'it was released, or deleted by another client' : 'a client deleted or replaced it'}`,
+    ],
   ];
 }
 

@@ -161,6 +161,10 @@ function buildConfig(values: FlagValues): MemberConfig {
   warnings.push(...gateWarnings(values.sourceOf('feature-gates'), splitList(values.text('feature-gates'))));
   const name = readName(values);
   const dataDir = values.text('data-dir') || `${name}.leasehold`;
+  if (/^~(\/|$)/.test(dataDir))
+    warnings.push(
+      `--data-dir: "~" is not expanded, so ${dataDir} is inside the working directory; use an absolute path`,
+    );
   const addresses = readAddresses(values, dataDir, warnings);
   const { heartbeatMs, electionMs } = readRaftTimings(values, warnings);
   const peerDial = parsePeerDial(values.text('peer-dial'));

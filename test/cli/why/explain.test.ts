@@ -121,15 +121,18 @@ test('aligns the times of responses that arrive seconds apart', () => {
 });
 
 test('explains a holder that deleted its key before its lease expired, and accepts IDs with 0x', async () => {
-  const past = [{ key: 'lock/a/1', lease: 0xabn, from: 2n, to: 3n, cause: 'deleted' as const }];
+  const past = [{ key: 'lock/a/1', lease: 0xabn, token: 2n, from: 2n, to: 3n, cause: 'deleted' as const }];
   const memberReport = report(1, stableLeader, { end: { ...expired, revision: 0n }, renewals: renewed(30_100, 'cut') });
   const sources = {
     fetchReports: async (lease: bigint) => [lease === 0xabn ? memberReport : report(1, stableLeader)],
-    readHolderHistory: async () => ({ past, pastCount: 1, present: [], waiting: [] }),
+    readHolderHistory: async () => ({ past, pastCount: 1, present: [], waiting: [], others: [] }),
   };
   const { rows } = await explain('lock/a', sources);
   expect(rows[0]?.[1]).toMatch(/when a client deleted or replaced it; its lease expired later$/);
-  expect(rows.at(-1)).toEqual(['  cause', expect.stringMatching(/^the client was cut off/)]);
+  expect(rows.slice(-2)).toEqual([
+    ['  cause', expect.stringMatching(/^the client was cut off/)],
+    ['  token', '2'],
+  ]);
   expect([(await explain('ab', sources)).type, (await explain('0xab', sources)).type]).toEqual(['lease', 'lease']);
 });
 
@@ -253,9 +256,15 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   expect(tracker.history.past).toEqual([]);
   event(1, 'lock/a/1', 8);
   event(0, 'lock/a/4', 9, 4);
-  const currentHolder = { key: 'lock/a/3', lease: 3n, from: 8n, to: undefined };
-  const first = { key: 'lock/a/1', lease: 1n, from: 2n, to: 8n, cause: undefined };
-  expect(tracker.history).toEqual({ past: [first], pastCount: 1, present: [currentHolder], waiting: ['lock/a/4'] });
+  const currentHolder = { key: 'lock/a/3', lease: 3n, token: 4n, identity: {}, from: 8n, to: undefined };
+  const first = { key: 'lock/a/1', lease: 1n, token: 2n, identity: {}, from: 2n, to: 8n, cause: undefined };
+  expect(tracker.history).toEqual({
+    past: [first],
+    pastCount: 1,
+    present: [currentHolder],
+    waiting: ['lock/a/4'],
+    others: [],
+  });
   const describeHolder = (cause?: 'expired' | 'deleted') => holderRows({ ...first, cause }, undefined)[0]?.[1];
   expect(describeHolder()).toMatch(
     /^held it from revision 2 to revision 8, when it was deleted for an unknown reason$/,
@@ -269,10 +278,16 @@ test('a lock passes from its oldest key to the next, a key from lease to lease',
   event(0, 'lock/a', 11, 6, 10);
   event(1, 'lock/a', 12);
   const own = [
-    { key: 'lock/a', lease: 5n, from: 10n, to: 11n, cause: 'replaced' },
-    { key: 'lock/a', lease: 6n, from: 11n, to: 12n, cause: undefined },
+    { key: 'lock/a', lease: 5n, token: 10n, from: 10n, to: 11n, cause: 'replaced' },
+    { key: 'lock/a', lease: 6n, token: 10n, from: 11n, to: 12n, cause: undefined },
   ];
-  expect(tracker.history).toEqual({ past: own, pastCount: 3, present: [currentHolder], waiting: ['lock/a/4'] });
+  expect(tracker.history).toEqual({
+    past: own,
+    pastCount: 3,
+    present: [currentHolder],
+    waiting: ['lock/a/4'],
+    others: [],
+  });
 });
 
 test('reports a freeze that postponed expiry, and still uses the renewal before it', () => {
@@ -304,11 +319,19 @@ test.each([
   ['+a +shared:b +shared:c -a', 'shared:b@4 shared:c@4', ''],
   ['+limit:2:a +limit:2:b +limit:2:c +limit:2:d -limit:2:b', 'limit:2:a@1 limit:2:c@5', 'limit:2:d'],
   ['+limit:2:a +shared:b +limit:2:c', 'limit:2:a@1', 'shared:b limit:2:c'],
+  ['+1/a +2/b +c', '', 'c'],
+  ['+1/a +b +2/c +state -1/a', 'b@5', ''],
 ])('holders and waiters after the puts and deletes %s', (history, holders, waiters) => {
   const tracker = new HolderTracker('q', 3);
   for (const [at, step] of history.split(' ').entries()) {
     const revision = BigInt(at + 1);
-    const kv = { key: Buffer.from(`q/${step.slice(1)}`), lease: 1n, createRevision: revision, modRevision: revision };
+    const kv = {
+      key: Buffer.from(`q/${step.slice(1)}`),
+      value: new Uint8Array(),
+      lease: BigInt(`0x${step.at(-1)}`),
+      createRevision: revision,
+      modRevision: revision,
+    };
     tracker.apply({ type: step[0] === '+' ? 0 : 1, kv });
   }
   const { present, waiting } = tracker.history;

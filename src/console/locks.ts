@@ -1,0 +1,79 @@
+/** Lists locks through the JSON API, one screen at a time. */
+import type { LockQueue } from '../client/listing/queues.ts';
+import { addRemaining, type LockInfo, type LockSource, readQueues } from '../client/listing/read.ts';
+import { ApiError, callUnary } from './api.ts';
+import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
+
+const locksPerScreen = 25;
+const keysPerPage = 250;
+/** Bounds the work for one screen if few keys are locks. */
+const pagesPerScreenMax = 8;
+
+interface JsonRange {
+  readonly header: { readonly revision: string };
+  readonly kvs?: readonly JsonKey[];
+  readonly more?: boolean;
+}
+
+export class LockList {
+  readonly #pages: AsyncGenerator<readonly LockQueue[], void, undefined>;
+  readonly #unshown: LockQueue[] = [];
+  #isRead = false;
+
+  constructor(prefix: string) {
+    const bytes = new TextEncoder().encode(prefix);
+    this.#pages = readQueues({
+      pages: readPages(bytes),
+      prefixLength: bytes.length,
+      read: async (from, to, revision) => ((await readRange(from, to, revision)).kvs ?? []).map(parseKeyValue),
+    });
+  }
+
+  get hasMore(): boolean {
+    return !this.#isRead || this.#unshown.length > 0;
+  }
+
+  /** May return few locks, or none, although there are more. */
+  async next(): Promise<readonly LockInfo[]> {
+    for (let page = 0; page < pagesPerScreenMax && !this.#isRead && this.#unshown.length <= locksPerScreen; page++) {
+      const { done, value } = await this.#pages.next();
+      if (done) this.#isRead = true;
+      else this.#unshown.push(...value);
+    }
+    return await addRemaining(this.#unshown.splice(0, locksPerScreen), readRemainingMs);
+  }
+}
+
+async function* readPages(prefix: Uint8Array): LockSource['pages'] {
+  const all = Uint8Array.of(0);
+  // UTF-8 has no byte 0xff, so the last byte can always be incremented.
+  const end = prefix.length === 0 ? all : prefix.with(-1, (prefix.at(-1) as number) + 1);
+  for (let [from, revision] = [prefix.length === 0 ? all : prefix, 0n]; ; ) {
+    const { header, kvs = [], more } = await readRange(from, end, revision, { keys_only: true, limit: keysPerPage });
+    revision ||= BigInt(header.revision);
+    const items = kvs.map(parseKeyValue);
+    yield { items, revision };
+    const last = items.at(-1);
+    if (more !== true || last === undefined) return;
+    from = Uint8Array.from([...last.key, 0]);
+  }
+}
+
+function readRange(from: Uint8Array, to: Uint8Array, revision: bigint, options: object = {}): Promise<JsonRange> {
+  return callUnary('/v3/kv/range', {
+    key: encodeBase64(from),
+    range_end: encodeBase64(to),
+    revision: String(revision),
+    ...options,
+  });
+}
+
+async function readRemainingMs(lease: bigint): Promise<number | undefined> {
+  try {
+    const { TTL = '0' } = await callUnary<{ readonly TTL?: string }>('/v3/lease/timetolive', { ID: String(lease) });
+    return Math.max(0, Number(TTL) * 1_000);
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 403) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,89 @@
+/** Shows the table of `leasectl locks`. Its first screen is refreshed periodically. Later screens show the state at that refresh. */
+import { lockRows } from '../../client/listing/format.ts';
+import type { LockInfo } from '../../client/listing/read.ts';
+import { ApiError } from '../api.ts';
+import { byId, element, setText } from '../dom.ts';
+import { formatDuration, formatError } from '../format.ts';
+import { LockList } from '../locks.ts';
+
+const refreshIntervalMs = 3_000;
+const table = byId('locks');
+const body = table.querySelector('tbody') as HTMLElement;
+const titles = Array.from(table.querySelectorAll('th'), ({ textContent }) => textContent ?? '');
+const note = byId('locks-note');
+const nextButton = byId('locks-next');
+let prefix = '';
+/** The results of any other list are discarded. */
+let list: LockList | undefined;
+let screen = 0;
+let isLoading = false;
+let loading = Promise.resolve();
+let refreshAtMs = 0;
+
+/** Call at every poll. */
+export function refreshLocks(): void {
+  if (!isLoading && screen <= 1 && performance.now() >= refreshAtMs) showFirstScreen();
+}
+
+/** Call when the user changes, because the next one may have other permissions. */
+export function clearLocks(): void {
+  [list, screen, isLoading, refreshAtMs] = [undefined, 0, false, 0];
+  render([], '', false);
+}
+
+function showFirstScreen(): void {
+  [list, screen] = [new LockList(prefix), 0];
+  loading = showNextScreen(list);
+}
+
+async function showNextScreen(current: LockList): Promise<void> {
+  isLoading = true;
+  screen++;
+  const [result] = await Promise.allSettled([current.next()]);
+  if (current !== list) return;
+  isLoading = false;
+  refreshAtMs = performance.now() + refreshIntervalMs;
+  if (result.status === 'fulfilled')
+    render(result.value, describeScreen(result.value.length, current.hasMore), current.hasMore);
+  else {
+    const isDenied = result.reason instanceof ApiError && result.reason.status === 403;
+    render([], isDenied ? 'Enter a prefix whose keys you may read.' : formatError(result.reason), false);
+    screen = 0;
+  }
+}
+
+function describeScreen(count: number, hasMore: boolean): string {
+  if (count === 0 && hasMore) return `Page ${screen}: none among these keys. Continue, or enter a prefix.`;
+  if (screen > 1) return `Page ${screen}, not refreshed`;
+  return hasMore ? 'Page 1' : `${count === 0 ? 'None' : count} in use`;
+}
+
+function render(locks: readonly LockInfo[], text: string, hasMore: boolean): void {
+  const rows = locks.flatMap((lock) => lockRows(lock, (ms) => formatDuration(ms).replace('.0', '')));
+  // Rows are reused, so that a refresh keeps the user's selection.
+  while (body.children.length > rows.length) body.lastElementChild?.remove();
+  for (const [index, cells] of rows.entries()) {
+    const row = body.children[index] ?? body.appendChild(newRow());
+    for (const [column, cell] of cells.entries()) setText(row.children[column] as Element, cell);
+  }
+  table.hidden = rows.length === 0;
+  nextButton.hidden = !hasMore;
+  setText(note, text);
+}
+
+/** A narrow screen shows each cell's title beside it. */
+function newRow(): HTMLElement {
+  const row = element('tr');
+  for (const title of titles) row.insertCell().setAttribute('data-title', title);
+  return row;
+}
+
+byId('locks-form').addEventListener('submit', (event) => {
+  event.preventDefault();
+  prefix = byId<HTMLInputElement>('locks-prefix').value;
+  showFirstScreen();
+});
+nextButton.addEventListener('click', async () => {
+  await loading;
+  if (list?.hasMore && !isLoading) loading = showNextScreen(list);
+});
