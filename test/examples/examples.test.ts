@@ -3,11 +3,16 @@
  * @module-tag slow
  * @module-tag posix
  */
+import { execFile, spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { Client } from '../../src/client/client.ts';
+import { freePorts } from '../../src/platform/free-ports.ts';
 import { type ClientTarget, startTarget } from '../client/target.ts';
+import { tempDir } from '../support/temp.ts';
 import { Example, type Library } from './example.ts';
 
 let target: ClientTarget;
@@ -40,13 +45,21 @@ const names = readdirSync(fileURLToPath(new URL('../../examples', import.meta.ur
   .map((file) => file.slice(0, -3));
 
 test('each example prints its usage, from the sources and from the built package', { timeout: 300_000 }, async () => {
-  expect(names).toEqual(['cron-leader', 'fenced-lock', 'graceful-shutdown', 'service-discovery', 'three-workers']);
+  expect(names).toEqual([
+    'cron-leader',
+    'embedded-service',
+    'fenced-lock',
+    'graceful-shutdown',
+    'service-discovery',
+    'sharded-workers',
+    'three-workers',
+  ]);
   const expectUsage = async (name: string, library: Library): Promise<void> => {
     const example = run(name, ['--help'], library);
     expect(await example.waitForExit(), example.lines.join('\n')).toBe(0);
     expect(example.lines[0]).toMatch(`node --import tsx examples/${name}.ts`);
   };
-  // One at a time: ten simultaneous compilations starve each other, and the tests that run beside this one.
+  // One at a time: simultaneous compilations starve each other, and the tests that run beside this one.
   for (const name of names) for (const library of ['sources', 'built'] as const) await expectUsage(name, library);
 });
 
@@ -166,4 +179,84 @@ test('three-workers: permits held by another process count toward the limit', as
       .match(/started|finished/g)
       .join(' '),
   ).toBe('started finished started finished started finished');
+});
+
+test('embedded-service: another instance takes over from a killed one, which rejoins', {
+  timeout: 180_000,
+}, async () => {
+  const [a, b, c] = await freePorts(3);
+  const args = [
+    `--peers=a=127.0.0.1:${a},b=localhost:${b},c=127.0.0.1:${c}`,
+    `--data=${tempDir('leasehold-service-')}`,
+  ];
+  const start = (name) => Object.assign(run('embedded-service', [`--name=${name}`, ...args], 'built'), { name });
+  const findWorker = (all) => Promise.any(all.map((each) => each.line(/^step /).then(() => each)));
+  const instances = ['a', 'b', 'c'].map(start);
+  await Promise.all(instances.map((each) => each.line(/has joined/)));
+  const first = await findWorker(instances);
+  await first.stop();
+  const second = await findWorker(instances.filter((each) => each !== first));
+  const restarted = start(first.name);
+  await restarted.line(/has joined/);
+  // From here on, the majority needs the member that rejoined.
+  second.signal('SIGTERM');
+  expect(await second.waitForExit()).toBe(0);
+  const third = await findWorker([restarted, ...instances.filter((each) => each !== first && each !== second)]);
+  const steps = [first, second, third].flatMap(({ lines }) =>
+    lines.flatMap((line) => /^step (\d+)/.exec(line)?.[1] ?? []),
+  );
+  expect(steps).toEqual([...new Set(steps)].sort((x, y) => x - y));
+});
+
+test('sharded-workers: shards are rebalanced as workers join, leave and die, and never have two owners', async () => {
+  const start = (name) => run('sharded-workers', [`--name=${name}`, '--ttl=4s', ...endpoints], 'built');
+  const expectShares = (expected) =>
+    expect
+      .poll(async () => {
+        const shares = {};
+        for await (const {
+          holders: [{ label }],
+        } of client.scanLocks({ prefix: 'shard/' }))
+          shares[label] = (shares[label] ?? 0) + 1;
+        return shares;
+      })
+      .toEqual(expected);
+  const a = start('a');
+  await expectShares({ a: 16 });
+  const [b, c] = ['b', 'c'].map(start);
+  await expectShares({ a: 6, b: 5, c: 5 });
+  a.signal('SIGTERM');
+  expect(await a.waitForExit()).toBe(0);
+  await expectShares({ b: 8, c: 8 });
+  // Within one millisecond, a stop sorts before a start.
+  const lines = [a, b, c].flatMap((each) => each.lines.map((line) => line.replace('stops', 'ends').split(' '))).sort();
+  for (let shard = 0; shard < 16; shard++) {
+    const verbs = lines.filter((words) => words[3] === String(shard)).map(([, verb]) => `${verb} `);
+    expect(verbs.join('')).toMatch(/^(starts ends )+(starts )?$/);
+  }
+  await b.stop();
+  await expectShares({ c: 16 });
+});
+
+test.for([
+  ['lock.py', 'python3', ['5']],
+  ['curl-lock.sh', 'curl', ['sh', '-c', 'echo "locked with token $LEASEHOLD_LOCK_TOKEN"; sleep 5; echo done']],
+])('%s waits for our lock, and then excludes it for longer than its TTL', async ([file, program, args], { skip }) => {
+  if (spawnSync(program, ['--version']).error) skip(`${program} is not installed`);
+  const name = 'ünï "code"';
+  const ours = await client.lock(name);
+  const env = { ...process.env, ENDPOINT: `http://${target.endpoints[0]}`, TTL: '3', no_proxy: '*' };
+  const exited = promisify(execFile)(
+    fileURLToPath(new URL(`../../examples/${file}`, import.meta.url)),
+    [name, ...args],
+    { env },
+  );
+  let output = '';
+  exited.child.stdout.on('data', (text) => (output += text));
+  await expect.poll(() => client.count({ prefix: name })).toBe(2);
+  await sleep(500);
+  expect(output).toBe('');
+  await ours.release();
+  expect(await client.lock(name, () => output)).toBe(`locked with token ${ours.token + 1n}\ndone\n`);
+  await exited;
 });
