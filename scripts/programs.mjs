@@ -3,7 +3,7 @@
  * loading hundreds of modules takes three times as long. The server loads its dependencies from `node_modules`, where `npm update`
  * can patch them. `proto/` is parsed at build time. Also builds the console and the library.
  */
-import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -86,6 +86,8 @@ await Promise.all([
   buildLibrary(common, [protoTexts()]),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
+// For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind users of the library.
+copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
 const { compileWithCache } = require('../dist/bin/compiled.js');
 for (const name of names) {
   const file = join(dist, 'programs', `${name}.cjs`);

@@ -54,6 +54,8 @@ async function installPackages() {
   if (missing === undefined) return;
   const npm = npmCommand();
   const quiet = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error', '--no-progress'];
+  // A global or production installation from git passes its settings on to this script.
+  quiet.push('--global=false', '--location=project', '--include=dev');
   const what = `packages of package-lock.json (${missing})`;
   const outOfSync = (output) => output.includes('EUSAGE');
   const clean = await step('install', what, npm.command, [...npm.args, 'ci', ...quiet], outOfSync);

@@ -17,6 +17,7 @@ jobs:
           - matrix chaos soak members damage
           - tests upgrades anywhere
           - compat
+          - kit
     runs-on: ubuntu-latest
     timeout-minutes: 360
     steps:

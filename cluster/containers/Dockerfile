@@ -2,7 +2,7 @@
 FROM node:26-slim AS package
 WORKDIR /clone
 COPY . .
-RUN npm pack && npm install --global --prefix=/opt/leasehold ./leasehold-*.tgz
+RUN npm pack && sh cluster/three-nodes/install-package.sh leasehold-*.tgz
 
 FROM node:26-slim
 COPY --from=package /opt/leasehold /opt/leasehold

@@ -14,6 +14,7 @@ x-variables: &variables
   LEASEHOLD_LISTEN_PEER_URLS: https://0.0.0.0:2380
   LEASEHOLD_INITIAL_CLUSTER: n1=https://n1:2380,n2=https://n2:2380,n3=https://n3:2380
   LEASEHOLD_INITIAL_CLUSTER_TOKEN: leases
+  LEASEHOLD_AUTO_COMPACTION_RETENTION: 1h
   LEASEHOLD_CERT_FILE: /etc/leasehold/members/server.crt
   LEASEHOLD_KEY_FILE: /etc/leasehold/members/server.key
   LEASEHOLD_TRUSTED_CA_FILE: /etc/leasehold/members/clients-ca.crt

@@ -1,19 +1,37 @@
 # Made from cluster/helm/leasehold by `npm run chart`.
 ---
-# Node drains evict one member at a time.
+# Node drains evict one member at a time. Members that still await an upgrade count as unavailable.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: leasehold
   labels:
-    app.kubernetes.io/name: leasehold
     app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
 spec:
   maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: leasehold
+      leasehold/template: "fdee21c3356d"
+---
+# A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: leasehold-rollout
+  labels:
+    app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
+spec:
+  maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: leasehold
+      app.kubernetes.io/instance: leasehold
+    matchExpressions:
+      - {key: leasehold/template, operator: NotIn, values: ["fdee21c3356d"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -21,8 +39,8 @@ kind: Service
 metadata:
   name: leasehold
   labels:
-    app.kubernetes.io/name: leasehold
     app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
 spec:
   selector:
     app.kubernetes.io/name: leasehold
@@ -37,8 +55,8 @@ kind: Service
 metadata:
   name: leasehold-members
   labels:
-    app.kubernetes.io/name: leasehold
     app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -58,8 +76,8 @@ kind: StatefulSet
 metadata:
   name: leasehold
   labels:
-    app.kubernetes.io/name: leasehold
     app.kubernetes.io/instance: leasehold
+    app.kubernetes.io/name: leasehold
 spec:
   replicas: 3
   serviceName: leasehold-members
@@ -76,16 +94,26 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: leasehold
       labels:
-        app.kubernetes.io/name: leasehold
         app.kubernetes.io/instance: leasehold
+        app.kubernetes.io/name: leasehold
+        leasehold/template: "fdee21c3356d"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       # After the preStop delay, a member exits within 5 seconds, unless it must first finish repairing its data directory.
       terminationGracePeriodSeconds: 155
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/instance: leasehold
+                app.kubernetes.io/name: leasehold
+            topologyKey: kubernetes.io/hostname
+      # A requirement would exclude nodes without a zone, and could conflict with the zones of existing volumes.
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
+          topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:

@@ -3,7 +3,10 @@
 set -eu
 install -d -m 750 -g leasehold /etc/leasehold/backup
 install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
-install -m 644 three-nodes/leasehold-backup.service three-nodes/leasehold-backup.timer /etc/systemd/system
+# An edited schedule or retention is kept.
+for unit in leasehold-backup.service leasehold-backup.timer; do
+  [ -e /etc/systemd/system/$unit ] || install -m 644 three-nodes/$unit /etc/systemd/system
+done
 rm backup/ca.crt backup/client.crt backup/client.key
 
 systemctl daemon-reload

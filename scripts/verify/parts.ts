@@ -43,6 +43,7 @@ export function allParts(seed: number, jobs: number): readonly Part[] {
     npmPart('fuzz', 'fuzz'),
     npmPart('compat', 'compat'),
     npmPart('upgrades', 'upgrades'),
+    ...['chart', 'chart-upgrade', 'systemd', 'kubelet'].map((name) => npmPart(`kit:${name}`, 'kit', name)),
     ...['root', 'nobody'].map((user) => ({ name: `anywhere:${user}`, command: `scripts/test-anywhere.sh ${user}` })),
   ];
 }

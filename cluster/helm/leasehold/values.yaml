@@ -1,5 +1,7 @@
 # Built from cluster/containers/Dockerfile and pushed to a registry that the nodes can reach.
 image: leasehold:0.4.0
+# For example, [{name: registry}].
+imagePullSecrets: []
 
 # 1, 3 or 5 at installation. A later change also needs `leasectl member add` or `remove`.
 members: 3
@@ -7,8 +9,18 @@ members: 3
 # Set this once the cluster is running. A member that has lost its volume then refuses to create a new cluster.
 existing: false
 
-# The Secret with the members' certificates.
+# The Secret with the members' certificates, as `leasectl cert` writes them.
 certificates: leasehold-members
+# Instead, two Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them: one for the client port, and one for the peer port.
+serverTlsSecret: ""
+peerTlsSecret: ""
+
+# How long old revisions are kept, such as 1h. If it is empty, they are kept until the quota is nearly full. 0 never compacts.
+historyRetention: ""
+
+# Further flags and variables of the members, such as [--log-level=warn] and [{name: TZ, value: UTC}].
+extraArgs: []
+extraEnv: []
 
 # The quota is capped at 60 % of the memory limit. See "Space" in docs/OPERATING.md.
 quotaBytes: 805306368
@@ -17,11 +29,30 @@ cpu: 500m
 
 # The size of each member's volume. To change it later, see cluster/kubernetes/README.md.
 disk: 4Gi
+# The storage class of all volumes; by default the cluster's. It cannot change after the installation.
+storageClassName: ""
+
+# Whether a node of its own is "required" for each member, or only "preferred", as in a single-node cluster. If this is empty, it is
+# required unless the members of an existing installation already share a node.
+separateNodes: ""
+# Added to that rule.
+affinity: {}
+# These three also apply to the backup job.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# For the chart's resources. The labels also go on the pods.
+labels: {}
+annotations: {}
+# For the members' pods.
+podLabels: {}
+podAnnotations: {}
 
 # The minimum time between replacing one member and stopping the next. It must exceed the cache time of the cluster's DNS.
 dnsDelaySeconds: 35
 
-# `helm upgrade` fails while a member is not ready. To override that for one upgrade, set this as the error message says.
+# `helm upgrade` fails if it could cost the quorum. To override that for one upgrade, set this as the error message says.
 skipHealthCheckAtRevision: 0
 
 # A cron schedule, such as "0 * * * *", enables backups.
@@ -31,3 +62,5 @@ backupKeep: 24
 backupDisk: 32Gi
 # The Secret with the backup job's client certificate.
 backupCertificate: leasehold-backup
+# Takes the certificate from this Secret instead, with tls.crt, tls.key and ca.crt.
+backupTlsSecret: ""

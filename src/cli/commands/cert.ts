@@ -120,7 +120,7 @@ function nextSteps(
   }
   if (firstClient === undefined) return lines;
   const folder = join(path, firstClient);
-  const [host = 'MEMBER_HOST'] = members[0]?.hosts ?? [];
+  const host = members[0]?.hosts.find((each) => !each.startsWith('*')) ?? 'MEMBER_HOST';
   const files = `--cacert=${folder}/ca.crt --cert=${folder}/client.crt --key=${folder}/client.key`;
   lines.push(`A browser imports ${join(folder, browserFile)}, with the password ${browserPassword}.`);
   lines.push('To connect:');

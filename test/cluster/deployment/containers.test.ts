@@ -32,9 +32,9 @@ function start(
     const lines = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
     return `
 echo '${lines.join('\n')}' >variables
-scp -r $PACKAGE ${from} variables root@10.0.0.${i + 1}:
+scp -r $PACKAGE cluster/three-nodes ${from} variables root@10.0.0.${i + 1}:
 ssh root@10.0.0.${i + 1} "
-  npm install --global --prefix=/opt/leasehold $PACKAGE
+  sh three-nodes/install-package.sh $PACKAGE
   echo '${hosts}' >>/etc/hosts
   install -d -o 1000 -g 1000 /var/lib/leasehold
   mkdir -p ${to} && cp -r $(basename ${from})/* ${to} && chgrp -R 1000 ${to} && chmod -R g+rX ${to}
@@ -115,7 +115,7 @@ test('the pods of leasehold.yaml stay ready during an alarm, and can be backed u
     host: `leasehold-${i}.leasehold-members.default.svc`,
     variables: expandVariables(env, `leasehold-${i}`),
   }));
-  const [certificates = ''] = readCodeBlocks('cluster/kubernetes/README.md')[0]?.split('\n') ?? [];
+  const [certificates = ''] = readCodeBlocks('cluster/kubernetes/README.md')[0]?.split('\nkubectl') ?? [];
   const curl = 'curl --silent --retry 60 --retry-delay 1 --retry-all-errors --fail';
   const probes = `for n in 1 2 3; do ${curl} "http://10.0.0.$n:2381${readinessProbe.httpGet.path}"; done`;
   const script = `

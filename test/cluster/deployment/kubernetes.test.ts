@@ -18,7 +18,7 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
 }) => {
   const missing = controlPlaneMissing();
   if (missing !== undefined) skip(missing);
-  const sh = await startControlPlane(onTestFinished);
+  const { sh } = await startControlPlane(onTestFinished);
   const upgrade = (values) => sh(`helm upgrade leasehold cluster/helm/leasehold --reuse-values --set ${values}`);
   const memberPods = () =>
     sh("kubectl get pods -l app.kubernetes.io/name=leasehold -o jsonpath='{.items[*].metadata.uid}'");
@@ -37,6 +37,8 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
   await sh(documented('disk=8Gi'));
   expect(await sh('kubectl get statefulset leasehold -o yaml')).toContain('storage: 8Gi');
 
+  await expect(upgrade('members=3')).rejects.toThrow('leasehold-3 is still a member');
+  await expect(upgrade('members=9')).rejects.toThrow('a cluster of their own');
   await setReady(3, 'False');
   await expect(upgrade('existing=true')).rejects.toThrow(/leasehold-3 is not ready.*skipHealthCheckAtRevision=4/);
   await upgrade('skipHealthCheckAtRevision=4');

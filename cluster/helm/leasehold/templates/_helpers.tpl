@@ -1,3 +1,57 @@
+{{/* Any value may be missing, because `helm upgrade --reuse-values` ignores new entries in values.yaml. */}}
+
+{{- define "leasehold.selector" -}}
+app.kubernetes.io/name: leasehold
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{/* The labels and annotations of a resource. Takes a list of the root context and the component's name. */}}
+{{- define "leasehold.metadata" -}}
+{{- $root := first . -}}
+{{- $own := dict "app.kubernetes.io/name" (last .) "app.kubernetes.io/instance" $root.Release.Name -}}
+labels:
+  {{- merge $own ($root.Values.labels | default dict) | toYaml | nindent 2 }}
+{{- with $root.Values.annotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "leasehold.delay" -}}
+{{ if eq (int .Values.members) 1 }}0{{ else }}{{ .Values.AsMap | dig "dnsDelaySeconds" 35 | int }}{{ end }}
+{{- end }}
+
+{{/* The values that go unchanged into the pods of members and backups. */}}
+{{- define "leasehold.podOptions" -}}
+{{- range $name, $value := pick .Values.AsMap "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
+{{- if $value }}
+{{ $name }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Resolves `separateNodes`. Members that already share a node may have no other, or volumes that cannot move. */}}
+{{- define "leasehold.separateNodes" -}}
+{{- $nodes := list }}
+{{- range $i := until (ternary (int .Values.members) 0 .Release.IsUpgrade) }}
+  {{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) | dig "spec" "nodeName" "" }}
+    {{- $nodes = append $nodes . }}
+  {{- end }}
+{{- end }}
+{{- .Values.separateNodes | default (ternary "required" "preferred" (eq (len $nodes) (len (uniq $nodes)))) }}
+{{- end }}
+
+{{/* Adds the rule that separates the members to the user's affinity. */}}
+{{- define "leasehold.affinity" -}}
+{{- $mode := include "leasehold.separateNodes" . }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "leasehold.selector" . | fromYaml)) }}
+{{- if eq $mode "preferred" }}{{ $term = dict "weight" 100 "podAffinityTerm" $term }}{{ end }}
+{{- $field := printf "%sDuringSchedulingIgnoredDuringExecution" $mode }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- $terms := append (dig "podAntiAffinity" $field list $affinity) $term }}
+{{- mergeOverwrite $affinity (dict "podAntiAffinity" (dict $field $terms)) | toYaml }}
+{{- end }}
+
 {{/* The variables that both a member and `leasehold restore` need. */}}
 {{- define "leasehold.memberEnv" -}}
 - name: POD_NAME

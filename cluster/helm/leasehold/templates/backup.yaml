@@ -1,16 +1,16 @@
 {{- /* Defaults are repeated here because `helm upgrade --reuse-values` ignores new entries in values.yaml. */}}
 {{- if .Values.backupSchedule }}
+{{- $metadata := include "leasehold.metadata" (list . "leasehold-backup") | fromYaml }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ .Release.Name }}-backups
-  labels:
-    app.kubernetes.io/name: leasehold-backup
-    app.kubernetes.io/instance: {{ .Release.Name }}
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- merge (dict "annotations" (dict "helm.sh/resource-policy" "keep")) $metadata | toYaml | nindent 2 }}
 spec:
   accessModes: [ReadWriteOnce]
+  {{- with .Values.storageClassName }}
+  storageClassName: {{ quote . }}
+  {{- end }}
   resources:
     requests:
       storage: {{ .Values.backupDisk | default "32Gi" }}
@@ -19,9 +19,7 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ .Release.Name }}-backup
-  labels:
-    app.kubernetes.io/name: leasehold-backup
-    app.kubernetes.io/instance: {{ .Release.Name }}
+  {{- toYaml $metadata | nindent 2 }}
 spec:
   schedule: {{ .Values.backupSchedule | quote }}
   concurrencyPolicy: Forbid
@@ -34,12 +32,12 @@ spec:
         metadata:
           # These labels must not match the members' Services or disruption budget.
           labels:
-            app.kubernetes.io/name: leasehold-backup
-            app.kubernetes.io/instance: {{ .Release.Name }}
+            {{- toYaml $metadata.labels | nindent 12 }}
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           enableServiceLinks: false
+          {{- include "leasehold.podOptions" . | indent 10 }}
           {{- include "leasehold.podSecurity" . | nindent 10 }}
           containers:
             - name: backup
@@ -78,6 +76,9 @@ spec:
                 claimName: {{ .Release.Name }}-backups
             - name: certificate
               secret:
-                secretName: {{ .Values.backupCertificate | default "leasehold-backup" }}
+                secretName: {{ .Values.backupTlsSecret | default .Values.backupCertificate | default "leasehold-backup" }}
+                {{- if .Values.backupTlsSecret }}
+                items: [{key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}, {key: ca.crt, path: ca.crt}]
+                {{- end }}
                 defaultMode: 0440
 {{- end }}

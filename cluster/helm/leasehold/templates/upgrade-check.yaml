@@ -1,18 +1,40 @@
 {{- /*
-Refuses an upgrade while a member is not ready. Kubernetes would restart another member regardless, and the cluster could lose its quorum.
-The override names one revision, so that --reuse-values does not carry it into later upgrades.
+Refuses an upgrade while a member is down or about to stop. Kubernetes would restart another member regardless, and the cluster could lose
+its quorum. The override names one revision, so that --reuse-values does not carry it into later upgrades.
 */}}
 {{- if and .Release.IsUpgrade (ne (int .Values.skipHealthCheckAtRevision) .Release.Revision) }}
-  {{- $replicas := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 }}
-  {{- range $i := until (int (min $replicas .Values.members)) }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+  {{- $replicas := dig "spec" "replicas" 0 $set | int }}
+  {{- $members := int .Values.members }}
+  {{- $wait := printf "Wait for `kubectl rollout status statefulset/%s` and for any node drain" .Release.Name }}
+  {{- $problems := list }}
+  {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not .Values.existing) }}
+    {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
+  {{- end }}
+  {{- $isUpdated := true }}
+  {{- range $i := until $replicas }}
     {{- $name := printf "%s-%d" $.Release.Name $i }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
     {{- $ready := false }}
-    {{- range lookup "v1" "Pod" $.Release.Namespace $name | dig "status" "conditions" list }}
+    {{- range dig "status" "conditions" list $pod }}
       {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}
     {{- end }}
-    {{- if not $ready }}
-      {{- $remedy := printf "Repair it first, or add --set skipHealthCheckAtRevision=%d" $.Release.Revision }}
-      {{- fail (printf "pod %s is not ready, and restarting another member could lose the quorum. %s" $name $remedy) }}
+    {{- if ge $i $members }}
+      {{- if and $ready (gt $members 0) }}
+        {{- $problems = append $problems (printf "pod %s is still a member. Run `leasectl member remove`, and wait for it to exit" $name) }}
+      {{- end }}
+    {{- else if dig "metadata" "deletionTimestamp" "" $pod }}
+      {{- $problems = append $problems (printf "pod %s is terminating. %s" $name $wait) }}
+    {{- else if not $ready }}
+      {{- $problems = append $problems (printf "pod %s is not ready. Repair it first" $name) }}
+    {{- else if ne (dig "metadata" "labels" "controller-revision-hash" "" $pod) (dig "status" "updateRevision" "" $set) }}
+      {{- $isUpdated = false }}
     {{- end }}
+  {{- end }}
+  {{- if or (not $isUpdated) (lt (dig "status" "observedGeneration" 0 $set) (dig "metadata" "generation" 0 $set)) }}
+    {{- $problems = append $problems (printf "the last rollout has not finished. %s" $wait) }}
+  {{- end }}
+  {{- with $problems }}
+    {{- fail (printf "this upgrade could lose the quorum: %s, or add --set skipHealthCheckAtRevision=%d" (first .) $.Release.Revision) }}
   {{- end }}
 {{- end }}
