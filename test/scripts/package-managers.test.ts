@@ -1,0 +1,38 @@
+/**
+ * The documented installations that take too long for CI: globally from git, and with pnpm.
+ * @module-tag extended
+ * @module-tag posix
+ */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { beforeAll, expect, test } from 'vitest';
+import { cloneTo } from '../support/clone.ts';
+import { tempDir } from '../support/temp.ts';
+
+const home = tempDir('leasehold-install-');
+const timeout = 600_000;
+const env = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => !/^npm_(config_.*prefix|(?!config))/.test(name)),
+);
+const sh = async (script) => (await promisify(execFile)('sh', ['-ec', script], { cwd: home, env })).stdout;
+const takeLock = `node -e "require('leasehold/server').startMember().then((member) =>
+  member.client().lock('job', () => console.log('locked')).then(() => member.close()))"`;
+
+beforeAll(() => cloneTo(join(home, 'clone')));
+
+test('npm installs it globally from git, also over an existing installation', { timeout }, async () => {
+  for (const _ of [1, 2]) {
+    await sh('npm install --global --prefix="$PWD/global" "git+file://$PWD/clone"');
+    expect(await sh(`global/bin/leasectl version; cd global/lib; ${takeLock}`)).toMatch(
+      /^leasectl version.*locked\n$/s,
+    );
+  }
+});
+
+test('pnpm installs the package without running scripts', { timeout }, async () => {
+  await sh(
+    '(cd clone; npm pack); mkdir app; cd app; echo {} >package.json; npx --yes pnpm@12 add --ignore-scripts ../clone/leasehold-*.tgz',
+  );
+  expect(await sh(`cd app; ${takeLock}`)).toBe('locked\n');
+});
