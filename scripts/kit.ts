@@ -10,7 +10,7 @@ import { root } from './steps.ts';
 const help = `Usage: npm run kit -- TEST
 
   chart          the Helm chart's procedures under a real control plane, while etcdctl holds a lock
-  chart-upgrade  an upgrade from the chart and image of release 0.3.0, on a single node
+  chart-upgrade  upgrades from the chart and image of release 0.3.0
   systemd        install.sh and the units in an emulated machine, with ten power cuts
   kubelet        the image under a real kubelet in an emulated machine
 

@@ -14,7 +14,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: leasehold
-      leasehold/template: "fdee21c3356d"
+      leasehold/template: "088c7b801adc"
 ---
 # A rollout stops the next member even if a drain has just evicted another, so drains wait until it has finished.
 apiVersion: policy/v1
@@ -31,7 +31,7 @@ spec:
       app.kubernetes.io/name: leasehold
       app.kubernetes.io/instance: leasehold
     matchExpressions:
-      - {key: leasehold/template, operator: NotIn, values: ["fdee21c3356d"]}
+      - {key: leasehold/template, operator: NotIn, values: ["088c7b801adc"]}
 ---
 # Routes clients to the members that are ready.
 apiVersion: v1
@@ -96,7 +96,8 @@ spec:
       labels:
         app.kubernetes.io/instance: leasehold
         app.kubernetes.io/name: leasehold
-        leasehold/template: "fdee21c3356d"
+        leasehold/separate-nodes: required
+        leasehold/template: "088c7b801adc"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -106,6 +107,11 @@ spec:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
           - labelSelector:
+              matchExpressions:
+              - key: leasehold/separate-nodes
+                operator: NotIn
+                values:
+                - preferred
               matchLabels:
                 app.kubernetes.io/instance: leasehold
                 app.kubernetes.io/name: leasehold

@@ -2,12 +2,14 @@
 # Schedules backups of this machine's member. Run it as root in the directory that has this directory and the client certificate `backup`.
 set -eu
 install -d -m 750 -g leasehold /etc/leasehold/backup
-install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
+if [ -e backup/client.key ] || [ ! -e /etc/leasehold/backup/client.key ]; then
+  install -m 640 -g leasehold backup/ca.crt backup/client.crt backup/client.key /etc/leasehold/backup
+fi
 # An edited schedule or retention is kept.
 for unit in leasehold-backup.service leasehold-backup.timer; do
   [ -e /etc/systemd/system/$unit ] || install -m 644 three-nodes/$unit /etc/systemd/system
 done
-rm backup/ca.crt backup/client.crt backup/client.key
+rm -f backup/ca.crt backup/client.crt backup/client.key
 
 systemctl daemon-reload
 systemctl enable --now leasehold-backup.timer

@@ -19,6 +19,7 @@ peerTlsSecret: ""
 historyRetention: ""
 
 # Further flags and variables of the members, such as [--log-level=warn] and [{name: TZ, value: UTC}].
+# To override a variable that the chart sets, use its flag.
 extraArgs: []
 extraEnv: []
 
@@ -62,5 +63,5 @@ backupKeep: 24
 backupDisk: 32Gi
 # The Secret with the backup job's client certificate.
 backupCertificate: leasehold-backup
-# Takes the certificate from this Secret instead, with tls.crt, tls.key and ca.crt.
+# Takes the certificate from this Secret instead, with tls.crt, tls.key and ca.crt. A `user` still comes from backupCertificate.
 backupTlsSecret: ""

@@ -102,6 +102,7 @@ test('the label that holds back drains changes with the pods, and only with them
 
 test.each([
   { members: 'three' },
+  { members: null },
   { quotaBytes: '1Gi' },
   { memory: '2GB' },
   { historyRetention: '1d' },

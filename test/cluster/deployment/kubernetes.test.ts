@@ -37,7 +37,8 @@ test('the chart installs, schedules backups, resizes, and refuses unsafe upgrade
   await sh(documented('disk=8Gi'));
   expect(await sh('kubectl get statefulset leasehold -o yaml')).toContain('storage: 8Gi');
 
-  await expect(upgrade('members=3')).rejects.toThrow('leasehold-3 is still a member');
+  await expect(upgrade('members=3')).rejects.toThrow('leasehold-3 may still be a member');
+  await expect(upgrade('storageClassName=fast')).rejects.toThrow('cannot change');
   await expect(upgrade('members=9')).rejects.toThrow('a cluster of their own');
   await setReady(3, 'False');
   await expect(upgrade('existing=true')).rejects.toThrow(/leasehold-3 is not ready.*skipHealthCheckAtRevision=4/);

@@ -47,7 +47,7 @@ test('the documented commands create a cluster and restore a backup, and a lease
   const missing = hostsMissing();
   if (missing !== undefined) return skip(missing);
   const after = `
-    ssh root@10.0.0.1 'sed -i /^systemctl/d three-nodes/install.sh; umask 077; sh three-nodes/install.sh n1'
+    ssh root@10.0.0.1 'sed -i /^systemctl/d three-nodes/install.sh; umask 077; sh three-nodes/install.sh n1; sh three-nodes/install-backup.sh'
     echo ---
     curl --silent --cacert certs/client/ca.crt https://10.0.0.1:2379/health || echo refused without a certificate
     ssh root@10.0.0.1 'stat -c "%U %a" /var/lib/leasehold/data /etc/leasehold/tls/peer.key; tail -n 1 /etc/leasehold.env

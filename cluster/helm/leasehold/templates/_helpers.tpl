@@ -30,25 +30,37 @@ annotations:
 {{- end }}
 {{- end }}
 
-{{/* Resolves `separateNodes`. Members that already share a node may have no other, or volumes that cannot move. */}}
+{{/* Resolves `separateNodes`. Members that have shared a node may have no other, or volumes that cannot move. */}}
 {{- define "leasehold.separateNodes" -}}
-{{- $nodes := list }}
-{{- range $i := until (ternary (int .Values.members) 0 .Release.IsUpgrade) }}
-  {{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) | dig "spec" "nodeName" "" }}
-    {{- $nodes = append $nodes . }}
+{{- $mode := "required" }}
+{{- if .Release.IsUpgrade }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+  {{- $mode = dig "spec" "template" "metadata" "labels" "leasehold/separate-nodes" $mode $set }}
+  {{- $nodes := list }}
+  {{- range $i := until (int .Values.members) }}
+    {{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $i) | dig "spec" "nodeName" "" }}
+      {{- if has . $nodes }}{{ $mode = "preferred" }}{{ end }}
+      {{- $nodes = append $nodes . }}
+    {{- end }}
   {{- end }}
 {{- end }}
-{{- .Values.separateNodes | default (ternary "required" "preferred" (eq (len $nodes) (len (uniq $nodes)))) }}
+{{- .Values.separateNodes | default $mode }}
 {{- end }}
 
 {{/* Adds the rule that separates the members to the user's affinity. */}}
 {{- define "leasehold.affinity" -}}
 {{- $mode := include "leasehold.separateNodes" . }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "leasehold.selector" . | fromYaml)) }}
-{{- if eq $mode "preferred" }}{{ $term = dict "weight" 100 "podAffinityTerm" $term }}{{ end }}
+{{- if eq $mode "preferred" }}
+  {{- $term = dict "weight" 100 "podAffinityTerm" $term }}
+{{- else }}
+  {{- /* The rule of a running pod also binds new ones. Without this exception, a rollout that relaxes it could never begin. */}}
+  {{- $exception := dict "key" "leasehold/separate-nodes" "operator" "NotIn" "values" (list "preferred") }}
+  {{- $_ := set $term.labelSelector "matchExpressions" (list $exception) }}
+{{- end }}
 {{- $field := printf "%sDuringSchedulingIgnoredDuringExecution" $mode }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
-{{- $terms := append (dig "podAntiAffinity" $field list $affinity) $term }}
+{{- $terms := append (get ($affinity.podAntiAffinity | default dict) $field | default list) $term }}
 {{- mergeOverwrite $affinity (dict "podAntiAffinity" (dict $field $terms)) | toYaml }}
 {{- end }}
 

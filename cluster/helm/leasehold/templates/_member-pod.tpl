@@ -70,7 +70,7 @@ containers:
         value: /etc/leasehold/tls/members-ca.crt
       {{- if not (has (toJson .Values.historyRetention) (list "null" `""`)) }}
       - name: LEASEHOLD_AUTO_COMPACTION_RETENTION
-        value: {{ .Values.historyRetention | quote }}
+        value: {{ .Values.historyRetention | toJson | trimAll `"` | quote }}
       {{- end }}
       {{- with .Values.extraEnv }}{{ toYaml . | nindent 6 }}{{ end }}
     ports:

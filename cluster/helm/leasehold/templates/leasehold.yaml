@@ -82,6 +82,7 @@ spec:
         {{- toYaml $annotations | nindent 8 }}
       labels:
         {{- toYaml $labels | nindent 8 }}
+        leasehold/separate-nodes: {{ include "leasehold.separateNodes" . }}
         leasehold/template: {{ $hash | quote }}
     spec:
       {{- $spec | nindent 6 }}

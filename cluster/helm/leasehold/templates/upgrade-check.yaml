@@ -7,6 +7,11 @@ its quorum. The override names one revision, so that --reuse-values does not car
   {{- $replicas := dig "spec" "replicas" 0 $set | int }}
   {{- $members := int .Values.members }}
   {{- $wait := printf "Wait for `kubectl rollout status statefulset/%s` and for any node drain" .Release.Name }}
+  {{- range dig "spec" "volumeClaimTemplates" list $set }}
+    {{- if ne (dig "spec" "storageClassName" "" .) ($.Values.storageClassName | default "") }}
+      {{- fail (printf "storageClassName cannot change after the installation; set it to %q" (dig "spec" "storageClassName" "" .)) }}
+    {{- end }}
+  {{- end }}
   {{- $problems := list }}
   {{- if and (gt $replicas 0) (ge $members (mul 2 $replicas)) (not .Values.existing) }}
     {{- $problems = append $problems "the new members could form a cluster of their own. Set existing=true, and add one at a time" }}
@@ -20,8 +25,11 @@ its quorum. The override names one revision, so that --reuse-values does not car
       {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}
     {{- end }}
     {{- if ge $i $members }}
-      {{- if and $ready (gt $members 0) }}
-        {{- $problems = append $problems (printf "pod %s is still a member. Run `leasectl member remove`, and wait for it to exit" $name) }}
+      {{- /* A removed member exits, and its pod keeps restarting it. One that was only evicted still counts for the quorum. */}}
+      {{- $seemsRemoved := and (not $ready) (eq (dig "status" "phase" "" $pod) "Running") (not (dig "metadata" "deletionTimestamp" "" $pod)) }}
+      {{- if and (not $seemsRemoved) (gt $members 0) }}
+        {{- $remedy := "If you did not mean that, use --reuse-values. Otherwise remove it with leasectl and wait for it to exit" }}
+        {{- $problems = append $problems (printf "members falls to %d, but %s may still be a member. %s" $members $name $remedy) }}
       {{- end }}
     {{- else if dig "metadata" "deletionTimestamp" "" $pod }}
       {{- $problems = append $problems (printf "pod %s is terminating. %s" $name $wait) }}

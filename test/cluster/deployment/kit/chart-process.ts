@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { documented, holdLock, startKubernetes } from './kubernetes.ts';
 import { eventually, log } from './steps.ts';
 
-const { sh, leasectl, upgrade, rollout, nodeOf, addNode } = await startKubernetes(3);
+const { sh, leasectl, upgrade, rollout, nodeOf, addNode } = await startKubernetes({ cacheSeconds: 3 });
 const nodes = async () => (await Promise.all([0, 1, 2].map(nodeOf))).sort();
 const waitForPod = (n, isReady = true) =>
   eventually(() => sh(`kubectl wait --for=condition=Ready=${isReady} pod/leasehold-${n}`));
@@ -12,6 +12,11 @@ const addMember = (n) =>
     leasectl(`member add leasehold-${n} --peer-urls=https://leasehold-${n}.leasehold-members.default.svc:2380`),
   );
 const countVoters = async () => (await leasectl('member list')).match(/started.*false$/gm).length;
+
+async function drainAndReturn(n) {
+  const node = await nodeOf(n);
+  await sh(`kubectl drain ${node}; kubectl uncordon ${node}`);
+}
 
 async function removeMember(n) {
   const [id] = new RegExp(`^\\w+(?=.*leasehold-${n})`, 'm').exec(await leasectl('member list'));
@@ -67,9 +72,9 @@ await upgrade('serverTlsSecret=server,peerTlsSecret=peer');
 const lateDrain = sh(`kubectl drain ${drained}`);
 await assert.rejects(upgrade('podAnnotations.restarted=never'), /could lose the quorum/);
 await lateDrain;
-// The evicted member has no node, so the rollout must not have stopped another.
-await sh('sleep 20');
-await leasectl('put during drain');
+// The evicted member now has no node, so the rollout must have finished with the others.
+for (const n of [1, 2])
+  assert.match(await sh(`kubectl get pod leasehold-${n} -o yaml`), /projected:/, 'the drain did not wait');
 await sh('kubectl uncordon -l kubernetes.io/hostname');
 await rollout();
 
@@ -92,15 +97,16 @@ await addMember(1);
 await waitForPod(1);
 
 for (const n of [3, 4]) {
-  log(`scale up to ${n + 1} members, during a drain`);
+  log(`scale up to ${n + 1} members, with a drain after each step`);
   await addMember(n);
+  await drainAndReturn(0);
+  await waitForPod(0);
   await upgrade(`members=${n + 1}`);
-  const node = await nodeOf(1);
-  await sh(`kubectl drain ${node}; kubectl uncordon ${node}`);
+  await drainAndReturn(0);
   await rollout();
   assert.equal(await countVoters(), n + 1);
 }
-await assert.rejects(upgrade('members=3'), /leasehold-3 is still a member/);
+await assert.rejects(upgrade('members=3'), /leasehold-3 may still be a member/);
 for (const n of [4, 3]) {
   log(`scale down to ${n} members`);
   await removeMember(n);

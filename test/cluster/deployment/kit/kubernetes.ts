@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../../cluster/launcher/poll.ts';
@@ -13,6 +14,8 @@ import { Pod } from './pod.ts';
 import { kit, log } from './steps.ts';
 
 const clone = `${kit}/clone`;
+/** Longer than an election, and shorter than the replacement of a pod. */
+const writeGapMsMax = 4_000;
 const clientFlags =
   '--endpoints=https://127.0.0.1:2379 --cacert=certs/client/ca.crt --cert=certs/client/client.crt --key=certs/client/client.key';
 
@@ -21,10 +24,10 @@ export function documented(text) {
   return readCodeBlocks('cluster/kubernetes/README.md').find((block) => block.includes(text));
 }
 
-export async function startKubernetes(dnsCacheSeconds) {
+export async function startKubernetes(dns) {
   process.env.TMPDIR = kit;
   const pods = new Map();
-  startNetwork(() => [...pods.values()].filter(({ address }) => address), dnsCacheSeconds);
+  startNetwork(() => [...pods.values()].filter(({ address }) => address), dns);
   // Its processes end with this PID namespace.
   const { sh, access } = await startControlPlane(() => {}, clone);
   void runPods((...args) => callApi(access, ...args), pods);
@@ -80,7 +83,31 @@ async function runPods(api, pods) {
   throw new Error('the test has not finished within an hour');
 }
 
-/** Has etcdctl hold a lock with a TTL of 10 s through the Service. Its loss fails the test. Returns the function that releases it. */
+/** Writes through the Service four times a second. Returns the function that stops, and returns the longest time without a write. */
+function writeSteadily() {
+  const [ca, cert, key] = ['ca.crt', 'client.crt', 'client.key'].map((file) =>
+    readFileSync(`${clone}/certs/client/${file}`),
+  );
+  let [writtenAtMs, longestMs] = [Date.now(), 0];
+  const timer = setInterval(() => {
+    longestMs = Math.max(longestMs, Date.now() - writtenAtMs);
+    assert.ok(longestMs < writeGapMsMax, 'the cluster has stopped accepting writes');
+    request('https://127.0.0.1:2379/v3/kv/put', { ca, cert, key, method: 'POST' }, (response) => {
+      if (response.resume().statusCode === 200) writtenAtMs = Date.now();
+    })
+      .on('error', () => {})
+      .end('{"key":"aw=="}');
+  }, 250);
+  return () => {
+    clearInterval(timer);
+    return longestMs;
+  };
+}
+
+/**
+ * Has etcdctl hold a lock with a TTL of 10 s through the Service. Its loss fails the test, and so does a pause in writes. Returns the
+ * function that releases it.
+ */
 export async function holdLock(leasectl) {
   const args = [...clientFlags.split(' '), 'lock', '--ttl=10', 'held'];
   const holder = spawn(`${builtEtcdPath(cacheDir)}ctl`, args, {
@@ -91,9 +118,10 @@ export async function holdLock(leasectl) {
   const onLoss = () => assert.fail('etcdctl has lost its lock');
   holder.on('exit', onLoss);
   const key = String(await until(() => holder.stdout.read())).trim();
+  const stopWriting = writeSteadily();
   return async () => {
     assert.equal((await leasectl('get --prefix held/')).trim(), key);
-    log('etcdctl has kept its lock');
+    log(`etcdctl has kept its lock, and the longest time without a write was ${stopWriting()} ms`);
     holder.off('exit', onLoss).kill();
   };
 }

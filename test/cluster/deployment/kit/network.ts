@@ -7,7 +7,7 @@ import { run } from './steps.ts';
 const ownAddress = '10.77.0.1';
 
 /** `listPods` returns the running pods. The Service also listens on 127.0.0.1, as after `kubectl port-forward`. */
-export function startNetwork(listPods, dnsCacheSeconds) {
+export function startNetwork(listPods, dns) {
   run(`mount -t tmpfs tmpfs /run; mkdir /run/exec; ip link set lo up
     ip link add pods address 02:00:00:00:00:01 type bridge; ip address add ${ownAddress}/24 dev pods; ip link set pods up
     printf 'nameserver ${ownAddress}\\nsearch default.svc.cluster.local cluster.local\\noptions ndots:5\\n' >image/etc/resolv.conf`);
@@ -32,7 +32,7 @@ export function startNetwork(listPods, dnsCacheSeconds) {
         name,
         listPods().find((pod) => name === `${pod.name}.leasehold-members.default.svc.cluster.local`)?.address,
       );
-      setTimeout(() => cache.delete(name), dnsCacheSeconds * 1_000);
+      setTimeout(() => cache.delete(name), dns.cacheSeconds * 1_000);
     }
     return cache.get(name);
   });
