@@ -318,7 +318,7 @@ export const snapshotStageBytesMax = 4 * 1024 * 1024;
  * (about 1 MiB each), and the temporary output of a LevelDB compaction (26 MiB).
  */
 export const diskReserveBytes = 64 * 1024 * 1024;
-/** How long a member must have disk space and memory to spare before its shortage ends. */
+/** How long there must be room to spare before a shortage of disk space or memory, or the alarm of a full quota, ends. */
 export const shortageEndMs = 5_000;
 /** Elements of one list in a peer message: bounds the memory that a small frame can make a member allocate. */
 export const peerListElementsMax = 1024 * 1024;

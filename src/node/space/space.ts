@@ -6,6 +6,7 @@
  * grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE alarm. Deletes, revokes and expiry always
  * pass. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), S12 (history never stops writes).
  */
+import { shortageEndMs } from '../../base/limits.ts';
 import { hasQuorum, isVoter } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { Command } from '../../state/commands/command.ts';
@@ -51,6 +52,8 @@ export class Space {
   #ticks = 0;
   /** The tick of the last command that did not fit, or of this member's election if that is later. */
   #rejectionTick = 0;
+  /** Since when this leader's alarm for the quota has had no cause. */
+  #freedSinceMs: number | undefined;
   /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
 
@@ -127,8 +130,8 @@ export class Space {
     if (this.#options.limitsHistory !== false) this.historyLimit.setBounds(this.#historyBounds(), nowMs);
     // Followers do this too, so that a new leader does not begin by sending a snapshot.
     this.#raft.pauseReplication([...this.#health.peers.keys()].filter((member) => this.#shouldPause(member)));
+    this.#clearQuotaAlarm(nowMs);
     if (this.#raft.role !== 'leader') return;
-    if (this.#rejectedBytes > 0 && this.#isQuotaFreed()) this.#setRejectedBytes(0);
     if (this.local.shortage !== undefined && this.#hasMajorityRoom) this.#transferLeadership();
   }
 
@@ -153,6 +156,13 @@ export class Space {
   #setRejectedBytes(bytes: number): void {
     this.#rejectedBytes = bytes;
     this.#health.sendReports();
+  }
+
+  /** The delay lets a script that compacts and then disarms find the alarm, as it does on etcd. */
+  #clearQuotaAlarm(nowMs: number): void {
+    const isFreed = this.#raft.role === 'leader' && this.#rejectedBytes > 0 && this.#isQuotaFreed();
+    this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
+    if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);
   }
 
   #isQuotaFreed(): boolean {

@@ -114,7 +114,9 @@ describe('the quota', () => {
     sim.run(10_000);
     expect(sim.members.map(alarms)).toEqual(Array(3).fill([sim.leader.id]));
     expect(propose(sim, sim.leader, del('00', '05'))).toBe('ok');
-    sim.run(300);
+    sim.run(4_000);
+    expect(alarms(sim.leader)).toEqual([sim.leader.id]);
+    sim.run(1_500);
     expect(sim.members.flatMap(alarms)).toEqual([]);
     expect(fill(sim, sim.leader)).toBe(5);
   });
@@ -145,7 +147,7 @@ describe('the quota', () => {
       sim.run(50_000);
       expect(propose(sim, sim.leader, put('small', ''))).toBe('noSpace');
     }
-    sim.run(15_000);
+    sim.run(20_000);
     expect(propose(sim, sim.leader, put('small', ''))).toBe('ok');
   });
 
