@@ -93,7 +93,7 @@ function warnIfMisread(options: unknown, usage: string): void {
   if ('prefix' in options && options.prefix === true)
     mistake = "there is no option prefix; a range is written { prefix: 'a/' }";
   else if ('revoke' in options && /\{.*\b(lease|session)\b/.test(usage))
-    mistake = 'a lease or session takes the place of the options';
+    mistake = 'a lease or session was passed as the options, and is not used';
   else if ('codec' in options && usage.includes('codec?')) mistake = 'the codec is not an option here';
   else return;
   warnedUsages.add(usage);

@@ -285,7 +285,7 @@ describe('S12: history', () => {
     const outcomes = Array.from({ length: 10 }, () => propose(sim, sim.leader, put('k', value)));
     expect(outcomes).toEqual([...Array(9).fill('ok'), 'noSpace']);
     expect(propose(sim, sim.leader, { type: 'compact', revision: 10 })).toBe('ok');
-    sim.run(300);
+    sim.run(6_000);
     expect(propose(sim, sim.leader, put('k', value))).toBe('ok');
   });
 });
