@@ -169,7 +169,7 @@ test('in a read-only directory the program runs with lazy compilation', () => {
 
 test('a stack trace names files and lines of the sources', () => {
   const hook = join(home, 'dist', 'bin', 'leasectl.js');
-  const throwing = "process.stdout.write = () => { throw new Error('injected failure'); };\n";
+  const throwing = "require('stream').Writable.prototype.write = () => { throw new Error('injected failure'); };\n";
   writeFileSync(hook, readFileSync(hook, 'utf8').replace('"use strict";\n', `"use strict";\n${throwing}`));
   const { stderr } = run();
   const [, file = '', line = ''] = /\((src\/programs\/leasectl\.ts):(\d+):\d+\)/.exec(stderr) ?? [];
