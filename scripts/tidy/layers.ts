@@ -150,7 +150,7 @@ export function checkExamples(sources: readonly Source[]): readonly Problem[] {
         .map(({ specifier, line }) => ({
           file: source.path,
           line,
-          reason: `examples import leasehold/client, @grpc/grpc-js and Node, not ${specifier}`,
+          reason: `examples import leasehold, @grpc/grpc-js and Node, not ${specifier}`,
         })),
     );
 }

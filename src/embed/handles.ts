@@ -2,9 +2,8 @@
 import { checkMethods } from '../client/arguments/check.ts';
 import { Client, type ClientOptions } from '../client/client.ts';
 import { closedError, type LeaseError } from '../client/errors.ts';
+import type { ListenOptions } from '../client/listen-options.ts';
 import type { MemberProcess } from './member-process.ts';
-
-type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
 
 /** A member has exited without a call of `close`. It is not restarted. */
 export class MemberFailedEvent extends Event {

@@ -54,10 +54,10 @@ export async function planMember({
     throw invalidArgument('a member with peers needs a dataDir, because it cannot rejoin without its data');
   // This member would stay in its old cluster while the others formed a new one, and each lock could have a holder in both.
   const storedUrls = [...stored.values()];
-  const strangers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
-  if (stored.size > 0 && strangers.length > all.length / 2)
+  const unknownPeers = all.filter((peer) => peer !== self && !stored.has(peer.name) && !storedUrls.includes(peer.url));
+  if (stored.size > 0 && unknownPeers.length > all.length / 2)
     throw invalidArgument(
-      `${dataDir} belongs to a cluster without ${strangers.map((peer) => peer.name).join(' and ')}; ` +
+      `${dataDir} belongs to a cluster without ${unknownPeers.map((peer) => peer.name).join(' and ')}; ` +
         'start all peers with empty directories, or restore a backup into each (docs/BACKUPS.md)',
     );
   return await plan(self, all, clientUrl, dataDir);

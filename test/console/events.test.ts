@@ -129,3 +129,8 @@ test('backfills rates from the samples taken before the page was opened', () => 
     { atMs: 100_000, renewals: 30, expired: 0, lagMs: 0 },
   ]);
 });
+
+test('shows the decimal lease ID of a log line in hexadecimal', () => {
+  const lines = [line(1_000, 'a previously renewed lease expired', { lease: '255' }, 'warn')];
+  expect(mergeEvents(status({ 1: { lines } }), [])[0].details).toContain('lease ff');
+});

@@ -1,5 +1,5 @@
 /**
- * The documented installations that take too long for CI: globally from git, and with pnpm.
+ * The documented installations that take too long for CI: globally from git, with pnpm, and with locked versions.
  * @module-tag extended
  * @module-tag posix
  */
@@ -35,4 +35,17 @@ test('pnpm installs the package without running scripts', { timeout }, async () 
     '(cd clone; npm pack); mkdir app; cd app; echo {} >package.json; npx --yes pnpm@12 add --ignore-scripts ../clone/leasehold-*.tgz',
   );
   expect(await sh(`cd app; ${takeLock}`)).toBe('locked\n');
+});
+
+test('install-package.sh installs a locked version although a newer one is compatible', {
+  timeout,
+  tags: ['linux'],
+}, async () => {
+  const manifest = await sh(`mkdir -p package/dist; cd package
+    echo '{"dependencies": {"bcryptjs": "3.0.0"}}' >package.json; npm install --package-lock-only >&2
+    mv package-lock.json dist/lockfile.json; sed -i 's/"bcryptjs": "/&^/' package.json dist/lockfile.json
+    cd ..; tar -czf locked.tgz package
+    sed "s|/opt/leasehold|$PWD/opt|g" clone/cluster/three-nodes/install-package.sh >install.sh; sh install.sh locked.tgz >&2
+    cat opt/lib/node_modules/leasehold/node_modules/bcryptjs/package.json`);
+  expect(JSON.parse(manifest).version).toBe('3.0.0');
 });

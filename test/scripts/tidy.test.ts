@@ -155,7 +155,7 @@ describe('layers', () => {
       'examples/near.ts': `${header}import { x } from '../src/client/client.ts';\nexport const c = x;\n`,
       'examples/far.ts': `${header}import { x } from 'lodash';\nexport const c = x;\n`,
     });
-    const reason = 'examples import leasehold/client, @grpc/grpc-js and Node, not';
+    const reason = 'examples import leasehold, @grpc/grpc-js and Node, not';
     expect(found).toEqual([
       `examples/far.ts:2 ${reason} lodash`,
       `examples/near.ts:2 ${reason} ../src/client/client.ts`,

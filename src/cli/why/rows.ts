@@ -57,13 +57,13 @@ function formatState({ live, end, recordedMs }: LeaseTimeline, formatTime: TimeF
 
 /** Describes a current or former holder. The rows of its lease follow if they are relevant. */
 export function holderRows(holder: Holder, timeline: LeaseTimeline | undefined, leaseRows: readonly Row[] = []): Row[] {
-  const rows = [...tenureRows(holder, timeline, leaseRows), ['  token', String(holder.token)] as const];
+  const rows = [...holdPeriodRows(holder, timeline, leaseRows), ['  token', String(holder.token)] as const];
   const identity = formatIdentity(holder.identity ?? {});
   return identity === '' ? rows : [...rows, ['  holder', identity]];
 }
 
 /** Says from when to when the key held the lock, and what ended that. */
-function tenureRows(
+function holdPeriodRows(
   { key, lease, from, to, cause, identity }: Holder,
   timeline: LeaseTimeline | undefined,
   leaseRows: readonly Row[],

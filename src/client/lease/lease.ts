@@ -3,12 +3,14 @@
  * call check the monotonic and wall clocks first, so a process that was paused too long detects the loss before it sends anything else.
  * Invariants (docs/internals/invariants.md): F7 (loss is detected after pauses).
  */
+
 import { checkMethods } from '../arguments/check.ts';
 import { createBudget } from '../budget.ts';
 import { elapsedMs } from '../clock.ts';
 import type { Core } from '../core.ts';
 import { hasCode, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
+import type { ListenOptions } from '../listen-options.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import {
   type Codec,
@@ -54,8 +56,6 @@ export class LeaseLostEvent extends Event {
     this.reason = reason;
   }
 }
-
-export type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
 
 export interface LeaseContext {
   readonly core: Core;

@@ -40,8 +40,7 @@ const batchMax = 64;
 
 export class Cleanup {
   readonly #core: Core;
-  /** The removal is known once it has begun. */
-  readonly #tracked = new Map<Uint8Array, Removal | undefined>();
+  readonly #tracked = new Map<Uint8Array, Deletion>();
 
   constructor(core: Core) {
     this.#core = core;
@@ -51,12 +50,12 @@ export class Cleanup {
    * Keys of waiters and of released locks that may still exist. They protect no running work. The client deletes them when it is closed.
    */
   get tracked(): readonly Deletion[] {
-    return [...this.#tracked].map(([key, removal]) => removal ?? { key, token: undefined });
+    return [...this.#tracked.values()];
   }
 
   /** Adds a key to `tracked`. `untrack` must be given the same object. */
   track(key: Uint8Array): void {
-    this.#tracked.set(key, undefined);
+    this.#tracked.set(key, { key, token: undefined });
   }
 
   untrack(key: Uint8Array): void {
@@ -144,7 +143,7 @@ export class Cleanup {
   }
 }
 
-/** Deletes keys in parallel batches. Never rejects: a key that remains expires with its lease. */
+/** Writes any last values, and deletes the keys in parallel batches. Never rejects: a key that remains expires with its lease. */
 export async function deleteKeys(calls: Calls, keys: readonly Deletion[], timeoutMs: number): Promise<void> {
   const rewrites = keys.flatMap(({ key, token, lastValue }) =>
     token && lastValue ? [rewriteTxn(key, token, lastValue)] : [],

@@ -63,8 +63,8 @@ export class Held implements AsyncDisposable {
 
   /**
    * Aborts before the lease can expire, when the lock is released, and shortly after someone else deletes its key or revokes its lease.
-   * Its reason is a `LeaseError`: `lease_lost`, or `not_held` if
-   * the key was deleted or the lock released. Reading it checks whether the lease has timed out.
+   * Its reason is a `LeaseError`: `lease_lost`, or `not_held` if the key was deleted or the lock released. Reading it checks whether the
+   * lease has timed out.
    */
   get signal(): AbortSignal {
     return this.lost();
@@ -134,7 +134,7 @@ export class Held implements AsyncDisposable {
     return result;
   }
 
-  /** @internal For a caller that closes the session instead of calling `release`: deletes the key of a lost lock as lost. Never rejects. */
+  /** @internal Marks and deletes the key if the lock was lost, for a caller that ends its session without `release`. Never rejects. */
   async recordLoss(settings: CallSettings): Promise<void> {
     const lastValue = this.#lostValue();
     if (lastValue !== undefined)

@@ -1,7 +1,7 @@
 /** The public interface of a registration: its key, value and events. `Registrar` does the work. */
 import { checkMethods } from '../arguments/check.ts';
 import { closedError, invalidArgument, type LeaseError } from '../errors.ts';
-import type { ListenOptions } from '../lease/lease.ts';
+import type { ListenOptions } from '../listen-options.ts';
 import { defaultSessionTtl, type Session } from '../lock/session.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Duration, KeyLike } from '../values.ts';

@@ -1,7 +1,6 @@
 /** Tells the application whether the cluster serves this client, as far as the client's own requests show. */
 import type { LeaseError } from '../errors.ts';
-
-type ListenOptions = Parameters<EventTarget['addEventListener']>[2];
+import type { ListenOptions } from '../listen-options.ts';
 
 /** A member has served the client for the first time, or again after it was disconnected. */
 export class ConnectedEvent extends Event {

@@ -79,3 +79,12 @@ test('keeps existing certificates, and renews those that expire soon', async () 
 test('the connection hint has a placeholder if no member is given', async () => {
   expect((await cert('--client=backup')).out).toContain('--endpoints=https://MEMBER_HOST:2379 ');
 });
+
+test('does not suggest a wildcard as the endpoint', async () => {
+  const created = await runLeasectl([
+    'cert',
+    `--out=${join(home, 'wildcard')}`,
+    'members=*.members.example,db.example',
+  ]);
+  expect(created.out).toContain('--endpoints=https://db.example:2379');
+});

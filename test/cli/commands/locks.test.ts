@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
@@ -121,4 +122,17 @@ test('why tells a lock that was lost in an outage from a released one', async ()
   expect((await leasectl('why released', second)).out).toContain('when it was released');
   expect(await host.lock(['command', 'true']).closed).toBe(0);
   expect((await leasectl('why command')).out).toContain('the holder released it');
+});
+
+test('why shows that a suspended leasectl lost its lock, although its lease still existed', {
+  tags: ['posix'],
+}, async () => {
+  const run = host.lock(['suspended', '--ttl=3']);
+  await expect.poll(() => run.out).toContain('suspended/');
+  expect((await leasectl('lease freeze 1m')).code).toBe(0);
+  run.child.kill('SIGSTOP');
+  await sleep(3_500);
+  run.child.kill('SIGCONT');
+  expect(await run.closed).toBe(1);
+  expect((await leasectl('why suspended')).out).toContain('had lost it before');
 });

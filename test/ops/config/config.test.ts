@@ -497,3 +497,8 @@ describe('each error is one line that names the flag and the fix', () => {
     ).toEqual([]);
   });
 });
+
+it('warns that a tilde in the data directory is not expanded', () => {
+  const { dataDir, warnings } = readConfig(['--data-dir=~/data'], {}).config;
+  expect([dataDir, warnings]).toEqual(['~/data', [expect.stringContaining('"~" is not expanded')]]);
+});
