@@ -50,6 +50,7 @@ import {
   renewedBehindCheckpoint,
   renewedDuringLongCommand,
 } from '../sim/scenarios/renewal.ts';
+import { alarmChangesAfterRestart } from '../sim/scenarios/stored-alarm.ts';
 import { corruptGroupBeforeOthers, powerFailsDuringWrites } from '../sim/scenarios/wal.ts';
 import { checkLeaseCacheInvalidation, runAuthModel } from '../state/auth/fixture.ts';
 import { checkTxnLeases } from '../state/support/leased-txns.ts';
@@ -80,6 +81,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'renewed-during-transfer': renewedDuringTransfer,
   'longer-old-log': longerOldLog,
   'overtaken-by-a-snapshot': overtakenBySnapshot,
+  'alarm-changes-after-restart': alarmChangesAfterRestart,
   'leader-dies': leaderDies,
   'slow-leader': slowLeaderTransfers,
   'all-slow': leaderStaysIfAllAreSlow,

@@ -85,7 +85,7 @@ export const rareMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['D1', 'D3'],
-    searches: ['sim:usual'],
+    searches: ['scenario:alarm-changes-after-restart'],
   },
   {
     id: 'X8',
