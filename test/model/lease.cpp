@@ -25,7 +25,7 @@ static int logMax = 4, termMax = 3, renewalMax = 1;
 static int members = 3, voters = 3, changes = 0;
 static int expires = 1, checkpoints = 1, clears = 1, empties = 0, revokes = 0, endingPuts = 0, grants = 0;
 static int countdowns = 1, transfers = 1, selfTransfers = 0, lag = 0, outbox = 0, lateResponses = 0, raiseOnArrival = 0, transferFirst = 0;
-static int load = 0;
+static int load = 0, followerCommits = 0, forwards = 0;
 static int bits = 24, seconds = 600, trace = 1;
 
 struct Option {
@@ -60,6 +60,8 @@ static const Option options[] = {
     {"raiseOnArrival", &raiseOnArrival, "1: a renewal in flight raises the deadline when it arrives"},
     {"transferFirst", &transferFirst, "1: a TTL transfer also takes precedence over a checkpoint"},
     {"load", &load, "1: empty entries are clients' long commands, and L4 and L12 are checked; needs exact clocks"},
+    {"followerCommits", &followerCommits, "1: a follower commits what the leader has announced as durable, and acks may be late"},
+    {"forwards", &forwards, "1: renewals are forwarded by followers, and take any time to reach the leader"},
     {"bits", &bits, "capacity for 2^bits states, of 14 bytes each"},
     {"seconds", &seconds, "time limit"},
     {"trace", &trace, "0: do not print the steps to a violation"},
@@ -75,6 +77,7 @@ enum Guard {
   PAUSE, PAUSE_COMMITTED, LAST_ENTRY, LAST_TERM, TRANSFER_STAMP, TRANSFER_RAISED,
   ONE_CHANGE, OWN_FIRST, LEARNER_ROUNDS, LEARNER_COMMITS, NEWEST_VOTERS, VOTERS_AT_END, DIRECTORY,
   CLOCK_RUNS, EXPIRY_FIRST, EXPIRY_OVERLAPS, WAITING_RENEWAL, TTL_FROM_RESPONSE,
+  ANNOUNCED_INDEX, ANNOUNCE_QUORUM, ANNOUNCED_TERM, FORWARD_TERM, FORWARD_QUORUM,
   GUARDS
 };
 struct GuardText {
@@ -123,6 +126,11 @@ static const GuardText guardTexts[GUARDS] = {
     {"expiryOverlaps", "... even if a checkpoint of the lease is pending"},
     {"waitingRenewal", "no expire while a renewal waits for an entry"},
     {"ttlFromResponse", "... and that renewal's TTL counts from its response"},
+    {"announcedIndex", "the read index covers the entries that followers may have committed"},
+    {"announceQuorum", "the leader announces its durable index only to a follower with which it is a quorum"},
+    {"announcedTerm", "a follower commits by itself only an entry of the current term"},
+    {"forwardTerm", "a forwarded renewal confirms the leader only if it was sent in the leader's term"},
+    {"forwardQuorum", "... by a follower with which the leader is a quorum"},
 };
 static bool removed[GUARDS];
 static inline bool enabled(Guard guard) { return !removed[guard]; }
@@ -169,6 +177,8 @@ struct Renewal {
   u8 grantIndex, existed;
   /** Used only with `load`: whether the leader found that it must wait for an entry. */
   u8 waits;
+  /** Set until a forwarded renewal reaches the leader. `acks` then holds its follower. */
+  u8 inTransit;
 };
 constexpr int DONE = 15;
 
@@ -194,6 +204,8 @@ struct Member {
   u8 match[memberCapacity];
   /** Used only with `load`: the ticks of real time until this primary should expire the lease. No rule reads it. */
   u8 realLeft;
+  /** The longest log that this leader has announced as durable, and that this follower was told of; 0 once it is committed. */
+  u8 announced, leaderDurable;
 };
 
 struct State {
@@ -310,12 +322,12 @@ static Set votersOf(const State& s, const Member& m) { return votersOf(s, m, m.l
 static int size(Set set) { return __builtin_popcount(set); }
 static bool isQuorum(Set voters, Set set, bool learnersToo = false) { return 2 * size(learnersToo ? set : set & voters) > size(voters); }
 
-/** Marks the leader's first `length` entries as chosen, that is, stored on a quorum. */
-static void choose(State& s, Member& leader, int length) {
-  leader.committed = std::max<int>(leader.committed, length);
-  if (chosenIn(s, leader) < std::min<int>(length, s.chosenLength)) violate(R4, "two entries are chosen for one index");
+/** Marks a member's first `length` entries as chosen, that is, stored on a quorum. */
+static void choose(State& s, Member& by, int length) {
+  if (by.leads) by.committed = std::max<int>(by.committed, length);
+  if (chosenIn(s, by) < std::min<int>(length, s.chosenLength)) violate(R4, "two entries are chosen for one index");
   for (; s.chosenLength < length; s.chosenLength++) {
-    Entry e = leader.log[s.chosenLength];
+    Entry e = by.log[s.chosenLength];
     Lease before = s.chosen;
     bool effective = apply(s.chosen, e);
     s.chosenTerm = e.term;
@@ -342,10 +354,11 @@ static void commit(State& s, int n) {
   }
   for (u8& match : m.match)
     if (match <= m.committed) match = 0;
+  if (m.announced <= m.committed) m.announced = 0;
 }
 
 static void loseLeadership(Member& m) {
-  m.leads = m.committed = m.pausedUntil = m.transferUsed = m.earlierRound = m.realLeft = 0;
+  m.leads = m.committed = m.pausedUntil = m.transferUsed = m.earlierRound = m.realLeft = m.announced = 0;
   m.queued = entry(NOTHING, 0);
   for (u8& match : m.match) match = 0;
   if (enabled(DEMOTION)) m.promoted = m.deadline = m.ackedDeadline = 0;
@@ -359,6 +372,7 @@ static void follow(Member& m, int term) {
   if (m.term >= term) return;
   if (m.leads) loseLeadership(m);
   m.term = term;
+  m.leaderDurable = 0;
 }
 
 // ── Deadlines ───────────────────────────────────────────────────────────────────────────────────────────────────────────────────
@@ -437,6 +451,7 @@ static void lead(State& s, int n, int term) {
   if (m.leads) loseLeadership(m);
   m.term = term;
   m.leads = 1;
+  m.leaderDurable = 0;
   m.committed = chosenIn(s, m);
   if (m.committed < s.chosenLength) violate(R4, "a leader lacks a chosen entry");
   m.log[m.length++] = entry(EMPTY, term);
@@ -489,6 +504,34 @@ static void completeRound(const State& s, const Member& m, Renewal& r) {
   r.acks = r.firstVoters = 0;
 }
 
+/** A client sends a renewal that will reach this leader. */
+static Renewal& sendRenewal(const State& s, Member& m) {
+  Renewal& r = *std::find_if(m.renewals, m.renewals + renewalCapacity, [](const Renewal& each) { return !each.inFlight; });
+  r.inFlight = 1, r.term = m.term, r.left = ttl;
+  r.existed = s.chosen.isLive;
+  r.minGeneration = s.chosen.isLive ? s.chosen.generation : s.chosen.grantCount;
+  return r;
+}
+
+static void receiveRenewal(const State& s, Member& m, Renewal& r) {
+  r.confirmed = (!enabled(FRESH_ROUND) && m.earlierRound) || (!enabled(FORWARD_QUORUM) && r.inTransit);
+  r.inTransit = 0, r.own = ownApplied(m), r.localLeft = grantedSteps();
+  // It waits only for entries that revoke or grant this lease.
+  int readIndex = std::max<int>(m.committed, enabled(ANNOUNCED_INDEX) ? m.announced : 0);
+  for (int i = m.applied; i < m.length; i++) {
+    if (m.log[i].kind == REVOKE && enabled(PENDING_REVOKE)) r.readIndex = i + 1;
+    if (m.log[i].kind == PUT && i < readIndex && enabled(READ_INDEX)) r.readIndex = i + 1;
+    if (m.log[i].kind == GRANT && i < readIndex && enabled(GRANT_INDEX)) r.grantIndex = i + 1;
+  }
+  if (!enabled(VOTERS_AT_END)) r.firstVoters = votersOf(s, m);
+  if (enabled(ROUND) && !r.confirmed) completeRound(s, m, r);
+  // If its follower and the leader are no quorum, it needs a whole round.
+  r.acks = 0;
+  if (!raiseOnArrival || !m.promoted || !leaseAt(m, m.applied).isLive) return;
+  m.deadline = std::max<int>(m.deadline, grantedSteps());
+  if (load) m.realLeft = ttl;
+}
+
 static void renew(Member& m, int steps) {
   m.ackedDeadline = enabled(LATER_DEADLINE) ? std::max<int>(m.ackedDeadline, steps) : steps;
   m.deadline = enabled(LATER_DEADLINE) ? std::max<int>(m.deadline, steps) : steps;
@@ -529,6 +572,7 @@ static int knownIn(const State& s, const Member& m) {
 static void normalize(State& s) {
   for (Member& m : s) {
     if (!lag && !m.leads) applyTo(s, m, std::max<int>(m.applied, knownIn(s, m)));
+    if (m.leaderDurable <= m.applied) m.leaderDurable = 0;
     if (!isTransferUsable(s, m)) m.transfer = TtlTransfer{};
     if (enabled(COUNTDOWN_AT_APPLY)) continue;
     for (int i = 0; i < logCapacity; i++)
@@ -656,6 +700,11 @@ static void forEachStep(const State& s, Visit visit) {
     if (lag && !m.leads && m.applied < knownIn(s, m))
       step(change([&](State& t, Member& u) { applyTo(t, u, u.applied + 1); }), label("applies entry " + number(m.applied + 1)));
 
+    // A follower commits by itself, at any time in its term. The leader may have been replaced.
+    int durable = std::min(m.leaderDurable, m.length);
+    if (durable > 0 && (m.log[durable - 1].term == m.term || !enabled(ANNOUNCED_TERM)))
+      step(change([&](State& t, Member& u) { choose(t, u, durable); }), label("commits up to entry " + number(durable)));
+
     if (!m.leads) continue;
     step(change([](State&, Member& u) { loseLeadership(u); }), label("steps down"));
 
@@ -665,6 +714,7 @@ static void forEachStep(const State& s, Visit visit) {
       if (f == n || other.term > m.term) continue;
       int known = 0;
       while (known < other.length && known < m.length && same(other.log[known], m.log[known])) known++;
+      auto receiveAck = [&](State& t, Member& u, int length) { u.match[f] = u.log[length - 1].term == u.term ? length : 0, commit(t, n); };
       for (int length = known + 1; length <= m.length; length++)
         step(change([&](State& t, Member& u) {
                Member& g = t.member[f];
@@ -675,10 +725,11 @@ static void forEachStep(const State& s, Visit visit) {
                  if (!enabled(COUNTDOWN_AT_APPLY)) g.arrived[i] = addDrift(g.log[i].remaining);
                }
                g.length = length;
-               u.match[f] = u.log[length - 1].term == u.term ? length : 0;
-               commit(t, n);
+               if (!followerCommits) receiveAck(t, u, length);
              }),
              label("sends " + name(f) + " its log up to entry " + number(length)));
+      if (followerCommits && other.term == m.term && known > m.committed)
+        step(change([&](State& t, Member& u) { receiveAck(t, u, known); }), label("gets an ack of its log from " + name(f)));
     }
 
     // The leader applies committed entries. Its first entry and all earlier ones are applied in one step.
@@ -753,6 +804,12 @@ static void forEachStep(const State& s, Visit visit) {
              }),
              label("appends the voters " + nameAll(voting ^ 1 << f)));
 
+    // The leader announces its durable index, which may overtake the entries.
+    for (int f = 0; f < members && followerCommits && mayChange && m.length > m.committed; f++)
+      if (f != n && s.member[f].term <= m.term && (isQuorum(voting, 1 << n | 1 << f) || !enabled(ANNOUNCE_QUORUM)))
+        step(change([&](State& t, Member& u) { follow(t.member[f], u.term), u.announced = t.member[f].leaderDurable = u.length; }),
+             label("announces entry " + number(m.length) + " to " + name(f)));
+
     // The leader transfers the remaining TTL. A delayed message would only make the receiver's deadline later.
     if (m.promoted && lease.isLive)
       for (int f = 0; f < members; f++)
@@ -767,24 +824,17 @@ static void forEachStep(const State& s, Visit visit) {
                });
 
     // A renewal arrives without network delay, which is the strictest case.
-    if (inFlightCount < renewalMax)
-      step(change([&](State& t, Member& u) {
-             Renewal* free = std::find_if(u.renewals, u.renewals + renewalCapacity, [](const Renewal& r) { return !r.inFlight; });
-             *free = Renewal{1, u.term, u8(!enabled(FRESH_ROUND) && u.earlierRound), u8(ownApplied(u)), u8(ttl), u8(grantedSteps()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0};
-             // It waits only for entries that revoke or grant this lease.
-             for (int i = u.applied; i < u.length; i++) {
-               if (u.log[i].kind == REVOKE && enabled(PENDING_REVOKE)) free->readIndex = i + 1;
-               if (u.log[i].kind == PUT && i < u.committed && enabled(READ_INDEX)) free->readIndex = i + 1;
-               if (u.log[i].kind == GRANT && i < u.committed && enabled(GRANT_INDEX)) free->grantIndex = i + 1;
-             }
-             free->existed = t.chosen.isLive;
-             if (!enabled(VOTERS_AT_END)) free->firstVoters = voting;
-             if (enabled(ROUND) && !free->confirmed) completeRound(t, u, *free);
-             free->minGeneration = t.chosen.isLive ? t.chosen.generation : t.chosen.grantCount;
-             if (raiseOnArrival && u.promoted && lease.isLive) u.deadline = std::max<int>(u.deadline, grantedSteps());
-             if (raiseOnArrival && u.promoted && lease.isLive && load) u.realLeft = ttl;
-           }),
-           label("receives a renewal"));
+    if (inFlightCount < renewalMax && !forwards)
+      step(change([](State& t, Member& u) { receiveRenewal(t, u, sendRenewal(t, u)); }), label("receives a renewal"));
+    for (int f = 0; f < members && inFlightCount < renewalMax && forwards; f++)
+      if (f != n && (s.member[f].term <= m.term || !enabled(FORWARD_TERM)))
+        step(change([&](State& t, Member& u) {
+               follow(t.member[f], u.term);
+               Renewal& r = sendRenewal(t, u);
+               // Among three fixed voters, `exchange` does not rename sets, and any follower completes the quorum.
+               r.inTransit = 1, r.acks = isStatic() ? t.firstVoters : 1 << f;
+             }),
+             label("is sent a renewal by " + name(f)));
     if (!enabled(FRESH_ROUND) && !m.earlierRound)
       for (int f = 0; f < members; f++)
         if (f != n && s.member[f].term <= m.term && isQuorum(voting, 1 << n | 1 << f))
@@ -801,6 +851,10 @@ static void forEachStep(const State& s, Visit visit) {
       auto change = [&](auto what) { return [n, k, what](State& t) { what(t, t.member[n], t.member[n].renewals[k]); }; };
       auto label = [&](std::string text) { return [&, text](State&) { return name(n) + " " + text; }; };
       step(change([](State&, Member&, Renewal& q) { q = Renewal{}; }), label("drops a renewal"));
+      if (r.inTransit) {
+        if (leads) step(change(receiveRenewal), label("receives a forwarded renewal"));
+        continue;
+      }
       if (!r.confirmed && enabled(ROUND))
         for (int f = 0; f < members; f++)
           if (f != n && s.member[f].term <= r.term && !(r.acks >> f & 1) && (roundVoters(s, m, r) >> f & 1 || !enabled(LEARNER_ROUNDS)))

@@ -60,6 +60,8 @@ export function search(program: string, args: string): Promise<SearchResult> {
 }
 
 const underLoad = 'load=1 slowest=1 raiseOnArrival=1 transfers=0';
+const throughFollowers = 'followerCommits=1 forwards=1 slowest=1';
+const fullTtls = 'checkpoints=0 clears=0 transfers=0';
 
 /** Checkpoint countdowns and TTL transfers are enabled unless an argument disables them. Clocks are exact with `slowest=1`. */
 export const bounds: readonly Run[] = [
@@ -105,6 +107,16 @@ export const bounds: readonly Run[] = [
   { args: `${underLoad} log=4 terms=1 empties=2`, expected: 'holds' },
   { args: `${underLoad} log=4 terms=2 empties=1`, expected: 'holds' },
   { args: `${underLoad} log=3 terms=1 empties=1 puts=1 grants=1`, expected: 'holds' },
+  { args: `${throughFollowers} ${fullTtls} log=2 terms=2 puts=1 grants=1`, expected: 'holds', short: true },
+  { args: `${throughFollowers} ${fullTtls} log=3 puts=1 grants=1`, expected: 'holds' },
+  { args: `${throughFollowers} ${fullTtls} log=3 terms=2 revokes=1 grants=1`, expected: 'holds' },
+  { args: `${throughFollowers} log=3 transfers=0`, expected: 'holds' },
+  { args: `${throughFollowers} log=4 terms=2 transfers=0`, expected: 'holds' },
+  { args: `${throughFollowers} log=3 terms=2 empties=1 checkpoints=0 clears=0`, expected: 'holds' },
+  { args: `${throughFollowers} ${fullTtls} members=4 changes=1 log=3 terms=2 ttl=1`, expected: 'holds' },
+  { args: `${throughFollowers} ${fullTtls} members=4 voters=4 changes=1 log=3 terms=2 ttl=1`, expected: 'holds' },
+  { args: `forwards=1 slowest=1 ${fullTtls} members=4 changes=2 log=4 terms=2 ttl=1`, expected: 'holds' },
+  { args: 'forwards=1 log=3 slowest=2 units=2 fastest=3 terms=2', expected: 'holds' },
 ];
 
 /** Each run removes one guard. The last three guards are redundant, so the invariants still hold. */
@@ -165,6 +177,23 @@ export const guards: readonly Run[] = [
   { args: `without=expiryOverlaps ${underLoad} log=4 terms=1 empties=2`, expected: 'L4', short: true },
   { args: `without=waitingRenewal ${underLoad} log=4 terms=1 empties=2`, expected: 'L12', short: true },
   { args: `without=ttlFromResponse ${underLoad} log=4 terms=1 empties=2`, expected: 'L12', short: true },
+  { args: `without=announcedIndex ${throughFollowers} ${fullTtls} log=2 terms=1 puts=1`, expected: 'L2', short: true },
+  {
+    args: `without=announceQuorum ${throughFollowers} ${fullTtls} members=4 log=2 terms=2`,
+    expected: 'R4',
+    short: true,
+  },
+  {
+    args: `without=announcedTerm ${throughFollowers} ${fullTtls} log=2 terms=2 empties=2`,
+    expected: 'R4',
+    short: true,
+  },
+  { args: `without=forwardTerm ${throughFollowers} ${fullTtls} log=2 terms=2 only=L1`, expected: 'L1', short: true },
+  {
+    args: `without=forwardQuorum forwards=1 slowest=1 ${fullTtls} members=4 log=2 terms=2 only=L1`,
+    expected: 'L1',
+    short: true,
+  },
   { args: 'without=countdownAtApply log=4 slowest=1 transfers=0', expected: 'holds' },
   { args: 'without=transferRaised log=3 slowest=1 raiseOnArrival=1 checkpoints=0 clears=0', expected: 'holds' },
   {
