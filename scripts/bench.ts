@@ -1,6 +1,7 @@
 /** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
 import { busyClient } from './bench/busy-client.ts';
 import { capacity } from './bench/capacity.ts';
+import { freshness } from './bench/compare/freshness.ts';
 import { peak } from './bench/compare/peak.ts';
 import { roundTrips } from './bench/compare/round-trips.ts';
 import { stock } from './bench/compare/stock.ts';
@@ -19,6 +20,7 @@ const benchmarks = new Map<string, Benchmark>(
   Object.entries({
     stock,
     'round-trips': roundTrips,
+    freshness,
     peak,
     late,
     power,

@@ -1,12 +1,12 @@
-/** Memory, idle CPU and restart time of a cluster that is empty, holds many leases, or holds many keys. */
+/** Memory, idle CPU and restart time of a cluster that is empty, or has many leases, keys or watchers. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { metric } from '../../cluster/launcher/member-process.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
 import { withLeasehold } from './clusters.ts';
-import { callOrThrow, withConnection } from './load/calls.ts';
-import type { Connection } from './load/connection.ts';
-import { paths, requests } from './load/messages.ts';
+import { callOrThrow, StreamCall, withConnection } from './load/calls.ts';
+import { Connection } from './load/connection.ts';
+import { Fields, paths, requests } from './load/messages.ts';
 import { callAll } from './load/prepare.ts';
 import { type Benchmark, select } from './options.ts';
 import { cpuSeconds, residentMib } from './process-stats.ts';
@@ -14,29 +14,61 @@ import { progress, type Row, table } from './report.ts';
 
 const grant = requests.grant(36_000);
 const value = Buffer.alloc(100, 'v');
+const key = (n: number): Buffer => Buffer.from(`bench/key/${String(n).padStart(10, '0')}`);
 const putsPerTxn = 64;
 const restartTimeoutMs = 120_000;
+const watchersPerConnection = 1_000;
+
+type Kind = 'leases' | 'keys' | 'watchers';
+
+interface Usage {
+  readonly memoryMib: number;
+  readonly cpuPercent: number;
+  readonly restartSeconds: number;
+}
 
 export const capacity: Benchmark = {
-  summary: 'memory, idle CPU and restart time with many leases or keys',
-  defaults: { leases: 1_000_000, keys: 1_000_000, millis: 4_000, only: '' },
-  async run({ leases, keys, millis, only }) {
-    const states = { empty: { leases: 0, keys: 0 }, leases: { leases, keys: 0 }, keys: { leases: 0, keys } };
-    const rows: Row[] = [];
-    for (const name of select(['empty', 'leases', 'keys'], only))
-      rows.push(await withLeasehold(3, (cluster) => measure(cluster, states[name].leases, states[name].keys, millis)));
+  summary: 'memory, idle CPU and restart time with many leases, keys or watchers, and with a tenth as many',
+  defaults: { leases: 1_000_000, keys: 1_000_000, watchers: 100_000, millis: 4_000, only: '' },
+  async run(options) {
+    const kinds = select(['leases', 'keys', 'watchers'], options.only);
+    const run = (counts: Partial<Record<Kind, number>>): Promise<Usage> =>
+      withLeasehold(3, (cluster) => measure(cluster, counts, options.millis));
+    const empty = await run({});
+    const rows: Row[] = [['empty', 0, empty.memoryMib, '', empty.cpuPercent, empty.restartSeconds]];
+    for (const kind of kinds) {
+      for (const count of [Math.ceil(options[kind] / 10), options[kind]]) {
+        const { memoryMib, cpuPercent, restartSeconds } = await run({ [kind]: count });
+        const bytesEach = ((memoryMib - empty.memoryMib) * 2 ** 20) / count;
+        rows.push([kind, count, memoryMib, bytesEach, cpuPercent, restartSeconds]);
+      }
+    }
     return table(
-      ['Leases', 'Keys', 'Memory per member, MiB', 'Idle CPU per member, %', 'Restart of all members, s'],
+      [
+        'Contents',
+        'Count',
+        'Memory per member, MiB',
+        'Bytes each',
+        'Idle CPU per member, %',
+        'Restart of all members, s',
+      ],
       rows,
     );
   },
 };
 
-async function measure(cluster: ProcessCluster, leases: number, keys: number, idleMs: number): Promise<Row> {
+async function measure(
+  cluster: ProcessCluster,
+  { leases = 0, keys = 0, watchers = 0 },
+  idleMs: number,
+): Promise<Usage> {
   const { members } = cluster;
   const leader = await cluster.leader();
-  progress(`creating ${leases} leases and ${keys} keys`);
+  progress(`creating ${leases} leases, ${keys} keys and ${watchers} watchers`);
   await withConnection(leader.endpoint, (connection) => fill(connection, leases, keys));
+  const watching: Connection[] = [];
+  for (let first = 0; first < watchers; first += watchersPerConnection)
+    watching.push(await watch(leader.endpoint, first, Math.min(watchersPerConnection, watchers - first)));
   // Lets the members finish their backend writes.
   await sleep(idleMs);
   const pids = members.map(({ pid }) => pid);
@@ -44,6 +76,7 @@ async function measure(cluster: ProcessCluster, leases: number, keys: number, id
   await sleep(idleMs);
   const cpuPercent = (100 * (cpuSeconds(pids) - cpuBefore)) / (idleMs / 1_000) / members.length;
   const memoryMib = Math.max(...pids.map(residentMib));
+  for (const connection of watching) connection.close();
 
   await Promise.all(members.map((member) => member.stop('SIGKILL')));
   const startMs = performance.now();
@@ -53,11 +86,10 @@ async function measure(cluster: ProcessCluster, leases: number, keys: number, id
   await retry(tryGrant, restartTimeoutMs);
   const restartSeconds = (performance.now() - startMs) / 1_000;
   if (((await metric(leader, 'lease_active')) ?? 0) <= leases) throw new Error('leases were lost in the restart');
-  return [leases, keys, memoryMib, cpuPercent, restartSeconds];
+  return { memoryMib, cpuPercent, restartSeconds };
 }
 
 async function fill(connection: Connection, leases: number, keys: number): Promise<void> {
-  const key = (n: number): Buffer => Buffer.from(`bench/key/${String(n).padStart(10, '0')}`);
   const txn = (n: number): Buffer => {
     const first = n * putsPerTxn;
     return requests.putAll(
@@ -67,4 +99,23 @@ async function fill(connection: Connection, leases: number, keys: number): Promi
   };
   if (leases > 0) await callAll([connection], paths.grant, () => grant, leases);
   if (keys > 0) await callAll([connection], paths.txn, txn, Math.ceil(keys / putsPerTxn));
+}
+
+/** Opens a connection with one stream, and resolves once it watches `count` keys. */
+async function watch(endpoint: string, first: number, count: number): Promise<Connection> {
+  const connection = new Connection(endpoint);
+  await connection.ready;
+  const creates = Array.from({ length: count }, (_, n) => requests.watch(key(first + n), Buffer.alloc(0)));
+  const canceledField = 4;
+  let created = 0;
+  return await new Promise((resolve, reject) => {
+    const onResponse = (bytes: Buffer, from: number, to: number): void => {
+      if (new Fields().reset(bytes, from, to).find(canceledField)) reject(new Error('a watcher was refused'));
+      else if (++created === count) resolve(connection);
+    };
+    const call = new StreamCall(connection, onResponse, (text) => reject(new Error(`the watch ended: ${text}`)));
+    connection.open(paths.watch, call);
+    for (const create of creates) connection.send(call, create);
+    connection.flush();
+  });
 }

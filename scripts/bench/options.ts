@@ -19,6 +19,7 @@ const flags = {
   millis: ['duration of one measurement in milliseconds, at least 1', integerFrom(1)],
   leases: ['number of leases, at least 1', integerFrom(1)],
   keys: ['number of keys with 100-byte values, at least 1', integerFrom(1)],
+  watchers: ['number of watchers on one member, at least 1', integerFrom(1)],
   ttl: ['lease TTL in seconds, at least 2', integerFrom(2)],
   busy: ['number of busy processes per core', integerFrom(0)],
 } as const;

@@ -120,6 +120,11 @@ export interface Member {
   propose(command: Command, ctx: RequestContext): Promise<Outcome>;
   /** A linearizable read barrier: resolves when this member has applied everything committed before the call. Throws `UnavailableError`. */
   barrier(ctx: RequestContext): Promise<void>;
+  /**
+   * Resolves when this member has applied the entries that it has just received, or after a few milliseconds. Returns undefined if there is
+   * nothing to wait for. It never fails and guarantees nothing, but lets a serializable read see a write that another member acknowledged.
+   */
+  localBarrier(): Promise<void> | undefined;
   /** Callback forms of `propose`, `barrier` and `timeToLive`. The waiter is called asynchronously, outside the node's turn. */
   proposeFor(waiter: Waiter<Outcome>, command: Command, ctx: RequestContext): void;
   barrierFor(waiter: Waiter<void>, ctx: RequestContext): void;

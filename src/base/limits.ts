@@ -12,8 +12,11 @@ export const entryPayloadBytesMax = 1024 * 1024;
 export const uncommittedBytesMax = 128 * 1024 * 1024;
 /** Entry payload bytes in one append message. */
 export const appendBytesMax = 1024 * 1024;
-/** Longest wait for an append to carry a new commit index to a follower. A follower with waiting clients is told at once. */
-export const commitNoticeMsMax = 1;
+/**
+ * Bytes of uncommitted entries above which the leader does not announce its durable index. Linearizable reads wait for announced entries,
+ * and a link of 1 Mbit/s carries this many in a second.
+ */
+export const announcedBytesMax = 128 * 1024;
 /** Unacknowledged appends to one follower. */
 export const appendsInFlightMax = 256;
 /**

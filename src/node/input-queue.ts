@@ -29,11 +29,6 @@ export class InputQueue {
     return this.#inputs.length + this.#leaseInputs.length;
   }
 
-  /** The length, not counting a WAL sync at the head of the queue. */
-  get lengthWithoutSync(): number {
-    return this.length - (this.#inputs[0]?.type === 'persisted' ? 1 : 0);
-  }
-
   /** The approximate size of the queued large writes from local clients. */
   get largeBytes(): number {
     return this.#largeBytes;
@@ -103,7 +98,7 @@ function largeWriteBytes(input: Input): number {
  */
 function estimateWork(input: Input): number {
   if (input.type === 'leaseQueries') return input.count;
-  if (input.type === 'barrier') return commandWork;
+  if (input.type === 'barrier' || input.type === 'localBarrier') return commandWork;
   if (input.type === 'message' && input.message.type === 'forwardCommands')
     return commandWork * input.message.commands.length;
   if (input.type !== 'propose') return 1;

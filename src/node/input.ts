@@ -24,6 +24,8 @@ export type Input =
     }
   /** Linearizable read barrier: `reply` is called once this member has applied everything committed at the time of the request. */
   | { readonly type: 'barrier'; readonly timeoutMs: number; readonly reply: (response: BarrierResponse) => void }
+  /** Calls `reply` once this member has applied what it can commit with the messages that it has received. It contacts no member. */
+  | { readonly type: 'localBarrier'; readonly timeoutMs: number; readonly reply: () => void }
   /** Calls `reply` once the versions compacted at `revision` are gone from this member's memory and backend. */
   | {
       readonly type: 'awaitCompaction';

@@ -59,7 +59,6 @@ import type { Input } from './input.ts';
 import { InputQueue } from './input-queue.ts';
 import { LeaderTasks } from './leader/leader-tasks.ts';
 import { LeaseResponder } from './leader/lease-responder.ts';
-import { ReplicationPacer } from './leader/replication-pacer.ts';
 import { LeaseHistory } from './lease-history.ts';
 import type { NodeInitialState, NodeOptions } from './options.ts';
 import { isDigestMessage, type PeerMessage } from './peer-message.ts';
@@ -110,7 +109,6 @@ export class Node {
     (from, reason) => this.raft.reportInvalid('malformed', from, reason),
   );
   readonly #applier: Applier;
-  readonly #pacer: ReplicationPacer;
   readonly corruptionChecker: CorruptionChecker;
   readonly health: Health;
   readonly space: Space;
@@ -128,11 +126,16 @@ export class Node {
     this.#ports = ports;
     const prng = new Prng(options.seed, 'raft');
     const raft = new Raft(
-      { ...options, id: options.member, heartbeatTicks: 1, random: () => prng.unit() },
+      {
+        ...options,
+        id: options.member,
+        heartbeatTicks: 1,
+        random: () => prng.unit(),
+        readsDurableIndex: (member) => ports.peers.readsDurableIndex?.(member) === true,
+      },
       restored.raft,
     );
     this.raft = raft;
-    this.#pacer = new ReplicationPacer(raft, ports, options.spareBurst);
     this.#applier = new Applier((entry) => this.#applyEntry(entry), options);
     this.#machine = this.#applier.attach(restored.machine);
     this.watchHub = new WatchHub(this.#machine.history);
@@ -168,21 +171,15 @@ export class Node {
     return this.options.electionTicks * this.options.ticksPerRaftTick * this.options.tickMs;
   }
 
-  /**
-   * Queues an input and requests a turn. No turn is requested for a leader's WAL fsync that completes before the followers' responses. That
-   * fsync cannot commit anything by itself, so it is handled in the turn that a response causes.
-   */
+  /** Queues an input and requests a turn. */
   enqueue(input: Input): void {
     this.queue.push(input);
-    if (input.type !== 'persisted' || !this.raft.canDeferPersisted) this.#wake();
+    this.#wake();
   }
 
-  /**
-   * The number of queued inputs, which `TurnLoop` (`src/server/turn-loop.ts`) uses to detect load. A completed WAL fsync at the head is not
-   * counted, because `enqueue` leaves it waiting even with a single client.
-   */
+  /** The number of queued inputs, which `TurnLoop` (`src/server/turn-loop.ts`) uses to detect load. */
   get queued(): number {
-    return this.queue.lengthWithoutSync;
+    return this.queue.length;
   }
 
   /**
@@ -191,6 +188,12 @@ export class Node {
    */
   get hasPendingRequests(): boolean {
     return this.#clients.hasPending || this.queue.hasMoreThanTicks;
+  }
+
+  /** Whether a `localBarrier` input may soon lead to a newer state. That is not so during a long command. */
+  get mayApplySoon(): boolean {
+    if (this.#applier.busy) return false;
+    return this.#machine.appliedIndex < this.raft.expectedCommit || this.queue.hasMoreThanTicks;
   }
 
   /** Whether this member is shutting down or has no valid state. */
@@ -214,7 +217,7 @@ export class Node {
     if (busy) this.#leaderTasks.primary.findDueLeases(this.#clock.dueMs);
     if (busy) this.#proposer.submitForRenewals(this.#leaderTasks, nowMs);
     else this.#submit(nowMs);
-    const ready = this.#pacer.takeReady(nowMs, !busy);
+    const ready = this.raft.takeReady(!busy);
     if (ready !== undefined) this.#processReady(ready, nowMs);
     this.#applier.run(this.#ports);
     this.#respondToLeaseQueries(nowMs);
@@ -260,7 +263,7 @@ export class Node {
     if (ready.roundsLost) this.#clients.reads.onRoundsLost(nowMs);
     if (ready.readState !== undefined) {
       const { upTo, index } = ready.readState;
-      this.#clients.reads.confirmRound(upTo, index);
+      this.#clients.reads.confirmRound(ready.readState);
       if (this.#leaderTasks.leaderTerm !== undefined) this.#leaderTasks.primary.confirmRound(upTo, index);
     }
     if (ready.committed.length > 0) this.#applier.add(ready.committed);
@@ -364,6 +367,9 @@ export class Node {
       case 'leaseQueries':
       case 'awaitCompaction':
         this.#clients.submit(input, nowMs);
+        break;
+      case 'localBarrier':
+        this.#clients.reads.waitForIndex(this.raft.expectedCommit, this.raft.term, input, nowMs);
         break;
       case 'persisted':
         this.raft.persisted();

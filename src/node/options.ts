@@ -35,11 +35,6 @@ export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observ
   readonly logTrailingEntriesMax?: number;
   /** The payload limit of one append; the default is in `limits.ts`. A low limit makes a log conflict span several appends. */
   readonly appendBytesMax?: number | undefined;
-  /**
-   * How many sends to spare followers (those that the quorum does not need) may go undelayed in a burst (see `ReplicationPacer` in
-   * `leader/replication-pacer.ts`). With 0, they are delayed under light load too.
-   */
-  readonly spareBurst?: number | undefined;
   /** Interval and step size of checks of the state in memory; the defaults are in `limits.ts`. */
   readonly memoryCheck?: MemoryCheckOptions;
   /** Size of the steps in which commands are applied and keys are read, and how many of them one turn takes; for tests. */

@@ -75,6 +75,8 @@ export interface PeersPort {
   isAuthenticated?(member: MemberId): boolean;
   /** False for a member whose release exchanges no health reports. Without this method, no member does. */
   reportsHealth?(member: MemberId): boolean;
+  /** Whether a member is connected, and its release reads the message `durableIndex`. Without this method, none does. */
+  readsDurableIndex?(member: MemberId): boolean;
 }
 
 export interface SnapshotsPort {

@@ -26,6 +26,21 @@ const packedBytesPerTurnMax = entryPayloadBytesMax / 2;
  * otherwise extend that backlog without limit, and every expiry waits for it (L4).
  */
 const applyBacklogEntriesMax = 4;
+/**
+ * The commands that a follower may commit before the leader. The others, such as changes to alarms and permissions, affect how the leader
+ * treats the client's next request (docs/decisions/0066).
+ */
+const followerCommitTypes: ReadonlySet<Command['type']> = new Set([
+  'put',
+  'deleteRange',
+  'txn',
+  'grant',
+  'revoke',
+  'expire',
+  'checkpoint',
+  'clear',
+  'sweep',
+]);
 
 export class Proposer {
   readonly #member: MemberId;
@@ -147,9 +162,9 @@ export class Proposer {
       const payload = packCommands(batch.map((item) => item.encoded));
       if (this.#raft.propose('commands', payload).type !== 'accepted') break;
       packedBytes += payload.length;
-      for (const { command, from } of batch) {
+      for (const { command } of batch) {
         leaderTasks.onProposed(command);
-        if (from !== undefined) this.#raft.markCommitAwaited(from);
+        if (!followerCommitTypes.has(command.type)) this.#raft.requireLeaderCommit();
       }
       consumed += batch.length;
     }

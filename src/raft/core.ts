@@ -37,7 +37,7 @@ type ReadIndexRequest = Pick<RoundRequest, 'boot' | 'context'>;
 export interface RoundInFlight {
   /** Replies that echo this number or a later one were sent after the round began. */
   readonly number: number;
-  /** The commit index when the round began. */
+  /** The read index when the round began. */
   readonly index: Index;
   /** The number of this member's last ReadIndex request (see `ReadTickets`) that the round confirms, or 0. */
   readonly upTo: number;
@@ -52,6 +52,10 @@ export interface Leadership {
   readonly followers: Map<MemberId, Progress>;
   /** The index of the first entry of this term. No round begins until it is committed (R12). */
   readonly termStart: Index;
+  /** The last entry that the leader must commit before any follower does: the first of its term, a configuration, or one the node chose. */
+  leaderCommitIndex: Index;
+  /** The highest index announced as durable, up to which a follower may have committed (`follower-commit.ts`). */
+  announced: Index;
   /** Ticks since the election. */
   ticks: number;
   /** The two latest samples of the last log index, taken every `electionTicks`. A follower that has the older index is in sync. */
@@ -117,6 +121,7 @@ export class Core {
   readonly heartbeatTicks: number;
   readonly appendBytesMax: number;
   readonly random: () => number;
+  readonly readsDurableIndex: (member: MemberId) => boolean;
 
   /** Invariant: never decreases, and term >= log.lastTerm (R3). */
   term: Term;
@@ -127,6 +132,8 @@ export class Core {
   leader: MemberId = NO_MEMBER;
   /** Invariant: never decreases, and commit <= log.lastIndex (R7). Entries up to it are never truncated (R5). */
   commit: Index;
+  /** The highest index that `leader` has announced as durable, or 0. */
+  leaderDurable: Index = 0;
   /** The last index given to the node to apply. Invariant: applying <= min(commit, log.persisted) (R7, S1). */
   applying: Index;
   readonly log: RaftLog;
@@ -177,6 +184,7 @@ export class Core {
     this.heartbeatTicks = options.heartbeatTicks;
     this.appendBytesMax = options.appendBytesMax ?? appendBytesMax;
     this.random = options.random;
+    this.readsDurableIndex = options.readsDurableIndex ?? (() => false);
     this.term = restored.hardState.term;
     this.vote = restored.hardState.vote;
     this.log = new RaftLog(restored.base, restored.entries);
@@ -308,6 +316,7 @@ export class Core {
   setLeader(leader: MemberId): void {
     if (leader === this.leader) return;
     this.leader = leader;
+    this.leaderDurable = 0;
     const { tickets } = this;
     if (tickets.waiting > 0 || tickets.inFlight > 0) tickets.lost = true;
     tickets.waiting = 0;

@@ -3,9 +3,6 @@
  * `maybeCommit` commits it. Appends are sent in parallel with the leader's own fsync, so it counts itself only up to its last durable
  * entry. Only entries of the current term are committed by counting replicas; older ones are committed with them (Raft thesis §3.6.2).
  *
- * Messages that no client waits for can be deferred; the caller has the clock and decides when to flush them. That includes messages to a
- * *spare* follower, which the last quorum did not need and which has forwarded no client request recently (docs/decisions/0039).
- *
  * A *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`).
  * Invariants (docs/internals/invariants.md): R2, R7, R8, R9, R10, R12, R14, R15, R17, V2.
  */
@@ -14,6 +11,7 @@ import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';
 import { type Entry, type EntryKind, type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import type { Configuration } from '../storage/format/membership.ts';
 import type { Core, Leadership } from './core.ts';
+import { maybeAnnounceDurable } from './follower-commit.ts';
 import { totalPayloadBytes } from './log.ts';
 import type { AppendReply, HeartbeatReply } from './message.ts';
 import { Progress } from './progress.ts';
@@ -33,6 +31,8 @@ export function becomeLeader(core: Core): void {
   core.leadership = {
     followers: new Map(core.peerIds().map((member) => [member, new Progress(next)])),
     termStart: next,
+    leaderCommitIndex: next,
+    announced: 0,
     ticks: 0,
     syncGoals: [next, next],
     heartbeatElapsed: 0,
@@ -74,6 +74,7 @@ function switchToConfig(core: Core, leadership: Leadership, before: Configuratio
   const { configuration, log } = core;
   assert(countVoterChanges(before, configuration) <= 1, 'R15: a configuration must change by at most one voter');
   assert(isVoter(configuration, core.id), 'R15: a leader must transfer leadership before it is removed');
+  leadership.leaderCommitIndex = log.lastIndex;
   const peerIds = core.peerIds();
   for (const member of leadership.followers.keys()) if (!peerIds.includes(member)) leadership.followers.delete(member);
   for (const member of peerIds) {
@@ -87,7 +88,6 @@ function switchToConfig(core: Core, leadership: Leadership, before: Configuratio
 export function tickLeader(core: Core, leadership: Leadership): void {
   for (const progress of leadership.followers.values()) {
     progress.silentTicks++;
-    if (progress.activeClientTicks > 0) progress.activeClientTicks--;
     progress.tickStream();
   }
   const isRecentlyActive = (voter: MemberId): boolean =>
@@ -190,16 +190,6 @@ export function maybeCommit(core: Core, leadership: Leadership): void {
   );
   if (index <= core.commit || core.log.term(index) !== core.term) return;
   core.commitTo(index);
-  for (const progress of leadership.followers.values()) progress.missedCommitQuorum = progress.match < index;
-}
-
-/** Whether completing the current write would have no effect until a follower responds: it commits nothing, and nothing waits for it. */
-export function canDeferPersisted(core: Core): boolean {
-  const { leadership, log, commit } = core;
-  if (leadership === undefined || log.written < log.lastIndex || commit > log.persisted) return false;
-  const hasUncommitted = (voter: MemberId): boolean =>
-    voter === core.id || (leadership.followers.get(voter)?.match ?? 0) > commit;
-  return !hasQuorum(core.configuration, hasUncommitted);
 }
 
 /** A follower that was silent for more than this many ticks may have restarted. */
@@ -216,62 +206,16 @@ function markActive(progress: Progress, needsSnapshot: boolean): void {
 
 // ── sending ──
 
-/** Selects the deferrable messages to send now. */
-export interface FlushOptions {
-  /** Send a new commit index even without entries. A follower whose clients wait for it always receives it immediately. */
-  readonly commit: boolean;
-  /** Send to spare followers, which the last quorum did not need. */
-  readonly spares: boolean;
-}
-
-/** Which deferrable messages a broadcast sent or held back. */
-export interface BroadcastResult {
-  /** Whether a follower has not been sent the latest commit index. */
-  commitDeferred: boolean;
-  sparesDeferred: boolean;
-  sparesFlushed: boolean;
-}
-
-export const flushAll: FlushOptions = { commit: true, spares: true };
-export const emptyBroadcast: Readonly<BroadcastResult> = {
-  commitDeferred: false,
-  sparesDeferred: false,
-  sparesFlushed: false,
-};
-
-/** Sends each follower as much as flow control allows, except for deferred messages. */
-export function broadcastAppend(core: Core, leadership: Leadership, flush: FlushOptions): BroadcastResult {
-  const result = { ...emptyBroadcast };
-  // Heartbeats for a ReadIndex round go first, because their responses do not wait for the disk.
+/** Sends each follower the current round, as many entries as flow control allows, and what it needs to commit them. */
+export function broadcastAppend(core: Core, leadership: Leadership): void {
   for (const [member, progress] of leadership.followers) {
-    if (progress.sentRound >= (leadership.round?.number ?? 0)) continue;
-    if (progress.missedRoundQuorum && deferIfSpare(leadership, progress, flush, result)) continue;
-    sendHeartbeat(core, leadership, member, progress);
-  }
-  for (const [member, progress] of leadership.followers) {
-    const hasEntries = progress.next <= core.log.lastIndex && !progress.isFull;
-    // If the entries are deferred, so is the commit index, which their append will carry.
-    if (hasEntries && progress.missedCommitQuorum && deferIfSpare(leadership, progress, flush, result)) continue;
+    // The heartbeat for a ReadIndex round goes first, because its response does not wait for the disk.
+    if (progress.sentRound < (leadership.round?.number ?? 0)) sendHeartbeat(core, leadership, member, progress);
     if (!core.pausedFollowers.includes(member)) maybeSendAppend(core, leadership, member, progress);
-    if (progress.state !== 'replicate' || Math.min(core.commit, progress.match) <= progress.sentCommit) continue;
-    if (flush.commit || progress.awaitedIndex > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
-    else result.commitDeferred = true;
+    if (progress.state !== 'replicate') continue;
+    maybeAnnounceDurable(core, leadership, member, progress);
+    if (Math.min(core.commit, progress.match) > progress.sentCommit) sendHeartbeat(core, leadership, member, progress);
   }
-  return result;
-}
-
-/** Returns whether to hold back a message to a follower that the last quorum did not need, and records that in `result`. */
-function deferIfSpare(
-  leadership: Leadership,
-  progress: Progress,
-  flush: FlushOptions,
-  result: BroadcastResult,
-): boolean {
-  if (progress.state !== 'replicate' || progress.activeClientTicks > 0) return false;
-  if (leadership.leadTransferee !== NO_MEMBER) return false;
-  if (flush.spares) result.sparesFlushed = true;
-  else result.sparesDeferred = true;
-  return !flush.spares;
 }
 
 /** The payload limit of a probe. A larger entry waits until the follower has responded. */

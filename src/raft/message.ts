@@ -70,6 +70,11 @@ export interface HeartbeatReply extends Envelope {
   readonly round: number;
   readonly needsSnapshot: boolean;
 }
+/** The leader's log is durable up to `index`, and the receiver's copy completes a quorum (`follower-commit.ts`). It has no response. */
+export interface DurableIndex extends Envelope {
+  readonly type: 'durableIndex';
+  readonly index: Index;
+}
 /** Asks the receiver to campaign at once; the sender stops accepting proposals (Raft thesis §3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow';
@@ -97,6 +102,7 @@ export type Message =
   | AppendReply
   | Heartbeat
   | HeartbeatReply
+  | DurableIndex
   | TimeoutNow
   | RoundRequest
   | RoundReply;

@@ -41,18 +41,8 @@ export class Progress {
   stalledIntervals = 0;
   /** The follower's commit index once all sent messages arrive. */
   sentCommit: Index = 0;
-  /** Last entry whose commit the follower's own clients wait for. */
-  awaitedIndex: Index = 0;
   /** The newest ReadIndex round number sent to the follower in a heartbeat. */
   sentRound = 0;
-  /**
-   * Whether the last commit, and the last ReadIndex round, reached a quorum without this follower. Messages to it may then be delayed.
-   * The two are separate because a follower with a hung disk still responds to heartbeats.
-   */
-  missedCommitQuorum = false;
-  missedRoundQuorum = false;
-  /** The remaining ticks for which the follower counts as having active clients, so that messages to it are not delayed. */
-  activeClientTicks = 0;
   stream: SnapshotStreamState = 'none';
   /** Remaining ticks in `settling`. */
   settleTicks = 0;

@@ -14,6 +14,11 @@ export function hasQuorum(configuration: Configuration, has: (voter: MemberId) =
   return count > configuration.voters.length / 2;
 }
 
+/** Whether two members need no third for a quorum, as among three voters. */
+export function isQuorumOfTwo(configuration: Configuration, a: MemberId, b: MemberId): boolean {
+  return hasQuorum(configuration, (voter) => voter === a || voter === b);
+}
+
 /** Counts the votes. A voter that is missing from `votes` has not responded yet. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   if (hasQuorum(configuration, (voter) => votes.get(voter) === true)) return 'won';

@@ -12,6 +12,7 @@
  * - `election.ts`, `transfer.ts`: pre-vote, voting and leadership transfer.
  * - `leader.ts`, `progress.ts`: proposals, flow control and the commit index.
  * - `follower.ts`, `snapshot.ts`: appends, heartbeats and snapshots from the leader.
+ * - `follower-commit.ts`: commits by a follower that is a quorum with the leader.
  * - `conflict.ts`: the detection of a leader whose log contradicts this member's history.
  * - `read-index.ts`: quorum rounds, which confirm leadership for reads and lease renewals.
  * - `confchange/`: membership changes, one voter at a time.
@@ -20,6 +21,7 @@
  *
  * - The parts of a `Ready` can be processed concurrently, because votes and acknowledgements are held back until they are durable. The
  *   leader replicates an entry while it writes its own copy, and every member applies an entry only once it is on its own disk.
+ * - A follower's commit index can be ahead of the leader's.
  * - PreVote and CheckQuorum are always enabled, and a broken connection to the leader starts a pre-vote immediately.
  * - A configuration takes effect when it is appended, not when it is applied. There is no joint consensus.
  * - Followers do not forward proposals here. The node does that.
@@ -51,14 +53,10 @@ import {
   tickElection,
 } from './election.ts';
 import { handleAppendEntries, handleHeartbeat, respondToStaleTerm } from './follower.ts';
+import { handleDurableIndex, maybeCommitOnFollower } from './follower-commit.ts';
 import { assertInvariants } from './invariants.ts';
 import {
-  type BroadcastResult,
   broadcastAppend,
-  canDeferPersisted,
-  emptyBroadcast,
-  type FlushOptions,
-  flushAll,
   handleAppendReply,
   handleFollowerUnreachable,
   handleHeartbeatReply,
@@ -73,6 +71,7 @@ import {
   beginRound,
   handleRoundReply,
   handleRoundRequest,
+  readIndexWithoutRound,
   requestReadIndex,
   takeTicketsLost,
   tickReadIndex,
@@ -93,8 +92,6 @@ import { validateMessage } from './validate.ts';
 
 export class Raft {
   readonly #core: Core;
-  /** What the last `takeReady` sent to followers and what it deferred. */
-  lastBroadcast: Readonly<BroadcastResult> = emptyBroadcast;
 
   /** Restores the state read from disk. Asserts that the log, the backend and the hard state are consistent (R13). */
   constructor(options: RaftOptions, restored: RaftInitialState) {
@@ -116,6 +113,11 @@ export class Raft {
   }
   get commit(): Index {
     return this.#core.commit;
+  }
+  /** The commit index that this member expects once its own log is durable, without a further message. */
+  get expectedCommit(): Index {
+    const { commit, leaderDurable, log } = this.#core;
+    return Math.max(commit, Math.min(leaderDurable, log.lastIndex));
   }
   get lastIndex(): Index {
     return this.#core.log.lastIndex;
@@ -221,12 +223,10 @@ export class Raft {
     return propose(this.#core, kind, payload);
   }
 
-  /** Records that a client of `member` waits for the last proposed entry, so that its commit is announced without delay. */
-  markCommitAwaited(member: MemberId): void {
-    const progress = this.#core.leadership?.followers.get(member);
-    if (progress === undefined) return;
-    progress.awaitedIndex = this.#core.log.lastIndex;
-    progress.activeClientTicks = this.#core.electionTicks;
+  /** Keeps followers from committing the entry that was just proposed before the leader has. */
+  requireLeaderCommit(): void {
+    const { leadership, log } = this.#core;
+    if (leadership !== undefined) leadership.leaderCommitIndex = log.lastIndex;
   }
 
   /**
@@ -237,17 +237,18 @@ export class Raft {
     return requestReadIndex(this.#core);
   }
 
+  /** The read index for a request that `from` sent in our term, if this member leads and that request confirms it. */
+  readIndexWithoutRound(from: MemberId): Index | undefined {
+    return readIndexWithoutRound(this.#core, from);
+  }
+
   /** Reports that the outstanding `Ready.write` has been synced. */
   persisted(): void {
     const core = this.#core;
     core.finishWrite();
     maybeCountOwnVote(core);
     if (core.leadership !== undefined) maybeCommit(core, core.leadership);
-  }
-
-  /** Whether calling `persisted` now would have no effect until a follower responds. */
-  get canDeferPersisted(): boolean {
-    return canDeferPersisted(this.#core);
+    else maybeCommitOnFollower(core);
   }
 
   /** Drops the entries up to `upTo` from memory. They must be applied and stored in the backend. */
@@ -344,11 +345,11 @@ export class Raft {
   }
 
   /** Returns the pending work, if any, without committed entries unless `mayApply` is set. Call it once per iteration of the Raft loop. */
-  takeReady(flush: FlushOptions = flushAll, mayApply = true): Ready | undefined {
+  takeReady(mayApply = true): Ready | undefined {
     const core = this.#core;
     const roundsLost = takeTicketsLost(core.tickets);
     beginRound(core);
-    this.lastBroadcast = core.leadership === undefined ? emptyBroadcast : broadcastAppend(core, core.leadership, flush);
+    if (core.leadership !== undefined) broadcastAppend(core, core.leadership);
     const readState = core.tickets.confirmed;
     core.tickets.confirmed = undefined;
     const messages = core.takeMessages();
@@ -408,6 +409,9 @@ export class Raft {
         break;
       case 'heartbeatReply':
         if (leadership !== undefined) handleHeartbeatReply(core, leadership, message);
+        break;
+      case 'durableIndex':
+        handleDurableIndex(core, message);
         break;
       case 'timeoutNow':
         handleTimeoutNow(core, message);

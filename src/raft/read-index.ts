@@ -12,11 +12,11 @@
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
-import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import { findTermConflict } from './conflict.ts';
-import type { Core, ReadTickets, RoundInFlight } from './core.ts';
+import type { Core, Leadership, ReadTickets, RoundInFlight } from './core.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
-import { hasQuorum, isVoter } from './quorum.ts';
+import { hasQuorum, isQuorumOfTwo, isVoter } from './quorum.ts';
 
 /** Issues a ticket for a round that begins after this call; undefined without a known leader. */
 export function requestReadIndex(core: Core): number | undefined {
@@ -55,7 +55,7 @@ export function beginRound(core: Core): void {
   if (!core.ownTermCommitted) return;
   leadership.round = {
     number: ++leadership.newestRound,
-    index: core.commit,
+    index: currentReadIndex(core, leadership),
     upTo: tickets.waiting,
     requests: leadership.pendingRequests,
     acks: new Set(),
@@ -64,6 +64,11 @@ export function beginRound(core: Core): void {
   tickets.inFlight = tickets.waiting;
   tickets.waiting = 0;
   maybeCompleteRound(core, leadership.round);
+}
+
+/** The highest index that any member can have committed in this term. A follower may be ahead of the leader (`follower-commit.ts`). */
+function currentReadIndex(core: Core, leadership: Leadership): Index {
+  return Math.max(core.commit, leadership.announced);
 }
 
 /** Records a response of the current term that echoes `round`. */
@@ -82,23 +87,25 @@ export function tickReadIndex(core: Core): void {
 }
 
 /**
- * Handles a follower's request on the leader. The request itself proves that its sender was still in this term after its reads arrived. If
- * the two members are a quorum, no round is needed. Otherwise the request is queued, and replaces an older one whose round has not begun.
+ * Returns the read index for a request that `from` sent in the leader's term, or undefined if it needs a round. The request proves that
+ * its sender was still in this term after its clients' requests arrived, which is enough if the two members are a quorum.
  */
+export function readIndexWithoutRound(core: Core, from: MemberId): Index | undefined {
+  const { leadership } = core;
+  if (leadership?.followers.has(from) !== true || !core.ownTermCommitted) return undefined;
+  return isQuorumOfTwo(core.configuration, core.id, from) ? currentReadIndex(core, leadership) : undefined;
+}
+
+/** Responds to a follower's request, or queues it for a round. It then replaces an older one whose round has not begun. */
 export function handleRoundRequest(core: Core, { from, boot, context }: RoundRequest): void {
-  const { leadership, id, term, commit } = core;
-  const progress = leadership?.followers.get(from);
-  if (progress !== undefined) progress.activeClientTicks = core.electionTicks;
-  const isConfirmed = hasQuorum(core.configuration, (voter) => voter === id || voter === from);
-  if (progress !== undefined && isConfirmed && core.ownTermCommitted) {
-    progress.awaitedIndex = Math.max(progress.awaitedIndex, commit);
-    core.send({ type: 'roundReply', from: id, to: from, term, boot, context, index: commit });
-  } else leadership?.pendingRequests.set(from, { boot, context });
+  const index = readIndexWithoutRound(core, from);
+  if (index === undefined) core.leadership?.pendingRequests.set(from, { boot, context });
+  else core.send({ type: 'roundReply', from: core.id, to: from, term: core.term, boot, context, index });
 }
 
 /**
  * Handles the leader's response, ignoring it if it is stale. If we have already applied the read index, no append needs to arrive before
- * the read is served, so our history is checked here. The read index is a commit index of the leader, whose entry has the leader's term.
+ * the read is served, so our history is checked here. The entry at the read index has the leader's term.
  */
 export function handleRoundReply(core: Core, message: RoundReply): void {
   const { tickets } = core;
@@ -112,7 +119,7 @@ export function handleRoundReply(core: Core, message: RoundReply): void {
     core.dropInvalid('conflict', message.from, conflict);
     return;
   }
-  tickets.confirmed = { upTo: tickets.inFlight, index: message.index };
+  tickets.confirmed = { upTo: tickets.inFlight, index: message.index, term: message.term };
   tickets.inFlight = 0;
 }
 
@@ -130,9 +137,8 @@ export function maybeCompleteRound(core: Core, round: RoundInFlight): void {
   assert(leadership?.round === round, 'R12: the round must be the one in flight');
   if (!hasQuorum(core.configuration, (voter) => voter === id || round.acks.has(voter))) return;
   leadership.round = undefined;
-  for (const [member, progress] of leadership.followers) progress.missedRoundQuorum = !round.acks.has(member);
   if (round.upTo > 0) {
-    tickets.confirmed = { upTo: round.upTo, index: round.index };
+    tickets.confirmed = { upTo: round.upTo, index: round.index, term };
     tickets.inFlight = 0;
   }
   for (const [to, { boot, context }] of round.requests) {

@@ -22,6 +22,8 @@ export interface RaftOptions {
   readonly appendBytesMax?: number | undefined;
   /** The only source of randomness: seeded numbers in [0, 1), different in every boot. */
   random(): number;
+  /** Whether a member's release reads the message `durableIndex`. By default none does. */
+  readonly readsDurableIndex?: (member: MemberId) => boolean;
 }
 
 export interface RaftInitialState extends LoadedLog {
@@ -63,8 +65,12 @@ export type ProposeResult =
  */
 export interface ReadState {
   readonly upTo: number;
-  /** The read index, which is the commit index when the confirmation began. A read waits until it is applied locally. */
+  /**
+   * The read index, which covers all that any member had committed when the confirmation began. Its entry may still be replaced, so a read
+   * waits until this member has applied either that index or an entry of a term after `term`.
+   */
   readonly index: Index;
+  readonly term: Term;
 }
 
 /** Pending work. All parts can be processed concurrently, because none of the messages has to wait for `write`. */

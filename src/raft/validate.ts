@@ -31,6 +31,8 @@ export function validateMessage(message: Message, self: MemberId): string | unde
       return isValidUint(message.commit) && isValidUint(message.round) ? undefined : 'commit or round is not a number';
     case 'heartbeatReply':
       return isValidUint(message.round) && isBoolean(message.needsSnapshot) ? undefined : 'a malformed heartbeat reply';
+    case 'durableIndex':
+      return isValidUint(message.index) ? undefined : 'index is not a number';
     case 'timeoutNow':
       return undefined;
     case 'roundRequest':

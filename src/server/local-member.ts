@@ -52,6 +52,9 @@ export interface LocalMemberOptions extends Omit<MemberOptions, 'newLeaseId' | '
   onUnavailable(): void;
 }
 
+/** The longest wait of a serializable read for this member's disk (docs/decisions/0067). */
+const localBarrierMsMax = 5;
+
 export class LocalMember implements Member {
   readonly options: MemberOptions;
   readonly hub: WatchHub;
@@ -197,6 +200,19 @@ export class LocalMember implements Member {
       else this.#afterTurn.reject(waiter, new UnavailableError(response.reason));
     };
     this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(context), reply });
+  }
+
+  localBarrier(): Promise<void> | undefined {
+    if (!this.#node.mayApplySoon) return undefined;
+    return new Promise((resolve) => {
+      // The node checks timeouts only at a heartbeat, and not during a long command.
+      const timer = this.clock.after(localBarrierMsMax, resolve);
+      const reply = (): void => {
+        timer.cancel();
+        resolve();
+      };
+      this.#node.enqueue({ type: 'localBarrier', timeoutMs: localBarrierMsMax, reply });
+    });
   }
 
   get frozenLeftMs(): number {

@@ -290,7 +290,11 @@ function createMemberPorts(member: TestMember, { peers }: MemberEnvironment): Po
         later(1, backendWriteMsMax, () => disks.backend.completeWrite());
       },
     },
-    peers: { send: (to, message) => peers.send(member, to, message), reportsHealth: () => true },
+    peers: {
+      send: (to, message) => peers.send(member, to, message),
+      reportsHealth: () => true,
+      readsDurableIndex: () => true,
+    },
     snapshots: {
       send: (to, term) => peers.sendSnapshot(member, to, term),
       install: (header, log) =>

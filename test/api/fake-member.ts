@@ -150,6 +150,10 @@ export class FakeMember implements Member {
     settle(waiter, this.propose(command, ctx));
   }
 
+  localBarrier(): undefined {
+    return undefined;
+  }
+
   barrierFor(waiter: Waiter<void>): void {
     settle(waiter, this.barrier());
   }

@@ -11,7 +11,7 @@ import {
   type Incoming,
   type Outgoing,
 } from '../../src/api/wire/transport.ts';
-import { commitNoticeMsMax, gatherFreshMsMax } from '../../src/base/limits.ts';
+import { gatherFreshMsMax } from '../../src/base/limits.ts';
 import { planMembers } from '../../src/testing/member.ts';
 import { MessageReader } from '../../src/transport/grpc/framing.ts';
 import { type Counters, zeroCounters } from './counters.ts';
@@ -83,10 +83,6 @@ export class CountedCluster {
   /** Advances time until the backends are written, without counting the turns. Leases must have a longer TTL than this takes. */
   async flushBackends(): Promise<void> {
     const { turns } = this.counters;
-    // Send delayed commit notices first, so that every member has applied everything before it writes its backend.
-    this.#nowMs += commitNoticeMsMax;
-    for (const { node } of this.members) node.turn(this.#nowMs);
-    await this.settle();
     for (let passedMs = 0; passedMs < backendFlushMs; passedMs += stepMs) {
       this.#nowMs += stepMs;
       for (const { node } of this.members) node.turn(this.#nowMs);

@@ -78,7 +78,7 @@ export class CountedMember {
             this.#storage.backend.write(batch, () => this.node.enqueue({ type: 'backendWritten', appliedIndex }));
           },
         },
-        peers: { send: (to, message) => this.#send(to, message) },
+        peers: { send: (to, message) => this.#send(to, message), readsDurableIndex: () => true },
         snapshots: { send: unexpected, install: unexpected, discard: unexpected },
         report: unexpected,
       },

@@ -7,6 +7,7 @@ import { compactionMutants } from './catalog/compaction.ts';
 import { corruptionMutants } from './catalog/corruption.ts';
 import { etcdMutants } from './catalog/etcd.ts';
 import { expiryMutants } from './catalog/expiry.ts';
+import { followerCommitMutants } from './catalog/follower-commit.ts';
 import { healthMutants } from './catalog/health.ts';
 import { leaseStateMutants } from './catalog/lease-state.ts';
 import { lockMutants } from './catalog/lock.ts';
@@ -26,6 +27,7 @@ import type { Mutant } from './mutant.ts';
 
 export const mutants: readonly Mutant[] = [
   ...raftMutants,
+  ...followerCommitMutants,
   ...membershipMutants,
   ...storageMutants,
   ...walMutants,

@@ -2,11 +2,19 @@
 
 import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
 import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';
+import { checkFollowerCommits } from '../raft/support/follower-commits.ts';
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
 import { modelCases, runModelCase } from '../sim/lease-model/cases.ts';
 import { leaderDies, linkFlaps } from '../sim/scenarios/failover.ts';
+import {
+  disarmThroughFollower,
+  forwardedInMinority,
+  forwardedInOtherTerm,
+  leaderLearnsLast,
+  readIndexIsReplaced,
+} from '../sim/scenarios/follower-commit.ts';
 import {
   congestedLeaderStepsDown,
   lateRenewalBesideBacklog,
@@ -82,6 +90,12 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'longer-old-log': longerOldLog,
   'overtaken-by-a-snapshot': overtakenBySnapshot,
   'alarm-changes-after-restart': alarmChangesAfterRestart,
+  'follower-commits': checkFollowerCommits,
+  'leader-learns-last': leaderLearnsLast,
+  'read-index-is-replaced': readIndexIsReplaced,
+  'disarm-through-follower': disarmThroughFollower,
+  'forwarded-in-minority': forwardedInMinority,
+  'forwarded-in-other-term': forwardedInOtherTerm,
   'leader-dies': leaderDies,
   'slow-leader': slowLeaderTransfers,
   'all-slow': leaderStaysIfAllAreSlow,

@@ -114,12 +114,13 @@ test('forwarded queries are accepted only by the leader of their term', () => {
     boot: 9,
     responses: [{ seq: 4, type: 'unavailable' }],
   });
-  harness.receive({ type: 'forwardQueries', from: 3n, to: 1n, term: 2, boot: 9, queries }).ackRound();
+  harness.receive({ type: 'forwardQueries', from: 3n, to: 1n, term: 2, boot: 9, queries });
   expect(harness.last('forwardReplies')).toMatchObject({ to: 3n, boot: 9, responses: [{ seq: 4, type: 'alive' }] });
 });
 
 test('when leadership is lost, forwarded queries are rejected and local ones go to the new leader', () => {
-  const harness = promotedLeader().query('keepAlive', 7n);
+  // The pending revoke makes the forwarded renewal wait.
+  const harness = promotedLeader().query('keepAlive', 7n).propose({ type: 'revoke', id: 7n });
   harness.receive({
     type: 'forwardQueries',
     from: 3n,

@@ -35,7 +35,7 @@ test.each([
   member.turn();
   const context = member.lastTo(2n, 'roundRequest')?.context ?? 0;
   member.receive({ type: 'roundReply', ...envelope(term), boot: 1, context, index });
-  expect(member.rounds).toEqual(isConfirmed ? [{ upTo: 1, index }] : []);
+  expect(member.rounds).toEqual(isConfirmed ? [{ upTo: 1, index, term }] : []);
   expect(member.raft.takeInvalid()?.kind).toBe(isConfirmed ? undefined : 'conflict');
 });
 

@@ -86,7 +86,7 @@ describe('Raft', () => {
     expect([member.raft.role, member.raft.commit]).toEqual(['leader', 2]);
     member.raft.readIndex();
     member.turn();
-    expect(member.last?.readState).toEqual({ upTo: 1, index: 2 });
+    expect(member.last?.readState).toEqual({ upTo: 1, index: 2, term: 2 });
     member.tick(50);
     expect(member.raft.role).toBe('leader');
   });

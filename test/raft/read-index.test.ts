@@ -25,10 +25,10 @@ describe('rounds', () => {
     expect(member.raft.readIndex()).toBe(3);
     expect(member.turn()).toEqual([]);
     member.ackHeartbeat(2n, 1);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 2, index: 2 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 2, index: 2, term: 2 });
     expect(member.lastTo(3n, 'heartbeat')?.round).toBe(2);
     member.ackHeartbeat(2n, 2);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 3, index: 2 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 3, index: 2, term: 2 });
   });
 
   test('R12: a response counts only if it echoes this round or a later one (M11)', () => {
@@ -41,7 +41,7 @@ describe('rounds', () => {
     member.tick();
     expect(member.lastTo(2n, 'heartbeat')?.round).toBe(2);
     member.ackHeartbeat(3n, 2);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2, term: 2 });
   });
 
   test('the read index is the commit index at the start of the round', () => {
@@ -50,7 +50,7 @@ describe('rounds', () => {
     member.raft.propose('commands', Buffer.from('a'));
     member.turn();
     member.ack(2n, 3, 1);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2, term: 2 });
     expect(member.raft.commit).toBe(3);
   });
 
@@ -62,7 +62,7 @@ describe('rounds', () => {
     member.ack(2n, 2);
     expect(member.lastTo(3n, 'heartbeat')).toMatchObject({ round: 1 });
     member.ackHeartbeat(3n, 1);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 2, term: 2 });
   });
 
   test('tickets require a leader, and are invalidated when it is lost', () => {
@@ -108,7 +108,7 @@ describe('rounds', () => {
     reply(first + 2);
     expect(member.rounds).toEqual([]);
     reply(first);
-    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 7 });
+    expect(member.rounds.at(-1)).toEqual({ upTo: 1, index: 7, term: 2 });
     member.raft.readIndex();
     member.turn();
     reply(first + 1);
@@ -127,7 +127,7 @@ describe('rounds', () => {
     reply(3);
     expect(member.rounds).toEqual([]);
     reply(2);
-    expect(member.rounds).toEqual([{ upTo: 1, index: 7 }]);
+    expect(member.rounds).toEqual([{ upTo: 1, index: 7, term: 2 }]);
   });
 
   test('R12: a follower that forms a quorum with the leader gets the read index without a round', () => {

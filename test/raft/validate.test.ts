@@ -36,6 +36,7 @@ describe('validate', () => {
       { ...envelope, type: 'timeoutNow' },
       { ...envelope, type: 'heartbeat', commit: 0, round: 0 },
       { ...envelope, type: 'roundReply', boot: 1, context: 2 ** 51, index: 3 },
+      { ...envelope, type: 'durableIndex', index: 3 },
     ];
     for (const message of valid) expect(check(message)).toBeUndefined();
   });
@@ -122,6 +123,7 @@ describe('validate', () => {
           'timeoutNow',
           'roundRequest',
           'roundReply',
+          'durableIndex',
           'nonsense',
         ] as const),
       ),

@@ -2,6 +2,7 @@
  * Measures single requests with a delay between the members, which shows how many round trips each one needs. TCP proxies add the delay,
  * with a precision of about a millisecond. Clients connect directly.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../../src/base/quantile.ts';
 import { type Cluster, findLeader, withFreshClusters } from '../clusters.ts';
 import { prepareTargets } from '../etcd-program.ts';
@@ -14,6 +15,7 @@ import { measureHandOff } from './stock.ts';
 const key = Buffer.from('bench/key');
 const leaseId = 1;
 const ttlSeconds = 3_600;
+const steadyWriteIntervalMs = 5;
 
 const operations = [
   { name: 'put', path: paths.put, request: requests.put(key, Buffer.alloc(256)) },
@@ -49,8 +51,24 @@ async function measure(cluster: Cluster, durationMs: number): Promise<ReadonlyMa
   for (const { name, path, request } of operations)
     for (const [role, endpoint] of Object.entries({ leader, follower }))
       results.set(`${name}, ${role}`, await medianLatency(endpoint, path, request, durationMs));
+  for (const [role, endpoint] of Object.entries({ leader, follower })) {
+    const reads = medianLatency(endpoint, paths.range, requests.range(key), durationMs);
+    const [ms] = await Promise.all([reads, writeSteadily(follower, durationMs)]);
+    results.set(`linearizable read beside writes, ${role}`, ms);
+  }
   if ((await findLeader(cluster)) !== leader) throw new Error(`the leader of ${cluster.target} changed; run it again`);
   return results.set('lock hand-off', (await measureHandOff(cluster)).msMedian);
+}
+
+/** Sends puts at intervals, without waiting for their responses. */
+function writeSteadily(endpoint: string, durationMs: number): Promise<void> {
+  return withConnection(endpoint, async (connection) => {
+    const puts = Array.from({ length: durationMs / steadyWriteIntervalMs }, async (_, n) => {
+      await sleep(n * steadyWriteIntervalMs);
+      await callOrThrow(connection, paths.put, requests.put(key, key));
+    });
+    await Promise.all(puts);
+  });
 }
 
 function medianLatency(endpoint: string, path: string, request: Buffer, durationMs: number): Promise<number> {

@@ -34,16 +34,23 @@ const enableAuth = [
 ];
 
 const put = 'put --key-size=8 --key-space-size=100000 --val-size=256';
+const singlePut = `${put} --conns=1 --clients=1 --sequential-keys`;
 const read = 'range foo --consistency=l';
 
 const workloads: Readonly<Record<string, Workload>> = {
-  'put, 1 client': toolWorkload(`${put} --conns=1 --clients=1 --sequential-keys`, 2_000),
+  'put, 1 client, first 300': { ...toolWorkload(singlePut, 300), rounds: 1 },
+  'put, 1 client, next 4,000': { ...toolWorkload(singlePut, 4_000), rounds: 1 },
+  'put, 1 client, warm': toolWorkload(singlePut, 2_000),
   'put, 1,000 clients': toolWorkload(`${put} --conns=100 --clients=1000`, 30_000),
   'linearizable read, 1 client': toolWorkload(`${read} --conns=1 --clients=1`, 3_000),
   'linearizable read, 1,000 clients': toolWorkload(`${read} --conns=100 --clients=1000`, 40_000),
   'contended lock, 20 clients': toolWorkload('stm --stm-locker=lock-client --keys=100 --conns=10 --clients=20', 600),
   'lock hand-off': { measure: measureHandOff, compareBy: 'latency' },
   '3,000 sessions': { measure: measureSessions, compareBy: 'cpu', rounds: 1 },
+  'put of 64 KiB, 20 clients': toolWorkload(
+    'put --key-size=8 --key-space-size=100 --val-size=65536 --conns=10 --clients=20',
+    1_200,
+  ),
 };
 
 export const stock: Benchmark = {

@@ -50,6 +50,7 @@ export const requests = {
   putAll: (keys: readonly Buffer[], value: Buffer): Buffer =>
     framed(...keys.map((key) => bytes(2, bytes(2, put(key, value))))),
   range: (key: Buffer): Buffer => framed(bytes(1, key)),
+  serializableRange: (key: Buffer): Buffer => framed(bytes(1, key), int(7, 1)),
   /** A lock as etcd's clients take it: puts the key under the lease if it does not exist, else reads it. */
   lock: (key: Buffer, value: Buffer, lease: Buffer): Buffer =>
     framed(

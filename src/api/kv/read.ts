@@ -19,7 +19,7 @@ const smallReadStepsMax = 4;
 
 /** Resolves when the read may run. */
 export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
-  if (!serializable) await member.barrier(ctx);
+  await (serializable ? member.localBarrier() : member.barrier(ctx));
   await readScheduler.acquire(ctx.peer);
   checkCanRespond(member, ctx);
 }
@@ -37,8 +37,10 @@ export function runWhenReadable(
     return read();
   };
   const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
-  if (!serializable) member.barrierFor(waiter, ctx);
-  else waiter.done(undefined);
+  const local = serializable ? member.localBarrier() : undefined;
+  if (local !== undefined) void local.then(() => waiter.done(undefined));
+  else if (serializable) waiter.done(undefined);
+  else member.barrierFor(waiter, ctx);
 }
 
 function checkCanRespond(member: Member, ctx: CallContext): void {

@@ -80,45 +80,42 @@ export class PendingDecisions {
  * Renewals wait for them, because a follower may already have applied a revoke and reported its success (L2). Expiry ignores them.
  */
 export class PendingRevokes {
-  /**
-   * For each revoke, oldest first: the ticket (an increasing number, see `LeaseQuery` in `query-queue.ts`) of the last query that arrived
-   * before it.
-   */
-  readonly #tickets = new Map<LeaseId, number[]>();
+  /** For each revoke, oldest first: the `arrival` (see `LeaseQuery` in `query-queue.ts`) of the last query before it. */
+  readonly #arrivals = new Map<LeaseId, number[]>();
   #term: Term | undefined;
 
   /**
-   * Whether a revoke was proposed before the query with this ticket arrived. Later revokes are ignored, because a stream of unauthorized
+   * Whether a revoke was proposed before this query arrived. Later revokes are ignored, because a stream of unauthorized
    * ones could otherwise block renewals forever.
    */
-  precedes(id: LeaseId, ticket: number): boolean {
-    return this.#tickets.size > 0 && (this.#tickets.get(id)?.[0] ?? ticket) < ticket;
+  precedes(id: LeaseId, arrival: number): boolean {
+    return this.#arrivals.size > 0 && (this.#arrivals.get(id)?.[0] ?? arrival) < arrival;
   }
 
   /** Adds a proposed revoke, and forgets those of earlier terms. */
-  onProposed(id: LeaseId, term: Term, lastTicket: number): void {
+  onProposed(id: LeaseId, term: Term, lastArrival: number): void {
     this.beginTerm(term);
-    const tickets = this.#tickets.get(id);
-    if (tickets === undefined) this.#tickets.set(id, [lastTicket]);
-    else tickets.push(lastTicket);
+    const arrivals = this.#arrivals.get(id);
+    if (arrivals === undefined) this.#arrivals.set(id, [lastArrival]);
+    else arrivals.push(lastArrival);
   }
 
   /** Forgets revokes of other terms: they are applied before this term's first entry, or never. */
   beginTerm(term: Term): void {
     if (this.#term === term) return;
-    this.#tickets.clear();
+    this.#arrivals.clear();
     this.#term = term;
   }
 
   /** Removes the oldest pending revoke of the lease, now that it has been applied. */
   onApplied(id: LeaseId): void {
-    const tickets = this.#tickets.get(id);
-    tickets?.shift();
-    if (tickets?.length === 0) this.#tickets.delete(id);
+    const arrivals = this.#arrivals.get(id);
+    arrivals?.shift();
+    if (arrivals?.length === 0) this.#arrivals.delete(id);
   }
 
   clear(): void {
-    this.#tickets.clear();
+    this.#arrivals.clear();
     this.#term = undefined;
   }
 }

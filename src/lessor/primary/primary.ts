@@ -251,7 +251,7 @@ export class Primary<Key> {
 
   /** Records a client's revoke, which blocks later renewals of the lease (L2). Before promotion, `term` is required. */
   onRevokeProposed(id: LeaseId, term: Term | undefined = this.term): void {
-    if (term !== undefined) this.#revokes.onProposed(id, term, this.#queries.lastTicket);
+    if (term !== undefined) this.#revokes.onProposed(id, term, this.#queries.arrivals);
   }
 
   /** Unblocks the renewals that waited for a client's revoke. */
@@ -334,7 +334,7 @@ export class Primary<Key> {
 
   /**
    * Responds to a query unless an unapplied command or a checkpoint could contradict the response (docs/internals/lease-protocol.md). A
-   * quorum has already confirmed a round that began after the query arrived. Returns undefined if the query must wait, in which case all
+   * quorum has already confirmed the leader after the query was sent. Returns undefined if the query must wait, in which case all
    * conditions are checked again later.
    */
   #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, nowMs: number): LeaseResponse | undefined {
@@ -380,8 +380,8 @@ export class Primary<Key> {
    * Whether no pending command revokes or shortens the lease and no checkpoint is in force. Requests a clear if a checkpoint is the
    * obstacle.
    */
-  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {
-    if (this.#revokes.precedes(id, ticket)) return false;
+  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {
+    if (this.#revokes.precedes(id, arrival)) return false;
     if (leaderState.decisions.hasCommittedClear(slot)) return true;
     if (!leaderState.decisions.mayClearOrExpire(slot)) return false;
     if (!leaderState.decisions.has(slot) && this.#table.remainingMsAt(slot) === 0) return true;

@@ -1,7 +1,8 @@
 /**
- * Queues renewals and time-to-live queries at the primary. Every query waits for a quorum round, the ReadIndex heartbeat exchange that
- * confirms the leader. `Primary` (`primary.ts`) may then *defer* it until the round's read index is applied, or *block* it while a command
- * for its lease is pending. A waiting query delays no other lease, and the renewals of one lease keep their order.
+ * Queues renewals and time-to-live queries at the primary. A query waits for a quorum round, the ReadIndex heartbeat exchange that
+ * confirms the leader, unless its follower has confirmed the leader by forwarding it. `Primary` (`primary.ts`) may then *defer* it until
+ * its read index is applied, or *block* it while a command for its lease is pending. A waiting query delays no other lease, and the
+ * confirmed renewals of one lease keep their order.
  * Invariants (docs/internals/invariants.md): L14 (expiry in bounded batches).
  */
 import { assert } from '../../base/assert.ts';
@@ -18,28 +19,30 @@ export interface LeaseQuery<Key> {
   readonly ticket: number;
   /** The arrival time, on the `LessorClock.leaseMs` (`clock.ts`) clock. */
   readonly receiptMs: number;
-  /** The commit index at the start of its round. The queue sets it when the round is confirmed. */
-  readIndex?: Index;
+  /** The read index of its round, which the queue sets. A query that arrives with one needs no round, and its ticket is ignored. */
+  readIndex?: Index | undefined;
+  /** Its position in the order of arrival, from 1, which the queue sets. */
+  arrival?: number;
   /** Set by the queue once the query has been deferred or blocked. */
   hasWaited?: boolean;
 }
 
-/** Whether everything that was committed at the start of the query's round is applied. */
+/** Whether everything that was committed before the query was sent is applied. */
 export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): boolean {
   return readIndex !== undefined && readIndex <= applied;
 }
 
 /** The queries of one member while it leads. */
 export class QueryQueue<Key> {
-  /** In arrival order. The queries before `#start` have been taken. */
+  /** The queries that wait for a round, in ticket order. */
+  #unconfirmed: LeaseQuery<Key>[] = [];
+  /** The confirmed queries, in order of confirmation. Those before `#start` have been taken. */
   #queue: LeaseQuery<Key>[] = [];
   #start = 0;
-  /** The queries before this position have a confirmed round. Invariant: #start <= #confirmedEnd <= #queue.length. */
-  #confirmedEnd = 0;
   #deferred: LeaseQuery<Key>[] = [];
   /** The last renewal of each lease in `#deferred`. */
   readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
-  #lastTicket = 0;
+  #arrivals = 0;
   /** Blocked queries in arrival order, by the lease's slot (its row in `Lessor` in `src/lessor/lessor.ts`). */
   readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
@@ -47,11 +50,12 @@ export class QueryQueue<Key> {
 
   /** The number of queries that wait for a round or for their read index. */
   get waiting(): number {
-    return this.#queue.length - this.#start + this.#deferred.length;
+    return this.#unconfirmed.length + this.#queue.length - this.#start + this.#deferred.length;
   }
 
-  get lastTicket(): number {
-    return this.#lastTicket;
+  /** The number of queries so far, which is the `arrival` of the last. */
+  get arrivals(): number {
+    return this.#arrivals;
   }
 
   get blockedLeases(): number {
@@ -59,18 +63,24 @@ export class QueryQueue<Key> {
   }
 
   push(query: LeaseQuery<Key>): void {
-    assert(this.#lastTicket <= query.ticket, 'tickets must be in order of arrival');
-    this.#lastTicket = query.ticket;
-    this.#queue.push(query);
+    query.arrival = ++this.#arrivals;
+    if (query.readIndex !== undefined) this.#queue.push(query);
+    else {
+      assert((this.#unconfirmed.at(-1)?.ticket ?? 0) <= query.ticket, 'tickets must be in order of arrival');
+      this.#unconfirmed.push(query);
+    }
   }
 
   /** Sets the read index of the queries with tickets up to `upTo`. */
   confirmRound(upTo: number, index: Index): void {
-    for (; this.#confirmedEnd < this.#queue.length; this.#confirmedEnd++) {
-      const query = this.#queue[this.#confirmedEnd] as LeaseQuery<Key>;
-      if (query.ticket > upTo) return;
+    let count = 0;
+    for (const query of this.#unconfirmed) {
+      if (query.ticket > upTo) break;
       query.readIndex = index;
+      this.#queue.push(query);
+      count++;
     }
+    this.#unconfirmed = this.#unconfirmed.slice(count);
   }
 
   /** Takes the queries to examine now: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
@@ -79,7 +89,7 @@ export class QueryQueue<Key> {
     if (unblocked.length === 0 && !this.hasReady(applied)) return [];
     this.#unblocked = [];
     const deferred = this.#takeDeferred(applied);
-    const end = Math.min(this.#confirmedEnd, this.#start + inputsPerTurnMax - deferred.length);
+    const end = Math.min(this.#queue.length, this.#start + inputsPerTurnMax - deferred.length);
     const ready = unblocked.concat(deferred, this.#queue.slice(this.#start, end));
     this.#start = end;
     this.#compact();
@@ -99,7 +109,7 @@ export class QueryQueue<Key> {
   /** Whether `takeReady` has left queries for its next call. */
   hasReady(applied: Index): boolean {
     const first = this.#deferred[0];
-    return this.#start < this.#confirmedEnd || (first !== undefined && isCaughtUp(first, applied));
+    return this.#start < this.#queue.length || (first !== undefined && isCaughtUp(first, applied));
   }
 
   /** Holds a query until its read index is applied. */
@@ -136,10 +146,16 @@ export class QueryQueue<Key> {
 
   /** Removes and returns every query that waits. */
   takeAll(): LeaseQuery<Key>[] {
-    const all = [this.#unblocked, ...this.#blocked.values(), this.#deferred, this.#queue.slice(this.#start)].flat();
+    const all = [
+      this.#unblocked,
+      ...this.#blocked.values(),
+      this.#deferred,
+      this.#queue.slice(this.#start),
+      this.#unconfirmed,
+    ].flat();
     this.#queue = [];
     this.#start = 0;
-    this.#confirmedEnd = 0;
+    this.#unconfirmed = [];
     this.#deferred = [];
     this.#deferredRenewals.clear();
     this.#blocked.clear();
@@ -151,7 +167,6 @@ export class QueryQueue<Key> {
   #compact(): void {
     if (this.#start * 2 < this.#queue.length) return;
     this.#queue = this.#queue.slice(this.#start);
-    this.#confirmedEnd -= this.#start;
     this.#start = 0;
   }
 }

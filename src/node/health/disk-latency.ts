@@ -40,10 +40,15 @@ export class DiskLatency {
 
   /**
    * Returns the largest of three durations: the longest write since the previous call, the age of the unfinished write, and the shortest of
-   * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle.
+   * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle. If the
+   * unfinished write directly follows another, the third is that one's duration, so that a busy disk does not appear fast either.
    */
   takeSample(nowMs: number): number {
-    const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? Math.min(...this.#recentMs) : 0;
+    const isBackToBack = this.#startedMs === this.#finishedMs;
+    const expectedMs = isBackToBack
+      ? (this.#recentMs[(this.#writes - 1) % recentWrites] ?? 0)
+      : Math.min(...this.#recentMs);
+    const sustainedMs = nowMs - this.#finishedMs < forgetAfterMs ? expectedMs : 0;
     const latencyMs = Math.max(this.#longestMs, this.pendingMs(nowMs), sustainedMs);
     this.#longestMs = 0;
     return latencyMs;

@@ -19,8 +19,6 @@ import type { ForwardCommands, ForwardRejection } from '../peer-message.ts';
 export interface OutgoingCommand {
   readonly encoded: Uint8Array;
   readonly command: Command;
-  /** For a forwarded command, the follower whose client waits for it. */
-  readonly from?: MemberId;
 }
 
 /** The batch numbers received from one boot (process run) of a member, within a window below the highest. */
@@ -76,7 +74,7 @@ export class ForwardQueue {
       else if (this.#queue.length >= forwardedCommandsMax || this.#queuedBytes >= forwardedBytesMax)
         rejected.overloaded.push(origin.seq);
       else {
-        const forwarded = { encoded, command, from: message.from };
+        const forwarded = { encoded, command };
         this.#queue.push(forwarded);
         this.#queuedBytes += countedBytes(forwarded);
       }

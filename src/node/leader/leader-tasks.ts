@@ -45,8 +45,9 @@ class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
   readonly id: LeaseId;
   /** When the query reached the primary. A renewed TTL counts from this time. */
   receiptMs: number;
-  /** Set once, before the primary sees it. */
   ticket = 0;
+  readIndex: Index | undefined = undefined;
+  arrival = 0;
 
   constructor(member: MemberId, boot: number, { seq, kind, id }: PeerQuery, receiptMs: number) {
     this.member = member;
@@ -141,7 +142,7 @@ export class LeaderTasks {
   }
 
   /**
-   * Whether no member can have a newer state: this member is the primary and has applied every committed entry. Only then may an alarm
+   * Whether no member can have newer alarms: this member is the primary and has applied every committed entry. Only then may an alarm
    * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
    */
   get hasLatestState(): boolean {
@@ -225,15 +226,24 @@ export class LeaderTasks {
     if (this.#isPromoting) this.#isPromoting = !this.primary.continuePromotion(this.#clock.leaseMs);
   }
 
-  /** Receives a query for the primary, from our own clients or a follower's. */
+  /** Receives a query for the primary, from our own clients. */
   submitQuery(member: MemberId, boot: number, query: PeerQuery): void {
     append(this.#inbox, new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
   }
 
-  /** Queues a follower's queries. Responds with `unavailable` if this member does not lead in their term. */
+  /**
+   * Queues a follower's queries, which need no round if the two members are a quorum (R12). Responds with `unavailable` if this member does
+   * not lead in their term.
+   */
   receiveQueries({ from, term, boot, queries }: ForwardQueries, ports: Pick<Ports, 'peers'>): void {
     if (this.leaderTerm === term) {
-      for (const query of queries) this.submitQuery(from, boot, query);
+      const readIndex = this.#isPrimary() ? this.#raft.readIndexWithoutRound(from) : undefined;
+      for (const query of queries) {
+        const received = new ReceivedQuery(from, boot, query, this.#clock.leaseMs);
+        received.readIndex = readIndex;
+        if (readIndex === undefined) append(this.#inbox, received);
+        else this.#passToPrimary(received);
+      }
       return;
     }
     const responses = queries.map(({ seq }): PeerResponse => ({ seq, type: 'unavailable' }));
@@ -253,10 +263,14 @@ export class LeaderTasks {
   assignTicket(ticket: number): void {
     for (const query of this.#inbox) {
       query.ticket = ticket;
-      if (query.kind === 'keepAlive') this.primary.renew(query);
-      else this.primary.timeToLive(query);
+      this.#passToPrimary(query);
     }
     this.#inbox = [];
+  }
+
+  #passToPrimary(query: ReceivedQuery): void {
+    if (query.kind === 'keepAlive') this.primary.renew(query);
+    else this.primary.timeToLive(query);
   }
 
   #isFrozen(): boolean {

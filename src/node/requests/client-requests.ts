@@ -86,7 +86,7 @@ export class ClientRequests {
 
   /** Completes the requests that waited for entries to be applied or for the backend to be written. */
   onApplied(machine: StateMachine, backendIndex: Index): void {
-    this.reads.appliedTo(machine.appliedIndex);
+    this.reads.appliedTo(machine.appliedIndex, machine.appliedTerm);
     this.compactionWaits.poll(machine, backendIndex);
   }
 

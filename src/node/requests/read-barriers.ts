@@ -4,7 +4,8 @@
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
-import type { Index } from '../../storage/format/entry.ts';
+import type { ReadState } from '../../raft/types.ts';
+import type { Index, Term } from '../../storage/format/entry.ts';
 import type { BarrierResponse, RejectReason } from './response.ts';
 
 interface Barrier {
@@ -18,6 +19,7 @@ interface TicketedBarriers {
 }
 interface ConfirmedBarriers {
   readonly index: Index;
+  readonly term: Term;
   barriers: readonly Barrier[];
 }
 type FailureCheck = (barrier: Barrier) => 'timedOut' | 'noLeader' | undefined;
@@ -49,6 +51,17 @@ export class ReadBarriers {
     this.#queued.push({ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs });
   }
 
+  /** Adds a barrier that needs no round. It is not refused at the limit, because its timeout is a few milliseconds. */
+  waitForIndex(
+    index: Index,
+    term: Term,
+    { timeoutMs, reply }: { readonly timeoutMs: number; readonly reply: () => void },
+    nowMs: number,
+  ): void {
+    this.#count++;
+    this.#confirmed.push({ index, term, barriers: [{ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs }] });
+  }
+
   get needsTicket(): boolean {
     return this.#queued.length > 0;
   }
@@ -58,10 +71,11 @@ export class ReadBarriers {
     this.#queued = [];
   }
 
-  confirmRound(upTo: number, index: Index): void {
+  confirmRound({ upTo, index, term }: ReadState): void {
     let count = 0;
     while (count < this.#inFlight.length && (this.#inFlight[count] as TicketedBarriers).ticket <= upTo) count++;
-    for (const group of this.#inFlight.splice(0, count)) this.#confirmed.push({ index, barriers: group.barriers });
+    for (const group of this.#inFlight.splice(0, count))
+      this.#confirmed.push({ index, term, barriers: group.barriers });
   }
 
   /** Requeues the unconfirmed barriers, whose tickets a leader change has invalidated. */
@@ -72,11 +86,13 @@ export class ReadBarriers {
     this.#inFlight = [];
   }
 
-  appliedTo(index: Index): void {
+  /** An entry of a later term follows all that was committed before it, even if the log no longer reaches a read index. */
+  appliedTo(index: Index, term: Term): void {
     if (this.#confirmed.length === 0) return;
-    const reached = this.#confirmed.filter((group) => group.index <= index);
+    const isReached = (group: ConfirmedBarriers): boolean => group.index <= index || group.term < term;
+    const reached = this.#confirmed.filter(isReached);
     if (reached.length === 0) return;
-    this.#confirmed = this.#confirmed.filter((group) => group.index > index);
+    this.#confirmed = this.#confirmed.filter((group) => !isReached(group));
     for (const group of reached) for (const barrier of group.barriers) this.#complete(barrier, { type: 'reached' });
   }
 

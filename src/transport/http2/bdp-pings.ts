@@ -15,6 +15,8 @@ const sampleBytesMin = 16 * 1024;
 export class BdpPings {
   readonly #control: ControlFrames;
   #isDeferred = false;
+  /** Cleared for good by the first large write. Every late acknowledgement lowers the estimate, and the window would stop growing. */
+  #mayDefer = true;
   /** Bytes sent since the last acknowledgement. */
   #sentBytes = 0;
 
@@ -25,7 +27,7 @@ export class BdpPings {
   /** Returns false if the caller must acknowledge this PING now. An acknowledgement that was deferred earlier is queued first. */
   tryDefer(bytes: Uint8Array, from: number): boolean {
     if (this.#isDeferred) this.#queueDeferredAck();
-    else if (hasPayload(bytes, from, bdpPayload)) {
+    else if (this.#mayDefer && hasPayload(bytes, from, bdpPayload)) {
       if (this.#sentBytes < sampleBytesMin) this.#isDeferred = true;
       else this.#sentBytes = 0;
     }
@@ -35,6 +37,7 @@ export class BdpPings {
   /** Counts bytes sent to the client. Once there are enough, it queues the deferred acknowledgement and returns true. */
   recordSent(count: number): boolean {
     this.#sentBytes += count;
+    if (count >= sampleBytesMin) this.#mayDefer = false;
     if (!this.#isDeferred || this.#sentBytes < sampleBytesMin) return false;
     this.#queueDeferredAck();
     return true;

@@ -246,6 +246,7 @@ export class Acceptor {
       acceptsDamageReports: true,
       reportsHealth: true,
       readsAppliedTerm: true,
+      readsDurableIndex: true,
     };
     const proof = proveIdentity(hello, this.#context);
     const response = {

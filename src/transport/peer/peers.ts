@@ -181,6 +181,10 @@ export class Peers implements PeersPort {
     return this.#links.get(member)?.remoteHello?.newestFormat;
   }
 
+  readsDurableIndex(member: MemberId): boolean {
+    return this.#links.get(member)?.remoteHello?.readsDurableIndex === true;
+  }
+
   reportsHealth(member: MemberId): boolean {
     return this.#links.get(member)?.reportsHealth ?? false;
   }

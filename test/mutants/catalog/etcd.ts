@@ -59,8 +59,8 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         leaderTasks,
-        '      else this.primary.timeToLive(query);\n    }\n',
-        '      else this.primary.timeToLive(query);\n    }\n    if (this.#clock.dueMs < this.activeUntilMs) this.primary.confirmRound(ticket, this.#raft.commit);\n',
+        '      this.#passToPrimary(query);\n    }\n',
+        '      this.#passToPrimary(query);\n    }\n    if (this.#clock.dueMs < this.activeUntilMs) this.primary.confirmRound(ticket, this.#raft.commit);\n',
       ),
     ],
     caughtBy: ['L1', 'R12', 'L2'],

@@ -11,7 +11,7 @@ export const modelMutants: readonly Mutant[] = [
   {
     id: 'C2',
     what: 'a round confirms queries that arrived after it began',
-    edits: [edit('src/lessor/primary/query-queue.ts', 'if (query.ticket > upTo) return;', 'if (upTo === 0) return;')],
+    edits: [edit('src/lessor/primary/query-queue.ts', 'if (query.ticket > upTo) break;', 'if (upTo === 0) break;')],
     caughtBy: ['L1', 'R12', 'L2'],
     searches: ['scenario:model-2', 'sim:leases', 'sim:usual'],
   },
@@ -49,7 +49,7 @@ export const modelMutants: readonly Mutant[] = [
   {
     id: 'C17',
     what: 'a keep-alive is acknowledged while a revoke of its lease is in flight',
-    edits: [edit(primary, 'if (this.#revokes.precedes(id, ticket)) return false;', '')],
+    edits: [edit(primary, 'if (this.#revokes.precedes(id, arrival)) return false;', '')],
     caughtBy: ['L2'],
     searches: ['scenario:model-17', 'sim:leases', 'sim:usual'],
   },

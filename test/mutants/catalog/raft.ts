@@ -161,7 +161,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     id: 'M11b',
     what: 'a leader confirms the read of a follower without a round, although the two are not a quorum',
-    edits: [edit(readIndex, 'progress !== undefined && isConfirmed &&', 'progress !== undefined &&')],
+    edits: [edit(readIndex, 'isQuorumOfTwo(core.configuration, core.id, from) ?', 'from !== core.id ?')],
     caughtBy: ['R12'],
     searches: ['raft'],
   },

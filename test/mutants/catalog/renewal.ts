@@ -31,8 +31,8 @@ const noRecheckAfterClear = [
   ),
   edit(
     primary,
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n',
-    '  #mayRenew(leaderState: LeaderState, slot: number, { id, ticket }: LeaseQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {\n',
+    '  #mayRenew(leaderState: LeaderState, slot: number, { id, arrival = 0 }: LeaseQuery<Key>): boolean {\n    if (this.#permitted.delete(slot)) return true;\n',
   ),
 ];
 

@@ -12,7 +12,7 @@ test('the limit counts queued, in-flight and confirmed barriers', () => {
   const third = Math.floor(waitingRequestsMax / 3);
   submit(third);
   reads.assignTicket(1);
-  reads.confirmRound(1, 10);
+  reads.confirmRound({ upTo: 1, index: 10, term: 2 });
   submit(third);
   reads.assignTicket(2);
   submit(waitingRequestsMax - 2 * third);
@@ -21,7 +21,7 @@ test('the limit counts queued, in-flight and confirmed barriers', () => {
   submit(1);
   expect(responses).toEqual([{ type: 'unavailable', reason: 'overloaded' }]);
   // Completion, timeout and shutdown each free capacity.
-  reads.appliedTo(10);
+  reads.appliedTo(10, 2);
   expect(reads.count).toBe(waitingRequestsMax - third);
   reads.onRoundsLost(0);
   reads.expire(5_000, true);

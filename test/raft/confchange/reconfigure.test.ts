@@ -90,7 +90,7 @@ describe('a change of configuration', () => {
     member.turn();
     expect(member.rounds).toHaveLength(0);
     propose(member, [1n]);
-    expect(member.rounds).toEqual([{ upTo: 1, index: 2 }]);
+    expect(member.rounds).toEqual([{ upTo: 1, index: 2, term: 2 }]);
     expect(member.raft.commit).toBe(3);
   });
 

@@ -50,6 +50,8 @@ export class RaftHarness {
   readonly raft: Raft;
   /** Whether `turn` syncs each write immediately. */
   autoSync = true;
+  /** The peers whose release reads `durableIndex`. */
+  durableIndexReaders: readonly MemberId[] = [];
   sent: Message[] = [];
   applied: Entry[] = [];
   last: Ready | undefined;
@@ -60,7 +62,17 @@ export class RaftHarness {
   writing = false;
 
   constructor(from: RaftInitialState, random = 0.1, boot = 1, id = 1n) {
-    this.raft = new Raft({ id, boot, electionTicks: 10, heartbeatTicks: 1, random: () => random }, from);
+    this.raft = new Raft(
+      {
+        id,
+        boot,
+        electionTicks: 10,
+        heartbeatTicks: 1,
+        random: () => random,
+        readsDurableIndex: (member) => this.durableIndexReaders.includes(member),
+      },
+      from,
+    );
     this.turn();
   }
 

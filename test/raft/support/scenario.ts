@@ -387,6 +387,7 @@ function formatMessage(message: Message): string {
       return prefix;
     case 'roundRequest':
       return prefix;
+    case 'durableIndex':
     case 'roundReply':
       return `${prefix} index ${message.index}`;
   }

@@ -184,8 +184,6 @@ export class SimMember implements ObservedMember {
         ...((sim.schedule.seed >> 1n) % 2n === 0n || sim.schedule.faults.some(({ kind }) => kind === 'slowApply')
           ? { steps: { size: 1 + stepPrng.below(3), perTurn: () => this.#stepsPerTurn(stepPrng) } }
           : {}),
-        // Half of the runs delay replication to spare followers, which otherwise needs more load than is simulated.
-        spareBurst: (sim.schedule.seed >> 2n) % 2n === 1n ? 0 : undefined,
         observe: (entry, commands) => sim.applied(entry, commands, this),
       },
       { raft: opened.raft, machine: opened.machine },

@@ -155,9 +155,11 @@ export class Network {
   }
 
   #schedule(link: Link, quality: LinkQuality | undefined, deliver: () => void): void {
-    const { delayMsMin, delayMsMax, inOrder } = this.#noise;
+    const { delayMsMin, delayMsMax, inOrder, memberDelays } = this.#noise;
     const spread = link.prng.unit();
     let delayMs = delayMsMin + ((quality?.delayMsMax ?? delayMsMax) - delayMsMin) * spread * spread;
+    if (memberDelays !== undefined && link.from < this.members && link.to < this.members)
+      delayMs += (memberDelays[link.from]?.linkMs ?? 0) + (memberDelays[link.to]?.linkMs ?? 0);
     if (inOrder) {
       const atMs = Math.max(this.#timeline.nowMs + delayMs, link.lastAtMs + 0.001);
       link.lastAtMs = atMs;

@@ -52,6 +52,7 @@ export function createPorts(member: SimMember, boot: number): Ports {
         sim.send(member, sim.members[Number(to) - 1] as SimMember, message);
       },
       reportsHealth: (to) => !member.isOldRelease && !sim.members[Number(to) - 1]?.isOldRelease,
+      readsDurableIndex: (to) => !member.isOldRelease && !sim.members[Number(to) - 1]?.isOldRelease,
       supportedFormat: (to) => {
         const other = sim.members[Number(to) - 1] as SimMember;
         return other.up ? supportedDataFormat(other) : undefined;
@@ -94,6 +95,7 @@ function writeLog(member: SimMember, boot: number, group: WriteGroup): void {
   let latencyMs = diskMsMin + (diskMsMax - diskMsMin) * member.prng.unit();
   if (diskSlowChance > 0 && member.prng.chance(diskSlowChance)) latencyMs += diskSlowMsMax * member.prng.unit();
   if (member.diskSlowMs > 0) latencyMs += member.diskSlowMinMs + member.diskSlowMs * member.prng.unit();
+  latencyMs += sim.schedule.noise.memberDelays?.[Number(member.id) - 1]?.diskMs ?? 0;
   // These failpoints trigger halfway through the write.
   const rollsOver = disks.wal.segment > segment;
   member.later(boot, latencyMs * 0.5, () => {

@@ -30,7 +30,7 @@ interface StubRaft {
   readonly configuration: Raft['configuration'];
   readonly commit: number;
   readonly lastIndex: number;
-  markCommitAwaited(): void;
+  requireLeaderCommit(): void;
   propose(kind: 'commands', payload: Uint8Array): { type: 'accepted' | 'busy' | 'notLeader' };
 }
 
@@ -65,7 +65,7 @@ export class ModelMember {
       busy: false,
       rejoinCount: 0,
       configuration: { voters: [1n, 2n, 3n], learners: [] },
-      markCommitAwaited: () => {},
+      requireLeaderCommit: () => {},
       propose: (kind, payload) => {
         if (this.raft.role !== 'leader') return { type: 'notLeader' };
         if (this.raft.busy) return { type: 'busy' };

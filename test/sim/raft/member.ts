@@ -36,7 +36,6 @@ export class RaftSimMember implements ObservedRaftMember {
   #digest = 0;
   #staged: StagedSnapshot | undefined;
   #turnDue = false;
-  #turns = 0;
 
   /** `log` is the initial content of the disk. A joining member has none. */
   constructor(sim: RaftSimulation, id: MemberId, first: Membership, log?: WriteGroup) {
@@ -74,7 +73,15 @@ export class RaftSimMember implements ObservedRaftMember {
     this.#staged = undefined;
     this.#turnDue = false;
     this.raft = new Raft(
-      { id, boot: this.boot, electionTicks, heartbeatTicks: 1, appendBytesMax, random: () => random.unit() },
+      {
+        id,
+        boot: this.boot,
+        electionTicks,
+        heartbeatTicks: 1,
+        appendBytesMax,
+        random: () => random.unit(),
+        readsDurableIndex: () => true,
+      },
       disk.recover(this.#fallbackMembership.configuration),
     );
     checks.booted(this);
@@ -144,8 +151,7 @@ export class RaftSimMember implements ObservedRaftMember {
     const { checks, links, members } = this.#sim;
     if (raft === undefined) return;
     this.#turnDue = false;
-    // Spare followers wait for two turns of three.
-    const ready = raft.takeReady({ commit: true, spares: ++this.#turns % 3 === 0 });
+    const ready = raft.takeReady();
     checks.after(this, members);
     if (ready !== undefined) {
       if (ready.readState !== undefined)

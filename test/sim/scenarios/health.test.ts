@@ -18,7 +18,7 @@ import { callAndWait, keyRange, put, renewal, startWithLeader } from './steps.ts
 const problemsAt = (member) => member.node.health.problems().map(({ member: id, kind }) => `n${id} ${kind}`);
 
 test('a leader with a slow disk transfers leadership once', () => slowLeaderTransfers(1));
-test('the leader stays if all disks are slow', () => leaderStaysIfAllAreSlow(2));
+test.each([2, 6, 13])('the leader stays if all disks are slow, seed %i', (seed) => leaderStaysIfAllAreSlow(seed));
 test('leadership does not flap when the slowness follows it', () => slownessFollowsTheLeader(3));
 test.each([1, 2, 3])('a congested leader steps down, and its successor stays (seed %i)', congestedLeaderStepsDown);
 test('a late renewal does not wait for a backlog of appends', () => lateRenewalBesideBacklog(1));

@@ -79,6 +79,12 @@ function generateNoise(prng: Prng, profile: Profile): Noise {
     logTailEntriesMax: prng.pick(profile.logTails ?? [20, 100, 400, 10_000]),
     segmentBytes: prng.pick([16, 32, 64]) * 1024,
     appendBytesMax: prng.pick([200, 600, 4_000, appendBytesMax]),
+    ...(profile.hasUnequalDelays === true && {
+      memberDelays: Array.from({ length: Math.max(...profile.members) }, () => ({
+        linkMs: prng.pick([0, 2, 10, 25]),
+        diskMs: prng.pick([0, 0, 5, 30]),
+      })),
+    }),
   };
 }
 

@@ -24,6 +24,8 @@ export interface Profile {
   readonly ttls: 'mixed' | 'long';
   /** The maximum level of background noise, from 0 to 1. */
   readonly noise: number;
+  /** Whether each member has a link delay and a disk delay of its own. Clients are near all members. */
+  readonly hasUnequalDelays?: boolean;
   readonly clockRateOff: number;
   /** Choices for the number of entries that are retained after a backend write. */
   readonly logTails?: readonly number[];
@@ -223,6 +225,31 @@ export const profiles: Readonly<Record<string, Profile>> = {
     ],
     kindChance: 0.8,
     logTails: [5, 20, 10_000],
+  },
+  /** Members at unequal distances and with unequal disks, so that a follower often commits long before its leader. Members also change. */
+  zones: {
+    ...usual,
+    members: [5],
+    voters: [3, 3, 3, 4],
+    hasUnequalDelays: true,
+    faultsMs: 20_000,
+    faults: [
+      'addMember',
+      'removeMember',
+      'replaceMember',
+      'peersCut',
+      'cutLink',
+      'deaf',
+      'clog',
+      'crash',
+      'crashInWrite',
+      'powerLoss',
+      'diskStall',
+      'transfer',
+    ],
+    kindChance: 0.7,
+    leasedEveryMs: 200,
+    logTails: [20, 10_000],
   },
   /** Adds authentication with changing permissions. */
   users: { ...usual, authChangeEveryMs: 1_500, leasedEveryMs: 300, logTails: [5, 20, 400, 10_000] },

@@ -38,6 +38,8 @@ export interface Noise {
   readonly duplicate: number;
   readonly delayMsMin: number;
   readonly delayMsMax: number;
+  /** For each member, a constant delay that is added to its links to other members, and one that is added to its WAL writes. */
+  readonly memberDelays?: readonly { readonly linkMs: number; readonly diskMs: number }[];
   /** Links keep the order of messages, as one TCP connection does. */
   readonly inOrder: boolean;
   readonly diskMsMin: number;

@@ -29,13 +29,13 @@ test('a BDP ping causes no write, and is acknowledged once after 16 KiB of outpu
   expect(acks()).toEqual([bdp]);
 });
 
-test('after a large response one BDP ping is acknowledged at once, and the next is deferred', () => {
+test('after a large response no BDP ping is deferred any more', () => {
   const { client, respond, acks } = connect();
   respond(20);
   client.send(ping(bdp));
   expect(acks()).toEqual([bdp]);
   client.send(ping(bdp));
-  expect(acks()).toEqual([bdp]);
+  expect(acks()).toEqual([bdp, bdp]);
 });
 
 test('other pings are acknowledged at once, and in order with a deferred one', () => {

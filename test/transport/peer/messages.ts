@@ -17,6 +17,7 @@ export const messageTypes: readonly PeerMessage['type'][] = [
   'timeoutNow',
   'roundRequest',
   'roundReply',
+  'durableIndex',
   'forwardCommands',
   'forwardRejection',
   'forwardQueries',
@@ -93,6 +94,8 @@ export function anyMessageOfType(prng: Prng, type: PeerMessage['type'], from: bi
       return { ...envelope, type };
     case 'roundRequest':
       return { ...envelope, type, boot: number(), context: number() };
+    case 'durableIndex':
+      return { ...envelope, type, index: number() };
     case 'roundReply':
       return { ...envelope, type, boot: number(), context: number(), index: number() };
     case 'forwardCommands':

@@ -86,6 +86,19 @@ test('a health report has the applied term only for a member that reads it', asy
   expect(received()?.body).toEqual(encodePeerMessage(report));
 });
 
+test('only a connected member that says so reads durable indexes', async () => {
+  const current = await startPair();
+  await until('the link', () => current.a.outgoing(2n).up);
+  expect(current.a.peers.readsDurableIndex(2n)).toBe(true);
+
+  const old = await startOlderMember({ reportsHealth: true });
+  const a = await TestMember.listening(1n, [{ member: 2n, url: old.url }]);
+  a.peers.start(1);
+  expect(a.peers.readsDurableIndex(2n)).toBe(false);
+  await until('the link', () => a.outgoing(2n).up);
+  expect(a.peers.readsDurableIndex(2n)).toBe(false);
+});
+
 test('a protocol 1 hello gets a protocol 1 response', async () => {
   const { b } = await startPair();
   const probe = new RawPeer(b.port).send(encodeHello({ purpose: 'ask', protocol: 1 }));

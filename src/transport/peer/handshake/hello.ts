@@ -6,7 +6,7 @@
  *     protocol 2   the above · oldestFormat, newestFormat, dataFormat varints · url text · release text
  *     optional     reassembledBytesMax varint · listNumber varint · challenge u64 · proof text · servesStatus bool
  *                  · earlierTokens (count varint, each u64) · acceptsPacks, reportsHealth, acceptsDamageReports,
- *                  readsAppliedTerm bools
+ *                  readsAppliedTerm bools · clockMs varint · readsDurableIndex bool
  *
  * A protocol 2 hello may end before any optional field. Missing fields are zero, empty or false, except that `listNumber` is 1. Readers
  * ignore unknown trailing fields, so adding one does not need a new protocol version.
@@ -96,6 +96,8 @@ export interface Hello extends PeerInfo {
   readonly readsAppliedTerm?: boolean | undefined;
   /** The acceptor's `steadyClockMs`, by which it dates auth tokens. */
   readonly clockMs?: number | undefined;
+  /** It reads the message `durableIndex`. */
+  readonly readsDurableIndex?: boolean | undefined;
 }
 
 /** Describes this member. An overlong URL is omitted. */
@@ -140,6 +142,7 @@ export function writeHello(writer: ByteWriter, hello: Hello): void {
   writer.bool(hello.acceptsDamageReports === true);
   writer.bool(hello.readsAppliedTerm === true);
   writer.varint(hello.clockMs ?? 0);
+  writer.bool(hello.readsDurableIndex === true);
 }
 
 /** Checks magic and version first, as other versions may have another layout after them. */
@@ -185,6 +188,7 @@ function readProtocol2Fields(reader: ByteReader): PeerInfo & Partial<Hello> {
     acceptsDamageReports: readFlag(),
     readsAppliedTerm: readFlag(),
     clockMs: optional(() => reader.varint()) || undefined,
+    readsDurableIndex: readFlag(),
   };
 }
 

@@ -87,6 +87,9 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.varint(message.round);
       writer.bool(message.needsSnapshot);
       return;
+    case 'durableIndex':
+      writer.varint(message.index);
+      return;
     case 'timeoutNow':
       return;
     case 'roundRequest':
@@ -211,6 +214,8 @@ function readMessage(reader: ByteReader, type: PeerMessage['type']): PeerMessage
       return { type, from, to, term, commit: reader.varint(), round: reader.varint() };
     case 'heartbeatReply':
       return { type, from, to, term, round: reader.varint(), needsSnapshot: reader.bool() };
+    case 'durableIndex':
+      return { type, from, to, term, index: reader.varint() };
     case 'timeoutNow':
       return { type, from, to, term };
     case 'roundRequest':

@@ -13,7 +13,7 @@ interface MessageType {
    * It overtakes the other messages, which are called bulk. Those carry log entries, commands or the TTLs of all leases, and can occupy a
    * link for seconds. Everything that a renewal needs is urgent, and so are the health reports that judge its path. No urgent message
    * depends on an earlier append: a heartbeat's commit index never exceeds the entries that the receiver is known to have, and the receiver
-   * of a read index or digest request waits until it has applied that index.
+   * of a durable index, read index or digest request waits until it has that entry.
    */
   readonly isUrgent: boolean;
 }
@@ -41,4 +41,6 @@ export const messageTypes: Readonly<Record<PeerMessage['type'], MessageType>> = 
   ttlTransfer: { tag: 19, dataFormat: 2, isUrgent: false },
   // Sent only to members that announce `reportsHealth` in the handshake.
   health: { tag: 20, dataFormat: 2, isUrgent: true },
+  // Sent only to members that announce `readsDurableIndex`.
+  durableIndex: { tag: 21, dataFormat: 2, isUrgent: true },
 };

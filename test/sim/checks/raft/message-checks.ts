@@ -90,6 +90,11 @@ export class MessageChecks {
     if (message.type === 'voteReply' && message.granted && hardState.vote !== message.to)
       fail('R6', `votes for ${message.to}, on disk is a vote for ${hardState.vote}`);
     if (message.type === 'voteReply' && message.granted) this.#raftChecks.checkMayParticipate(message.from);
+    if (message.type === 'durableIndex') {
+      if (message.index > base.index && durable.term(message.index) !== message.term)
+        fail('R6', `announces index ${message.index}, which is not on its disk`);
+      this.#raftChecks.announced(message);
+    }
     if (message.type !== 'appendReply' || !message.accepted) return;
     this.#raftChecks.checkMayParticipate(message.from);
     const localTerm = raft?.termAt(message.match);

@@ -9,6 +9,7 @@
  * R15: voters change one at a time, after the previous change has committed.
  * R16: every new voter was a learner first.
  */
+import type { DurableIndex } from '../../../../src/raft/message.ts';
 import { countVoterChanges, hasQuorum, isVoter } from '../../../../src/raft/quorum.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
 import { type Entry, type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/storage/format/entry.ts';
@@ -62,6 +63,8 @@ export class RaftChecks {
   readonly #lastStates = new Map<MemberId, MemberState>();
   /** The highest index that each member has durably acknowledged, by leader term. */
   readonly #acked = new Map<Term, Map<MemberId, Index>>();
+  /** The highest durable index that a leader has announced, by its term and the follower. */
+  readonly #announced = new Map<string, Index>();
   readonly #electionLogs = new Map<Term, LogAtElection>();
   #newestLeaderTerm: Term = 0;
   /** Members promoted on a match index that their disk no longer holds. That is safe only if they never participate. */
@@ -75,7 +78,7 @@ export class RaftChecks {
     this.#recordCommit(first, first.term);
   }
 
-  /** The highest index that any leader committed. */
+  /** The highest index that any member committed. */
   get committed(): Index {
     return this.#committedEntries.length - 1;
   }
@@ -150,6 +153,13 @@ export class RaftChecks {
     if (index > (acked.get(from) ?? 0)) acked.set(from, index);
   }
 
+  /** The leader of `term` has `index` on disk, and tells `to`. Like an acknowledgement, that counts even if its disk is damaged later. */
+  announced({ from, to, term, index }: DurableIndex): void {
+    const key = `${term} ${to}`;
+    this.#announced.set(key, Math.max(index, this.#announced.get(key) ?? 0));
+    this.acknowledged(from, term, index, term);
+  }
+
   /** R14: the leader must not append from now on, unless the transfer is aborted. */
   timeoutNowSent({ id, raft }: ObservedRaftMember): void {
     const last = this.#lastStates.get(id);
@@ -185,8 +195,9 @@ export class RaftChecks {
     else {
       if (last.match.size > 0) last.match.clear();
       // A leader may commit and step down in the same turn.
-      if (commit > this.committed)
-        this.#checkNewCommit(member, last.role === 'leader' ? last.term : undefined, all, last.configuration);
+      if (commit > this.committed && last.role === 'leader')
+        this.#checkNewCommit(member, last.term, all, last.configuration);
+      else if (commit > this.committed) this.#checkFollowerCommit(member, raft, last, all);
     }
     if (commit > last.commit) this.#checkCommittedEntry(raft, commit);
     last.role = role;
@@ -279,17 +290,34 @@ export class RaftChecks {
       );
   }
 
+  /** Checks a commit index that no leader has reached. The follower may have entered a newer term later in the turn. */
+  #checkFollowerCommit(
+    member: ObservedRaftMember,
+    raft: Raft,
+    last: MemberState,
+    all: readonly ObservedRaftMember[],
+  ): void {
+    const { id, commit } = raft;
+    const term = raft.termAt(commit) ?? 0;
+    if (term < last.term) fail('R8', `follower ${id} in term ${last.term} committed ${commit}, an entry of ${term}`);
+    if (commit > (this.#announced.get(`${term} ${id}`) ?? 0))
+      fail('R7', `member ${id} committed ${commit}, no leader has, and none announced it`);
+    const before = this.#configuration;
+    this.#checkNewCommit(member, term, all, before);
+    if (this.#configuration !== before) fail('R15', `follower ${id} committed a configuration before its leader`);
+  }
+
   /** Checks a new highest commit index. `before` is the configuration at the start of the turn. */
   #checkNewCommit(
     { id, raft }: ObservedRaftMember,
-    leadingIn: Term | undefined,
+    leadingIn: Term,
     all: readonly ObservedRaftMember[],
     before: Configuration,
   ): void {
     if (raft === undefined) return;
     const index = raft.commit;
     const term = raft.termAt(index);
-    if (leadingIn === undefined || term === undefined) fail('R7', `member ${id} committed ${index}, no leader has`);
+    if (term === undefined) fail('R7', `member ${id} committed ${index}, no leader has`);
     if (term !== leadingIn) fail('R8', `leader of ${leadingIn} committed ${index}, an entry of ${term}, by counting`);
     const acked = this.#acked.get(leadingIn);
     const holds = ({ id: holder, durable }: ObservedRaftMember): boolean =>

@@ -1,7 +1,7 @@
 /**
  * Checks quorum rounds (R12). A leader may respond to a query only after a quorum has echoed, in its term, a round number first sent after
  * the query arrived. The returned index must cover everything committed at that arrival, and the leader must have committed an entry of its
- * term.
+ * term. A request from a follower that is a quorum with the leader needs no round.
  */
 import type { ForwardQueries, ForwardReplies } from '../../../../src/node/peer-message.ts';
 import type { Message, RoundReply } from '../../../../src/raft/message.ts';
@@ -21,6 +21,8 @@ export interface Arrival {
   readonly committed: Index;
   /** Number of configurations that the leader has had in its term. */
   readonly configurations: number;
+  /** For a forwarded lease query, the follower's term when it sent it. */
+  readonly sentTerm?: Term | undefined;
 }
 
 interface Rounds {
@@ -100,21 +102,22 @@ export class RoundChecks {
   }
 
   /** Records keep-alives and TimeToLive queries forwarded by a follower. */
-  queriesReceived({ from, boot, queries }: ForwardQueries, id: MemberId, raft: Raft): void {
-    for (const { seq } of queries) this.#recordQuery(id, `query ${from}/${boot}/${seq}`, raft);
+  queriesReceived({ from, term, boot, queries }: ForwardQueries, id: MemberId, raft: Raft): void {
+    for (const { seq } of queries) this.#recordQuery(id, `query ${from}/${boot}/${seq}`, raft, term);
   }
 
   /** Checks the replies to forwarded queries. */
   repliesSent({ to, boot, responses: replies }: ForwardReplies, { id, raft }: ObservedRaftMember): void {
     if (raft === undefined) return;
     const { queries } = this.#at(id, raft.term);
+    const isConfirmed = (arrival: Arrival): boolean =>
+      (arrival.sentTerm === raft.term && this.#isPairQuorum(arrival, to, raft)) || this.covers(arrival, id, raft);
     for (const { seq, type } of replies) {
       const key = `query ${to}/${boot}/${seq}`;
       const arrivals = queries.get(key);
       if (arrivals === undefined) continue;
       // Duplicates are indistinguishable. Attribute a rejection to the last copy, because the first has the weakest requirement.
-      const at =
-        type === 'unavailable' ? arrivals.length - 1 : arrivals.findIndex((arrival) => this.covers(arrival, id, raft));
+      const at = type === 'unavailable' ? arrivals.length - 1 : arrivals.findIndex(isConfirmed);
       arrivals.splice(at, 1);
       if (arrivals.length === 0) queries.delete(key);
       if (type === 'unavailable') continue;
@@ -129,11 +132,8 @@ export class RoundChecks {
     // Duplicates get one reply, so check against the first, which has the weakest requirement.
     const arrival = rounds.queries.get(`round ${to}/${boot}/${context}`)?.[0];
     if (arrival === undefined) fail(`leader ${id} replies to a request that ${to} never sent`);
-    // A follower that forms a quorum with the leader confirms the term by its request, as of the time it was sent.
-    const pairIsQuorum = this.#refresh(id, raft)
-      .configurations.slice(Math.max(0, arrival.configurations - 1))
-      .some((configuration) => hasQuorum(configuration, (voter) => voter === id || voter === to));
-    const atRequest = pairIsQuorum ? this.#committedAtRequest.get(`${term} ${to}/${boot}/${context}`) : undefined;
+    const isConfirmed = this.#isPairQuorum(arrival, to, raft);
+    const atRequest = isConfirmed ? this.#committedAtRequest.get(`${term} ${to}/${boot}/${context}`) : undefined;
     const committed = atRequest ?? arrival.committed;
     if (index < committed)
       fail(`leader ${id} returns read index ${index}, but ${committed} was committed before the request`);
@@ -143,12 +143,20 @@ export class RoundChecks {
       fail(`leader ${id} replies to ${to} without a later quorum round`);
   }
 
-  #recordQuery(id: MemberId, key: string, raft: Raft): void {
+  /** Whether a follower and the leader have been a quorum since `arrival`. Its request then confirms the term, as of when it was sent. */
+  #isPairQuorum(arrival: Arrival, follower: MemberId, raft: Raft): boolean {
+    return this.#refresh(raft.id, raft)
+      .configurations.slice(Math.max(0, arrival.configurations - 1))
+      .some((configuration) => hasQuorum(configuration, (voter) => voter === raft.id || voter === follower));
+  }
+
+  #recordQuery(id: MemberId, key: string, raft: Raft, sentTerm?: Term): void {
     const { queries } = this.#at(id, raft.term);
     if (queries.size > queriesMax) queries.clear();
     const arrivals = queries.get(key);
-    if (arrivals === undefined) queries.set(key, [this.arrival(id, raft)]);
-    else arrivals.push(this.arrival(id, raft));
+    const arrival = { ...this.arrival(id, raft), sentTerm };
+    if (arrivals === undefined) queries.set(key, [arrival]);
+    else arrivals.push(arrival);
   }
 
   #at(id: MemberId, term: Term): Rounds {

@@ -1,0 +1,133 @@
+/** Bugs in the conditions under which a follower commits by itself, or confirms the leader (docs/decisions/0066). */
+import { edit, type Mutant } from '../mutant.ts';
+
+const followerCommit = 'src/raft/follower-commit.ts';
+const readIndex = 'src/raft/read-index.ts';
+const leaderTasks = 'src/node/leader/leader-tasks.ts';
+
+export const followerCommitMutants: readonly Mutant[] = [
+  {
+    id: 'FC1',
+    what: 'the leader announces entries that are not on its disk',
+    edits: [edit(followerCommit, 'Math.min(core.log.persisted, progress.next - 1)', 'progress.next - 1')],
+    caughtBy: ['R6'],
+    searches: ['raft'],
+  },
+  {
+    id: 'FC2',
+    what: 'a follower commits entries that are not on its disk',
+    edits: [edit(followerCommit, 'core.leaderDurable, core.log.persisted', 'core.leaderDurable, core.log.lastIndex')],
+    caughtBy: ['R7'],
+    searches: ['raft'],
+  },
+  {
+    id: 'FC3',
+    what: 'a follower commits entries that the leader has not announced',
+    edits: [edit(followerCommit, 'Math.min(core.leaderDurable, core.log.persisted)', 'core.log.persisted')],
+    caughtBy: ['R7'],
+    searches: ['raft'],
+  },
+  {
+    id: 'FC4',
+    what: 'a follower commits an entry of an older term',
+    edits: [edit(followerCommit, ' && core.log.term(index) === core.term', '')],
+    caughtBy: ['R8'],
+    searches: ['scenario:follower-commits'],
+  },
+  {
+    id: 'FC5',
+    what: 'an announcement outlives its leader',
+    edits: [edit('src/raft/core.ts', '    this.leaderDurable = 0;\n', '')],
+    caughtBy: ['R7'],
+    searches: ['scenario:follower-commits'],
+  },
+  {
+    id: 'FC6',
+    what: 'a follower commits although it is no quorum with the leader',
+    edits: [edit(followerCommit, '!isQuorumOfTwo(core.configuration, core.id, to) || ', '')],
+    caughtBy: ['R7'],
+    searches: ['raft'],
+  },
+  {
+    id: 'FC7',
+    what: 'a learner commits by itself beside three voters',
+    edits: [
+      edit(followerCommit, '!isQuorumOfTwo(core.configuration, core.id, to)', 'core.configuration.voters.length > 3'),
+    ],
+    caughtBy: ['R7'],
+    searches: ['changes'],
+  },
+  {
+    id: 'FC8',
+    what: 'a follower commits a configuration before the leader',
+    edits: [edit('src/raft/leader.ts', '  leadership.leaderCommitIndex = log.lastIndex;\n', '')],
+    caughtBy: ['R15'],
+    searches: ['changes'],
+  },
+  {
+    id: 'FC9',
+    what: 'a follower acknowledges a disarm before the leader has committed it',
+    edits: [
+      edit('src/node/proposer.ts', 'if (!followerCommitTypes.has(command.type)) this.#raft.requireLeaderCommit();', ''),
+    ],
+    caughtBy: ['S5'],
+    searches: ['scenario:disarm-through-follower'],
+  },
+  {
+    id: 'FC10',
+    what: 'the read index ignores what followers may have committed',
+    edits: [edit(readIndex, 'Math.max(core.commit, leadership.announced)', 'core.commit')],
+    caughtBy: ['R12', 'K1', 'L2'],
+    searches: ['sim:zones'],
+  },
+  {
+    id: 'FC11',
+    what: 'the read index of a round ignores what followers may have committed',
+    edits: [edit(readIndex, 'index: currentReadIndex(core, leadership)', 'index: core.commit')],
+    caughtBy: ['R12', 'L2-mirror'],
+    searches: ['scenario:leader-learns-last'],
+  },
+  {
+    id: 'FC12',
+    what: 'a forwarded renewal ignores what followers may have committed',
+    edits: [
+      edit(leaderTasks, 'received.readIndex = readIndex;', 'received.readIndex = readIndex && this.#raft.commit;'),
+    ],
+    caughtBy: ['L2-mirror'],
+    searches: ['scenario:leader-learns-last'],
+  },
+  {
+    id: 'FC13',
+    what: 'a read keeps waiting for an index that a later leader has dropped',
+    edits: [edit('src/node/requests/read-barriers.ts', ' || group.term < term', '')],
+    caughtBy: ['V3'],
+    searches: ['scenario:read-index-is-replaced'],
+  },
+  {
+    id: 'FC14',
+    what: 'a forwarded renewal confirms the leader although the two members are no quorum',
+    edits: [
+      edit(
+        leaderTasks,
+        'this.#raft.readIndexWithoutRound(from)',
+        '(this.#raft.readIndexWithoutRound(from) ?? this.#raft.commit)',
+      ),
+    ],
+    caughtBy: ['R12'],
+    searches: ['scenario:forwarded-in-minority'],
+  },
+  {
+    id: 'FC15',
+    what: 'a renewal that was forwarded in another term confirms the leader',
+    edits: [edit(leaderTasks, 'if (this.leaderTerm === term) {', 'if (this.leaderTerm !== undefined) {')],
+    caughtBy: ['R12'],
+    searches: ['scenario:forwarded-in-other-term'],
+  },
+  {
+    id: 'FC16',
+    what: 'a forwarded request confirms a leader that has committed no entry of its term',
+    edits: [edit(readIndex, ' !== true || !core.ownTermCommitted', ' !== true')],
+    caughtBy: ['R12'],
+    searches: ['raft'],
+  },
+];
