@@ -13,7 +13,7 @@ export interface Edit {
 /**
  * The simulation to run: a simulator profile (`sim:usual`), Raft alone (`raft`, or `changes` with membership changes), three primaries over
  * one log (`primary`), the client library (`holders`), clients of the API layer (`api`), a scripted scenario
- * (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-6003ba`).
+ * (`scenario:cut-at-every-stage`), or a stored input that once failed (`regression:V2-60`).
  */
 export type SearchName =
   | 'raft'

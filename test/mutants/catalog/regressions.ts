@@ -28,7 +28,7 @@ function sameAs(id: string, catalog: readonly Mutant[]): Bug {
 export const regressionMutants: readonly Mutant[] = [
   pair(
     'G1',
-    'V2-6003ba',
+    'V2-60',
     bug(
       'a member that lost its last acknowledged WAL write as torn requests no snapshot',
       'V2',
@@ -70,7 +70,7 @@ export const regressionMutants: readonly Mutant[] = [
   ),
   pair(
     'G7',
-    'V13-2c9',
+    'V13-5',
     bug(
       'followers try to replace a slow leader at different times, and ignore it for too long',
       'V13',
@@ -90,7 +90,7 @@ export const regressionMutants: readonly Mutant[] = [
   ),
   pair(
     'G9',
-    'L16-98d0cc79a71c',
+    'L16-9',
     bug(
       'the L16 check compares what a member recorded while its memory was corrupt with a later entry',
       'L16',
