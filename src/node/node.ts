@@ -9,7 +9,7 @@
  * *turn* is one synchronous iteration of the Raft loop:
  *
  * 1. Handle queued inputs: ticks, peer messages, client requests and I/O completions.
- * 2. Request one quorum round for all new reads and lease renewals.
+ * 2. Request one quorum round for all new reads and lease renewals that need one.
  * 3. Propose the waiting commands, or forward them to the leader. The leader first proposes its own, such as lease expiry.
  * 4. Process Raft's `Ready`: send messages and start a WAL write.
  * 5. Apply committed entries, and respond to the clients that wait for them.
@@ -244,6 +244,8 @@ export class Node {
     else {
       this.#clients.proposals.checkSpace(leaderTerm, (command) => this.space.admit(command, hasLatestState));
       this.#proposer.propose(leaderTerm, this.#leaderTasks, nowMs);
+      // The leader checks the quota, so it must not learn of a delete after the client does.
+      if (this.space.isNearQuota) this.raft.requireLeaderCommit();
     }
     this.#proposer.membershipChanges.advance(this.#machine);
     // Installing a snapshot requires that no WAL write is in flight. Under steady load, that holds only here, before `takeReady`.

@@ -223,7 +223,7 @@ export class Raft {
     return propose(this.#core, kind, payload);
   }
 
-  /** Keeps followers from committing the entry that was just proposed before the leader has. */
+  /** Keeps followers from committing the entries that were just proposed before the leader has. */
   requireLeaderCommit(): void {
     const { leadership, log } = this.#core;
     if (leadership !== undefined) leadership.leaderCommitIndex = log.lastIndex;

@@ -113,7 +113,7 @@ export function handleRoundReply(core: Core, message: RoundReply): void {
   if (message.context < tickets.firstContext || message.context > tickets.context) return;
   const conflict =
     message.index < tickets.commitAtRequest
-      ? `the leader has committed up to index ${message.index}, but this member up to ${tickets.commitAtRequest}`
+      ? `the leader's read index is ${message.index}, but this member has committed up to ${tickets.commitAtRequest}`
       : findTermConflict(core, message.index, message.term);
   if (conflict !== undefined) {
     core.dropInvalid('conflict', message.from, conflict);

@@ -55,6 +55,7 @@ import {
   followerAppliesFirst,
   renewalOutwaitsTtl,
   renewedAfterEachCheckpoint,
+  renewedBeforeLeaderGrants,
   renewedBehindCheckpoint,
   renewedDuringLongCommand,
 } from '../sim/scenarios/renewal.ts';
@@ -96,6 +97,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'disarm-through-follower': disarmThroughFollower,
   'forwarded-in-minority': forwardedInMinority,
   'forwarded-in-other-term': forwardedInOtherTerm,
+  'renewed-before-leader-grants': renewedBeforeLeaderGrants,
   'leader-dies': leaderDies,
   'slow-leader': slowLeaderTransfers,
   'all-slow': leaderStaysIfAllAreSlow,

@@ -1,5 +1,5 @@
 /**
- * The read path. A read waits for a read barrier (etcd's ReadIndex wait), unless it is serializable, and for its share of the budget of the
+ * The read path. A read waits for a read barrier (etcd's ReadIndex wait), or a local one if serializable, and for its share of the
  * `ReadScheduler`. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
  * revision at which it began.
  */

@@ -180,6 +180,7 @@ export class Primary<Key> {
   /** Starts the TTL of a new lease. */
   onGranted(slot: number, nowMs: number): void {
     if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, nowMs);
+    if (this.#queries.waiting > 0) this.#queries.onGranted(this.#table.idAt(slot));
   }
 
   /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */

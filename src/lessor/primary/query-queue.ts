@@ -6,7 +6,7 @@
  * Invariants (docs/internals/invariants.md): L14 (expiry in bounded batches).
  */
 import { assert } from '../../base/assert.ts';
-import { inputsPerTurnMax } from '../../base/limits.ts';
+import { inputsPerTurnMax, waitingRequestsMax } from '../../base/limits.ts';
 import type { LeaseId } from '../../state/commands/command.ts';
 import type { Index } from '../../storage/format/entry.ts';
 
@@ -32,6 +32,9 @@ export function isCaughtUp({ readIndex }: LeaseQuery<unknown>, applied: Index): 
   return readIndex !== undefined && readIndex <= applied;
 }
 
+/** A read index may stay uncommitted while queries keep arriving. This is more than the clients of three members can have waiting. */
+const deferredMax = 4 * waitingRequestsMax;
+
 /** The queries of one member while it leads. */
 export class QueryQueue<Key> {
   /** The queries that wait for a round, in ticket order. */
@@ -42,8 +45,10 @@ export class QueryQueue<Key> {
   #deferred: LeaseQuery<Key>[] = [];
   /** The last renewal of each lease in `#deferred`. */
   readonly #deferredRenewals = new Map<LeaseId, LeaseQuery<Key>>();
+  /** The leases with deferred renewals that were granted since the last `takeReady`. */
+  readonly #granted = new Set<LeaseId>();
   #arrivals = 0;
-  /** Blocked queries in arrival order, by the lease's slot (its row in `Lessor` in `src/lessor/lessor.ts`). */
+  /** Blocked queries in order, by the lease's slot (its row in `Lessor` in `src/lessor/lessor.ts`). */
   readonly #blocked = new Map<number, LeaseQuery<Key>[]>();
   /** Queries that were unblocked and must be examined again. */
   #unblocked: LeaseQuery<Key>[] = [];
@@ -85,6 +90,7 @@ export class QueryQueue<Key> {
 
   /** Takes the queries to examine now: all unblocked ones, then a bounded number of deferred and newly confirmed ones. */
   takeReady(applied: Index): LeaseQuery<Key>[] {
+    if (this.#granted.size > 0) this.#resumeGranted();
     const unblocked = this.#unblocked;
     if (unblocked.length === 0 && !this.hasReady(applied)) return [];
     this.#unblocked = [];
@@ -94,6 +100,15 @@ export class QueryQueue<Key> {
     this.#start = end;
     this.#compact();
     return ready;
+  }
+
+  #resumeGranted(): void {
+    for (const query of this.#deferred.splice(0)) {
+      const isResumed = query.kind === 'keepAlive' && this.#granted.has(query.id);
+      (isResumed ? this.#unblocked : this.#deferred).push(query);
+    }
+    for (const id of this.#granted) this.#deferredRenewals.delete(id);
+    this.#granted.clear();
   }
 
   #takeDeferred(applied: Index): LeaseQuery<Key>[] {
@@ -112,11 +127,17 @@ export class QueryQueue<Key> {
     return this.#start < this.#queue.length || (first !== undefined && isCaughtUp(first, applied));
   }
 
-  /** Holds a query until its read index is applied. */
+  /** Holds a query until its read index is applied. Beyond the limit it is dropped, and its member resends it or lets it time out (V6). */
   defer(query: LeaseQuery<Key>): void {
+    if (this.#deferred.length >= deferredMax) return;
     query.hasWaited = true;
     this.#deferred.push(query);
     if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
+  }
+
+  /** Has the renewals that waited for this grant examined again, because a long command may lie between it and their read index (L19). */
+  onGranted(id: LeaseId): void {
+    if (this.hasDeferredRenewal(id)) this.#granted.add(id);
   }
 
   /** Whether a renewal of the lease is deferred: later ones must queue behind it. */
@@ -158,6 +179,7 @@ export class QueryQueue<Key> {
     this.#unconfirmed = [];
     this.#deferred = [];
     this.#deferredRenewals.clear();
+    this.#granted.clear();
     this.#blocked.clear();
     this.#unblocked = [];
     return all;

@@ -6,7 +6,7 @@
  * Besides the primary's, those commands are compaction steps (`sweep`), upgrades of the data format (`raise`), and the countdown
  * (`frozen`) of a *freeze*, a period in which an operator has suspended lease expiry (L17).
  *
- * A *query* is a renewal or a time-to-live request. It waits for a *round* of ReadIndex heartbeats, and its *ticket* is the number of its
+ * A *query* is a renewal or a time-to-live request. Most wait for a *round* of ReadIndex heartbeats, and a *ticket* is the number of the
  * ReadIndex request. A *turn* is one iteration of the Raft loop. A *slot* is a lease's row in the table, and a *stamp* its version number.
  */
 import { append } from '../../base/collections/append.ts';
@@ -142,7 +142,7 @@ export class LeaderTasks {
   }
 
   /**
-   * Whether no member can have newer alarms: this member is the primary and has applied every committed entry. Only then may an alarm
+   * Whether no member can have newer alarms: this member is the primary and has applied up to its commit index. Only then may an alarm
    * reject a command before it is proposed, because elsewhere the alarm may already be disarmed.
    */
   get hasLatestState(): boolean {

@@ -1,6 +1,6 @@
 /**
  * Tracks the linearizable reads of this member's clients (ReadIndex, Raft thesis §6.4). A barrier is reached when a quorum has confirmed a
- * round of heartbeats that began after the request, *and* this member has applied the round's read index.
+ * round of heartbeats that began after the request, *and* this member has applied the round's read index (see `ReadState`).
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
@@ -51,7 +51,7 @@ export class ReadBarriers {
     this.#queued.push({ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs });
   }
 
-  /** Adds a barrier that needs no round. It is not refused at the limit, because its timeout is a few milliseconds. */
+  /** Adds a barrier that needs no round. It is not refused at the limit, because it times out at the next heartbeat. */
   waitForIndex(
     index: Index,
     term: Term,

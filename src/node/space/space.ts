@@ -23,6 +23,8 @@ import { LocalSpace } from './local-space.ts';
 
 /** Below this share of the quota, a command that does not fit is rejected without an alarm. */
 const alarmRatioMin = 0.5;
+/** With this much of the quota left, a request of any usual size fits. */
+const ampleQuotaBytes = 16 * 1024 * 1024;
 /** The alarm clears when the rejected command would fit with this share of the quota to spare. */
 const clearMarginRatio = 0.05;
 /** After this many election timeouts without another command that does not fit, that share alone is enough. */
@@ -83,6 +85,11 @@ export class Space {
     return this.#options.limitsHistory === false ? this.#machine().sizeBytes : this.#machine().liveBytes;
   }
 
+  /** Whether a delete could decide if the next write fits. */
+  get isNearQuota(): boolean {
+    return this.usedBytes + ampleQuotaBytes > this.#quotaBytes;
+  }
+
   /** Why commands that grow the state are rejected, apart from an operator's alarm. */
   get alarmCause(): 'shortage' | 'quota' | undefined {
     if (this.#blockingMembers.length > 0) return 'shortage';
@@ -137,7 +144,7 @@ export class Space {
 
   /**
    * Returns whether there is space for the command. A follower leaves that to the leader. An operator's alarm counts only if `isLatest`,
-   * meaning that no member has a newer state.
+   * meaning that no member has newer alarms.
    */
   admit(command: Command, isLatest: boolean): boolean {
     const newBytes = this.#raft.role === 'leader' ? growthBytes(command) : 0;

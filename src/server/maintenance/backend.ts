@@ -1,7 +1,8 @@
 /**
  * Defragments the backend and creates snapshot files. Both first flush the applied state to the backend, without blocking the node. If the
  * backend is damaged, the snapshot comes from memory and the backend is rewritten from memory (a repair) instead of being defragmented. A
- * snapshot includes every write acknowledged before the request, even while the WAL is still being replayed after a restart.
+ * snapshot includes every write acknowledged before the request, even while the WAL is still being replayed after a restart. A
+ * member that cannot confirm that within an election timeout saves the state that it has.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +13,7 @@ import type { BarrierResponse } from '../../node/requests/response.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { DiskMetrics } from '../../ops/metrics/disk.ts';
 import type { BootResources } from '../../storage/boot.ts';
-import type { Index } from '../../storage/format/entry.ts';
+import { type Index, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { DiskIntegrity } from './disk-integrity.ts';
 
 const pollIntervalMs = 20;
@@ -50,6 +51,8 @@ export class BackendMaintenance {
   async snapshot(timeoutMs: number): Promise<MemberSnapshot> {
     const deadlineMs = performance.now() + timeoutMs;
     await this.#waitForReplay(deadlineMs);
+    if (this.#node.raft.leader !== NO_MEMBER)
+      await this.#barrier(Math.min(this.#node.electionTimeoutMs, (deadlineMs - performance.now()) / 2));
     await this.#flush(deadlineMs - performance.now());
     try {
       const { totalBytes, chunks, close } = await this.#deps.repair.openSnapshotFile();
@@ -71,13 +74,15 @@ export class BackendMaintenance {
     this.#caughtUp ||= this.#node.machine.appliedIndex >= this.#lastAtStart || this.#node.raft.isHalted;
     const leaderDeadlineMs = performance.now() + (deadlineMs - performance.now()) / 2;
     while (!this.#caughtUp && performance.now() < leaderDeadlineMs) {
-      const response = await new Promise<BarrierResponse>((reply) => {
-        this.#node.enqueue({ type: 'barrier', timeoutMs: leaderDeadlineMs - performance.now(), reply });
-      });
+      const response = await this.#barrier(leaderDeadlineMs - performance.now());
       this.#caughtUp = response.type === 'reached';
       if (response.type === 'reached' || response.reason === 'noLeader' || response.reason === 'timedOut') continue;
       throw new UnavailableError(response.reason);
     }
+  }
+
+  #barrier(timeoutMs: number): Promise<BarrierResponse> {
+    return new Promise((reply) => this.#node.enqueue({ type: 'barrier', timeoutMs, reply }));
   }
 
   async #runDefragmentation(): Promise<void> {

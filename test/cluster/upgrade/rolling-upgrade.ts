@@ -1,6 +1,6 @@
 /**
- * Runs a rolling upgrade under load. Checks acknowledged puts, renewed and abandoned leases and watch events, and measures how long writes
- * pause.
+ * Runs a rolling upgrade under load. Checks linearizability, acknowledged puts, renewed and abandoned leases and watch events, and measures
+ * how long writes pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -15,6 +15,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
 import { settledDigests } from '../support/helpers.ts';
+import { RegisterChecker } from './register.ts';
 
 export interface RollingUpgradeOptions {
   /** The `leasehold.js` of each stage. All members start with the first, and switch to each later one in turn. */
@@ -29,6 +30,7 @@ export interface RollingUpgradeReport {
   /** For each restart, the longest interval without an acknowledged put. */
   readonly pausesMs: readonly number[];
   readonly putsAcknowledged: number;
+  readonly linearizableReads: number;
   readonly renewals: number;
   readonly abandonedExpired: number;
   readonly violations: readonly string[];
@@ -42,6 +44,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
   const cluster = await ProcessCluster.start({ program: first, proxied: false });
   const load = createEtcd3Client(cluster.endpoints);
   const watcher = new Client({ endpoints: cluster.endpoints });
+  const register = new RegisterChecker(cluster.endpoints, violations);
   try {
     await cluster.ready();
     releases.push(await reportedRelease(cluster));
@@ -72,6 +75,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     await abandoned.stop();
     await puts.stop();
     await reads.stop();
+    await register.stop();
     for (const loss of renewed.losses) violations.push(`a renewed lease was lost: ${loss}`);
     const stored = new Set(await load.getAll().prefix('put/').keys());
     for (const key of puts.acknowledged) if (!stored.has(key)) violations.push(`${key} was acknowledged and is lost`);
@@ -84,6 +88,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
       releases,
       pausesMs,
       putsAcknowledged: puts.acknowledged.length,
+      linearizableReads: register.reads,
       renewals: renewed.renewals,
       abandonedExpired: abandoned.leases.length - abandoned.live.length,
       violations,
@@ -92,6 +97,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Ro
     const tails = cluster.members.map((member) => `${member.name}: ${member.logTail(6)}`);
     throw new Error(`${error}\n${tails.join('\n')}`, { cause: error });
   } finally {
+    await register.stop();
     await watcher.close();
     load.close();
     await cluster.stop();

@@ -29,6 +29,7 @@ describe.skipIf(historyMissing !== undefined)('old releases', () => {
     expect(report.violations).toEqual([]);
     expect(report.releases).toEqual([old.release, ourRelease, old.release]);
     expect(report.putsAcknowledged).toBeGreaterThan(100);
+    expect(report.linearizableReads).toBeGreaterThan(100);
     expect(report.renewals).toBeGreaterThan(50);
     expect(report.abandonedExpired).toBeGreaterThan(10);
     process.stdout.write(`${old.release}: writes paused for ${report.pausesMs.map(Math.round).join(', ')} ms\n`);

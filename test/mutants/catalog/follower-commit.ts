@@ -130,4 +130,11 @@ export const followerCommitMutants: readonly Mutant[] = [
     caughtBy: ['R12'],
     searches: ['raft'],
   },
+  {
+    id: 'FC17',
+    what: 'a renewal that waited for its grant also waits for the rest of its read index',
+    edits: [edit('src/lessor/primary/query-queue.ts', 'if (this.#granted.size > 0) this.#resumeGranted();', '')],
+    caughtBy: ['L19'],
+    searches: ['scenario:renewed-before-leader-grants'],
+  },
 ];

@@ -9,7 +9,7 @@ import { callAndWait, grant, isAlive, keyRange, put, renewal, startWithLeader } 
 const roundTripMs = 40;
 const read: ClientCall = { type: 'range', range: keyRange('key'), serializable: false };
 
-function start(seed: number): { sim: Simulation; leader: SimMember; follower: SimMember; other: SimMember } {
+export function start(seed: number): { sim: Simulation; leader: SimMember; follower: SimMember; other: SimMember } {
   const memberDelays = [0, 1, 2].map(() => ({ linkMs: roundTripMs / 4, diskMs: 0 }));
   const { sim, leader } = startWithLeader(seed, 3, { inOrder: true, memberDelays });
   sim.run(1_000);

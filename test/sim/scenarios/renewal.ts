@@ -210,3 +210,24 @@ export function renewedAfterEachCheckpoint(seed: number): void {
   leader.crash();
   sim.run(2 * ttlMs);
 }
+
+/** A follower has committed a grant and a long command after it. The renewal reaches the leader before it knows the lease. */
+export function renewedBeforeLeaderGrants(seed: number): void {
+  const cluster = new Cluster(seed);
+  const { sim, leader } = cluster;
+  const [follower, other] = sim.members.filter((member) => member !== leader) as [SimMember, SimMember];
+  follower.diskStalledUntilMs = sim.nowMs + 50;
+  other.diskStalledUntilMs = sim.nowMs + 200;
+  const granted = cluster.send({ type: 'grant', id: 1n, ttlMs });
+  sim.run(10);
+  cluster.send(bulkDelete);
+  sim.run(10);
+  sim.network.clog(follower.index, leader.index);
+  sim.runUntil(() => granted.outcome === 'ok', 100);
+  const record = sim.clients.call(0, leader, renewal(1n), 7_000);
+  cluster.slowDown({ role: 'leader' }, 5_000, 50);
+  sim.runUntil(() => cluster.hasLease(1n), 1_000);
+  sim.run(renewalMsMax);
+  if (leader.node?.machine.isBetweenEntries !== false) throw new Error('invalid scenario: the delete is short');
+  if (!isAlive(record)) throw new Violation('L19', 'the renewal of a new lease waits for an unrelated command');
+}
