@@ -107,7 +107,7 @@ export class RoundChecks {
   }
 
   /** Checks the replies to forwarded queries. */
-  repliesSent({ to, boot, responses: replies }: ForwardReplies, { id, raft }: ObservedRaftMember): void {
+  repliesSent({ to, term, boot, responses: replies }: ForwardReplies, { id, raft }: ObservedRaftMember): void {
     if (raft === undefined) return;
     const { queries } = this.#at(id, raft.term);
     const isConfirmed = (arrival: Arrival): boolean =>
@@ -116,8 +116,11 @@ export class RoundChecks {
       const key = `query ${to}/${boot}/${seq}`;
       const arrivals = queries.get(key);
       if (arrivals === undefined) continue;
-      // Duplicates are indistinguishable. Attribute a rejection to the last copy, because the first has the weakest requirement.
-      const at = type === 'unavailable' ? arrivals.length - 1 : arrivals.findIndex(isConfirmed);
+      // Attribute a rejection to a copy of the term that it names, if any, and to the last, because the first has the weakest requirement.
+      const at =
+        type === 'unavailable'
+          ? arrivals.findLastIndex(({ sentTerm }) => sentTerm === term)
+          : arrivals.findIndex(isConfirmed);
       arrivals.splice(at, 1);
       if (arrivals.length === 0) queries.delete(key);
       if (type === 'unavailable') continue;
