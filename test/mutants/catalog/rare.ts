@@ -13,7 +13,7 @@ export const rareMutants: readonly Mutant[] = [
       ),
     ],
     caughtBy: ['R9', 'R7', 'R5', 'R4', 'R10'],
-    searches: ['raft', 'sim:usual'],
+    searches: ['scenario:shorter-append', 'sim:usual'],
   },
   {
     id: 'X2',

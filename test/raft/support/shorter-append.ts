@@ -1,6 +1,6 @@
 /**
  * A follower with a conflicting suffix receives an append that ends before the conflict but carries a higher commit index. This happens
- * when the remaining entries do not fit in one message. The follower must commit only up to the end of the append (R5).
+ * when the remaining entries do not fit in one message. The follower must commit and acknowledge only up to its end (R5, R9).
  */
 import type { Append } from '../../../src/raft/message.ts';
 import { Violation } from '../../sim/violation.ts';
@@ -20,7 +20,9 @@ export function shorterAppend(): void {
     commit: 4,
     round: 0,
   };
-  follower.raft.step(append);
+  follower.receive(append);
   const { commit } = follower.raft;
   if (commit > 2) throw new Violation('R5', `commits ${commit}, but matches the leader only up to 2`);
+  const match = follower.lastTo(2n, 'appendReply')?.match;
+  if (match !== 2) throw new Violation('R9', `acknowledges ${match}, but matches the leader up to 2`);
 }
