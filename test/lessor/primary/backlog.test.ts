@@ -12,12 +12,15 @@ test('a renewal overtakes a time-to-live query of its lease that waits for the r
   expect(harness.apply().takeResults()).toEqual(['ttl=10000']);
 });
 
-test('a renewal does not overtake a deferred renewal of its lease', () => {
+test('a deferred renewal proceeds at the grant of its lease, ahead of later ones', () => {
   const harness = new PrimaryHarness().lead();
   const readIndex = harness.index + 2;
   expect(harness.query('a', 7n).confirm(harness.ticket, readIndex).takeResults()).toEqual([]);
-  expect(harness.grant(7n, 10_000).query('b', 7n).confirm(harness.ticket, readIndex).takeResults()).toEqual([]);
-  expect(harness.apply().takeResults()).toEqual(['a=10000', 'b=10000']);
+  expect(harness.grant(7n, 10_000).query('b', 7n).confirm(harness.ticket, readIndex).takeResults()).toEqual([
+    'a=10000',
+    'b=10000',
+  ]);
+  expect(harness.apply().takeResults()).toEqual([]);
   expect(
     harness
       .query('c', 7n)
