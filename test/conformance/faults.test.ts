@@ -530,7 +530,8 @@ test.each(['its followers', 'all members'] as const)(
     const { leader, followers, sim } = scenario;
     for (let id = 1n; id <= 500n; id++)
       scenario.send(leader, { type: 'command', command: { type: 'grant', id, ttlMs: 8_000 }, serverId: false });
-    sim.run(4_000);
+    // No checkpoint is committed before half of the TTL, so the next leader grants more than its grace period.
+    sim.run(3_000);
     // The leader must step down before they are due, because an expiry that it has proposed may still commit.
     const down = what === 'all members' ? sim.members : followers;
     for (const member of down) member.crash();

@@ -266,7 +266,7 @@ test(`${inProcess} messages and frames, in process`, { timeout: limitMs }, () =>
     if (sent % 1_000 === 999) node = new FuzzedNode(random);
   }
   expect(delivered).toBeGreaterThan(inProcess / 3);
-  expect(counts.size).toBe(20);
+  expect(counts.size).toBe(21);
 });
 
 /** Feeds the parser a stream of frames that is corrupted and split at random offsets. */

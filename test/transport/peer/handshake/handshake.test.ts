@@ -122,7 +122,7 @@ const matrix: readonly [string, () => Buffer, RejectionReason, RegExp][] = [
   ['another purpose', () => editedHello((body) => body.fill(7, body.length - 1)), 'malformed', /malformed/],
   ['a byte too many', () => editedHello((body) => Buffer.concat([body, Buffer.of(0)])), 'malformed', /malformed/],
   ['a byte too few', () => editedHello((body) => body.subarray(0, -1)), 'malformed', /malformed/],
-  ['a newer hello, cut short', () => editedHello((body) => body.subarray(0, -9), 2), 'malformed', /malformed/],
+  ['a newer hello, cut short', () => editedHello((body) => body.subarray(0, -10), 2), 'malformed', /malformed/],
   ['an endless URL', () => encodeHello({ boot: 5, url: `http://${'n'.repeat(512)}` }), 'malformed', /malformed/],
   ['an empty hello', () => editedHello((body) => body.subarray(0, 0)), 'notAPeer', /members/],
   ['a message before any hello', () => message, 'notAPeer', /no hello/],
