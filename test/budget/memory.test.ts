@@ -1,6 +1,6 @@
 /**
  * The memory that each operation allocates stays within its budget. The budgets are 10 % above what Node 20 and 26 need. Give the reason
- * here when raising one.
+ * here when raising one. A single write includes a turn and two messages for the leader's durable index (docs/decisions/0066).
  * @module-tag slow
  */
 import { execFile } from 'node:child_process';
@@ -11,15 +11,15 @@ import { countedOperations } from './count.ts';
 
 /** The workload, its clients, and the bytes of heap and of buffers per operation, summed over three members. */
 const budgets = [
-  ['grant', 1, 112_600, 400],
+  ['grant', 1, 134_400, 400],
   ['grant', 100, 14_500, 560],
   ['grant, follower', 1, 141_100, 450],
   ['grant, follower', 100, 16_100, 600],
-  ['put-lease', 1, 118_600, 30_070],
+  ['put-lease', 1, 142_800, 30_070],
   ['put-lease', 100, 21_500, 5_340],
-  ['lock', 1, 133_100, 21_850],
+  ['lock', 1, 155_300, 21_850],
   ['lock', 100, 34_300, 5_880],
-  ['revoke', 1, 114_900, 17_630],
+  ['revoke', 1, 138_900, 17_630],
   ['revoke', 100, 19_300, 2_030],
   ['time-to-live', 1, 50_300, 190],
   ['time-to-live', 100, 7_400, 290],

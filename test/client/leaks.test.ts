@@ -15,7 +15,7 @@ import { startTarget } from './target.ts';
 
 const cycles = Number(process.env['CYCLES'] ?? 300);
 const unreachableCycles = cycles / 2;
-/** The heap growth allowed after the first tenth of the cycles, for JIT warm-up. */
+/** The heap growth allowed after the first tenth of the cycles, for code that has not run before. */
 const growthMibMax = 2;
 const limitMs = 120_000 + cycles * 200;
 
@@ -23,6 +23,10 @@ async function run(endpoints: readonly string[], cycleCount: number, ...extraArg
   const script = join(import.meta.dirname, 'leaks-process.ts');
   const flags = [
     '--expose-gc',
+    // Compiled code is on the heap too, and would count as growth.
+    '--no-opt',
+    '--no-maglev',
+    '--no-sparkplug',
     '--import',
     'tsx',
     script,
