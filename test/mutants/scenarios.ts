@@ -2,7 +2,7 @@
 
 import { authReenabled, passwordChanged, permissionRevoked } from '../api/auth/revocation-scenarios.ts';
 import { checkConflictingAppends } from '../raft/support/conflicting-appends.ts';
-import { checkFollowerCommits } from '../raft/support/follower-commits.ts';
+import { checkFollowerCommits, checkWithheldAnnouncements } from '../raft/support/follower-commits.ts';
 import { shorterAppend } from '../raft/support/shorter-append.ts';
 import { checkLaggingLeader } from '../sim/api/lagging-leader.ts';
 import { checkReturningMember } from '../sim/api/returning-member.ts';
@@ -92,6 +92,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   'overtaken-by-a-snapshot': overtakenBySnapshot,
   'alarm-changes-after-restart': alarmChangesAfterRestart,
   'follower-commits': checkFollowerCommits,
+  'withheld-announcements': checkWithheldAnnouncements,
   'leader-learns-last': leaderLearnsLast,
   'read-index-is-replaced': readIndexIsReplaced,
   'disarm-through-follower': disarmThroughFollower,

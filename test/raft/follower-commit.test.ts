@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkFollowerCommits } from './support/follower-commits.ts';
+import { checkFollowerCommits, checkWithheldAnnouncements } from './support/follower-commits.ts';
 import { initialState, membership, RaftHarness } from './support/harness.ts';
 
 /** A leader of term 2 that has committed entry 2. Member 3 runs an older release. */
@@ -18,6 +18,10 @@ function propose(member: RaftHarness, bytes = 1) {
 }
 
 test('a follower commits exactly the entries of the current term that are on both disks', checkFollowerCommits);
+test(
+  'nothing is announced at the start of a term, to an older release, or behind a backlog',
+  checkWithheldAnnouncements,
+);
 
 test('the leader announces an entry after its sync, and the read index then covers it', () => {
   const member = leaderOf(3);

@@ -135,7 +135,7 @@ export class QueryQueue<Key> {
     if (query.kind === 'keepAlive') this.#deferredRenewals.set(query.id, query);
   }
 
-  /** Has the renewals that waited for this grant examined again, because a long command may lie between it and their read index (L19). */
+  /** Resumes the renewals that waited for this grant, because a long command may lie between it and their read index (L19). */
   onGranted(id: LeaseId): void {
     if (this.hasDeferredRenewal(id)) this.#granted.add(id);
   }

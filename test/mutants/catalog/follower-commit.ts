@@ -137,4 +137,32 @@ export const followerCommitMutants: readonly Mutant[] = [
     caughtBy: ['L19'],
     searches: ['scenario:renewed-before-leader-grants'],
   },
+  {
+    id: 'FC18',
+    what: 'a follower commits while it installs a snapshot',
+    edits: [edit(followerCommit, 'core.installing === undefined && ', '')],
+    caughtBy: ['R11'],
+    searches: ['scenario:follower-commits'],
+  },
+  {
+    id: 'FC19',
+    what: 'the first entry of a term is announced before it is committed',
+    edits: [edit('src/raft/leader.ts', 'leaderCommitIndex: next', 'leaderCommitIndex: 0')],
+    caughtBy: ['R8'],
+    searches: ['scenario:withheld-announcements'],
+  },
+  {
+    id: 'FC20',
+    what: 'a member of an older release gets announcements',
+    edits: [edit(followerCommit, ' || !core.readsDurableIndex(to)', '')],
+    caughtBy: ['D4'],
+    searches: ['scenario:withheld-announcements'],
+  },
+  {
+    id: 'FC21',
+    what: 'a backlog is announced',
+    edits: [edit(followerCommit, ' || leadership.uncommittedBytes > announcedBytesMax', '')],
+    caughtBy: ['V3'],
+    searches: ['scenario:withheld-announcements'],
+  },
 ];

@@ -1,7 +1,7 @@
-/** Scripts a follower that is told the leader's durable index, in orders that random schedules seldom produce (R7, R8). */
+/** Scripts both sides of the announcement of a durable index, in orders that random schedules seldom produce (R7, R8). */
 import type { Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
 import { Violation } from '../../sim/violation.ts';
-import { entry, initialState, RaftHarness } from './harness.ts';
+import { entry, initialState, RaftHarness, voters } from './harness.ts';
 
 export function checkFollowerCommits(): void {
   const member = new RaftHarness(initialState(3, [entry(2, 2), entry(3, 2)]));
@@ -41,4 +41,25 @@ export function checkFollowerCommits(): void {
   expectCommit('V2', 4, 'after an announcement that overtook entries');
   append(3n, 4, 5, 3);
   expectCommit('R7', 4, 'before the next leader has announced anything');
+  member.raft.beginInstall({ from: 3n, to: 1n, term: 4, meta: { index: 9, term: 4, configuration: voters(3) } });
+  announce(3n, 4, 5);
+  expectCommit('R11', 4, 'while a snapshot is being installed');
+}
+
+export function checkWithheldAnnouncements(): void {
+  const member = new RaftHarness(initialState(3));
+  const expectUnannounced = (invariant: string, to: MemberId, what: string): void => {
+    if (member.lastTo(to, 'durableIndex')?.index === member.raft.lastIndex)
+      throw new Violation(invariant, `the leader announces ${what}`);
+  };
+  member.durableIndexReaders = [2n];
+  member.lead([2n]);
+  member.ack(2n, 1);
+  expectUnannounced('R8', 2n, 'the first entry of its term before it is committed');
+  member.ack(2n, 2);
+  member.ack(3n, 2);
+  expectUnannounced('D4', 3n, 'an entry to a member that cannot decode the message');
+  member.raft.propose('commands', Buffer.alloc(200_000));
+  member.turn();
+  expectUnannounced('V3', 2n, 'a backlog, for which reads would wait');
 }

@@ -24,7 +24,9 @@ export function oneRoundTrip(seed: number): void {
     for (const call of [put('key'), read, renewal(1n)]) {
       sim.run(100);
       const { outcome, sentMs } = callAndWait(sim, member, call);
-      if (outcome !== 'ok' || sim.nowMs - sentMs >= 2 * roundTripMs)
+      // A simulated read also pauses between its steps.
+      const roundTripsMax = call === read ? 1.9 : 1.4;
+      if (outcome !== 'ok' || sim.nowMs - sentMs > roundTripsMax * roundTripMs)
         throw new Violation('V2', `${call.type} on member ${member.id}: ${outcome} after ${sim.nowMs - sentMs} ms`);
     }
   }
