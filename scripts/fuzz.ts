@@ -22,12 +22,12 @@ interface Target {
 }
 
 const targets: readonly Target[] = [
-  { name: 'hpack', sync: true, sources: 'transport/http2/hpack/ transport/http2/request-headers' },
+  { name: 'hpack', sync: true, sources: 'http2/hpack/ http2/request-headers' },
   {
     name: 'peer',
     sync: false,
     sources: `transport/peer/wire/ transport/peer/channel transport/peer/handshake/hello transport/peer/handshake/validate
-      transport/peer/handshake/rejection raft/validate state/commands/tuple storage/format/membership`,
+      transport/peer/handshake/rejection raft/validate store/commands/tuple raft/confchange/membership`,
   },
   {
     name: 'gateway',
@@ -37,7 +37,7 @@ const targets: readonly Target[] = [
   {
     name: 'http2',
     sync: false,
-    sources: `transport/http2/ transport/grpc/call transport/grpc/connection transport/grpc/framing transport/grpc/server
+    sources: `http2/ transport/grpc/call transport/grpc/connection transport/grpc/framing transport/grpc/server
       transport/grpc/compression api/gateway/http2-`,
   },
 ];

@@ -103,7 +103,7 @@ if (fullPath !== undefined) {
 }
 
 if (corruptPath !== undefined) {
-  const { KvStore } = await import(new URL('../state/mvcc/kv-store.js', pathToFileURL(process.argv[1])).href);
+  const { KvStore } = await import(new URL('../store/mvcc/kv-store.js', pathToFileURL(process.argv[1])).href);
   const { put: apply } = KvStore.prototype;
   const name = process.argv.find((arg) => arg.startsWith('--name='))?.slice('--name='.length);
   KvStore.prototype.put = function (command) {

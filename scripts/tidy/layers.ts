@@ -1,97 +1,68 @@
-/** Checks the imports between layers. A file belongs to the layer with the longest matching folder, and every file must belong to one. */
+/** Checks that the top-level folders of `src/` depend one way. Type imports count like any other. */
 import { isBuiltin } from 'node:module';
 import { type Import, importsOf, type Problem, type Source } from './source.ts';
 
-interface Layer {
-  /** The other layers that it may import from. */
+export interface Layer {
+  /** The other folders that it may import from. */
   readonly uses: readonly string[];
-  /** The layers from which it may import only types. */
-  readonly types: readonly string[];
   /** Part of the deterministic core, which imports no packages or Node modules. */
   readonly pure: boolean;
 }
 
-const pure = (uses: readonly string[], types: readonly string[] = []): Layer => ({ uses, types, pure: true });
-const impure = (uses: readonly string[], types: readonly string[] = []): Layer => ({ uses, types, pure: false });
-const formats = ['base', 'storage/format'];
-/** The lease table and the rest of the state machine import each other's files. */
-const state = [...formats, 'state', 'lessor'];
-const core = [...state, 'raft', 'lessor/primary', 'state/watch', 'node'];
-const sockets = ['transport/tls', 'transport/socket'];
-const grpc = ['transport/grpc', 'transport/http2', 'transport/socket'];
-const api = ['api', 'api/wire', 'ops'];
+const pure = (...uses: readonly string[]): Layer => ({ uses, pure: true });
+const impure = (...uses: readonly string[]): Layer => ({ uses, pure: false });
+const core = ['base', 'raft', 'store', 'lessor', 'state', 'node'];
 
-/** The layers by their folder in `src/`, lowest first. */
-export const layers: ReadonlyMap<string, Layer> = new Map([
-  ['base', pure([])],
-  ['storage/format', pure(['base'])],
-  ['raft', pure(formats)],
-  ['state', pure(state)],
-  ['lessor', pure(state)],
-  ['lessor/primary', pure(state)],
-  ['state/watch', pure(formats, ['state'])],
-  ['state/lock', pure([...state, 'state/watch'])],
-  ['node', pure(core)],
-  ['transport/http2', pure(['base'])],
-  ['storage/bbolt', pure(state)],
-  ['platform', impure([])],
-  // This one also runs in a browser.
-  ['client/listing', impure([])],
-  ['client', impure(['client/listing'])],
-  ['storage', impure([...state, 'platform', 'raft', 'node', 'storage/bbolt'])],
-  ['transport/socket', impure(['base'])],
-  ['transport/tls', impure(['base', 'platform', 'client'])],
-  ['transport/peer', impure([...state, ...sockets, 'raft', 'node'])],
-  ['ops', impure([...formats, 'platform', 'transport/tls'], ['node', 'state', 'raft'])],
-  ['api/wire', impure([...state, 'state/watch', 'ops', 'platform'], ['node', 'client'])],
-  ['api', impure([...state, ...api, 'state/watch', 'state/lock', 'node'], ['raft'])],
-  ['transport/grpc', impure([...sockets, 'base', 'transport/http2', 'ops', 'api/wire'])],
-  ['api/gateway', impure([...state, ...api, ...grpc, 'node', 'platform'], ['transport/tls'])],
+/** The folders of `src/`, lowest first. */
+const layers: ReadonlyMap<string, Layer> = new Map([
+  ['base', pure()],
+  ['raft', pure('base')],
+  ['store', pure('base', 'raft')],
+  ['lessor', pure('base', 'raft', 'store')],
+  ['state', pure('base', 'raft', 'store', 'lessor')],
+  ['node', pure('base', 'raft', 'store', 'lessor', 'state')],
+  ['format', pure('base', 'raft', 'store')],
+  ['http2', pure('base')],
+  ['platform', impure('base')],
+  ['listing', impure()],
+  ['diagnosis', impure('listing')],
+  ['console', impure('listing', 'diagnosis')],
+  ['client', impure('listing')],
+  ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
+  // It reads PEM files as the client does.
+  ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'platform', 'client')],
+  ['ops', impure('base', 'store', 'platform', 'transport')],
+  ['api', impure(...core, 'http2', 'platform', 'client', 'transport', 'ops')],
   // A new member uses the client to query a discovery service.
-  [
-    'server',
-    impure([
-      ...core,
-      ...api,
-      ...sockets,
-      'storage',
-      'transport/peer',
-      'transport/grpc',
-      'api/gateway',
-      'client',
-      'platform',
-    ]),
-  ],
-  ['server/restore', impure([...core, 'platform', 'storage/bbolt', 'storage', 'ops', 'server'])],
-  // These two run in a browser.
-  ['cli/why', impure(['client/listing'])],
-  ['console', impure(['cli/why', 'client/listing'])],
-  ['testing', impure([...core, ...api, 'storage', 'transport/peer', 'server', 'client'])],
-  // `leasectl log` and `leasectl snapshot` read a member's files.
-  [
-    'cli',
-    impure([
-      ...formats,
-      'platform',
-      'raft',
-      'storage',
-      'storage/bbolt',
-      'client',
-      'client/listing',
-      'transport/tls',
-      'cli/why',
-    ]),
-  ],
+  ['server', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],
+  ['testing', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api', 'server')],
+  // `leasectl log` and `leasectl snapshot` read a member's files, and `leasectl cert` writes its certificates.
+  ['cli', impure('base', 'raft', 'format', 'platform', 'listing', 'diagnosis', 'client', 'storage', 'transport')],
   // It runs members as processes, and reads only the member list from their directories.
-  ['embed', impure(['platform', 'client', 'storage'])],
-  ['programs', impure(['base', 'client', 'platform', 'ops', 'server', 'server/restore', 'cli'])],
-  ['bin', impure(['programs'])],
+  ['embed', impure('platform', 'client', 'storage')],
+  ['programs', impure('platform', 'client', 'transport', 'ops', 'server', 'cli')],
+  ['bin', impure('programs')],
 ]);
 
-/** Returns the folder of a file's layer. */
+/** Checks that each folder uses only earlier ones, which rules out cycles, and that the core uses only the core. */
+export function checkLayerOrder(table: ReadonlyMap<string, Layer>): readonly Problem[] {
+  const problems: Problem[] = [];
+  const add = (reason: string): void => void problems.push({ file: 'scripts/tidy/layers.ts', line: 1, reason });
+  const earlier = new Map<string, Layer>();
+  for (const [folder, layer] of table) {
+    for (const name of layer.uses) {
+      const used = earlier.get(name);
+      if (used === undefined) add(`${folder} uses ${name}, which does not precede it`);
+      else if (layer.pure && !used.pure) add(`${folder} is deterministic, but uses ${name}`);
+    }
+    earlier.set(folder, layer);
+  }
+  return problems;
+}
+
 function layerFolder(path: string): string | undefined {
-  const [root, folder, subfolder] = path.split('/');
-  return root === 'src' ? [`${folder}/${subfolder}`, `${folder}`].find((name) => layers.has(name)) : undefined;
+  const [root, folder = ''] = path.split('/');
+  return root === 'src' && layers.has(folder) ? folder : undefined;
 }
 
 export function isPure(path: string): boolean {
@@ -100,7 +71,7 @@ export function isPure(path: string): boolean {
 
 /** Checks every import under `src/` against the table. */
 export function checkLayers(sources: readonly Source[]): readonly Problem[] {
-  const problems: Problem[] = [];
+  const problems = [...checkLayerOrder(layers)];
   for (const source of sources) {
     if (!source.path.startsWith('src/')) continue;
     const folder = layerFolder(source.path);
@@ -131,7 +102,7 @@ export function checkCluster(sources: readonly Source[]): readonly Problem[] {
       importsOf(source)
         .filter(
           ({ target = 'cluster/' }) =>
-            !target.startsWith('cluster/') && !clusterUses.includes(layerFolder(target) ?? ''),
+            !target.startsWith('cluster/') && !clusterUses.some((folder) => target.startsWith(`src/${folder}/`)),
         )
         .map(({ target, line }) => ({ file: source.path, line, reason: `cluster must not import from ${target}` })),
     );
@@ -162,7 +133,7 @@ function checkExternalImport(path: string, layer: Layer, imported: Import): stri
     return bare ? `Node modules are imported as node:${imported.specifier}` : undefined;
   }
   if (imported.specifier === 'node:zlib' && path === 'src/base/binary/crc.ts') return undefined;
-  if (imported.specifier === 'msgpackr/pack' && path === 'src/state/commands/msgpack.ts') return undefined;
+  if (imported.specifier === 'msgpackr/pack' && path === 'src/store/commands/msgpack.ts') return undefined;
   const what = imported.specifier.startsWith('node:') ? 'a Node module' : 'a package';
   return `imports ${what} (${imported.specifier}) in the pure core`;
 }
@@ -174,8 +145,6 @@ function checkInternalImport(folder: string, layer: Layer, imported: Import): st
   if (!target.endsWith('.ts')) return `imports ${imported.specifier} without its .ts extension`;
   if (to === undefined) return `imports ${target}, which is in no layer`;
   if (to === folder || layer.uses.includes(to)) return undefined;
-  if (layer.types.includes(to))
-    return imported.typeOnly ? undefined : `${folder} may import only types from ${to} (${target})`;
   return `${folder} must not import from ${to} (${target})`;
 }
 

@@ -4,7 +4,7 @@
  * refuses requests meanwhile. Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states).
  */
 import type { Problem } from '../node/health/health.ts';
-import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { HostClock } from './host-clock.ts';
 
 /**

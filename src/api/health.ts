@@ -3,12 +3,12 @@
  * (`Member.suspendReason`). As in etcd, only the empty service name is known.
  */
 
-import { NO_MEMBER } from '../storage/format/entry.ts';
+import { NO_MEMBER } from '../raft/entry.ts';
+import { onCallEnd } from '../transport/rpc/service.ts';
 import type { ServiceMethods } from './access-levels.ts';
 import { type Api, unary } from './method.ts';
 import { rpcError } from './wire/errors.ts';
 import { wire } from './wire/messages.ts';
-import { onCallEnd } from './wire/transport.ts';
 
 const serving = 1;
 const notServing = 2;

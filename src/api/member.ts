@@ -13,18 +13,18 @@ import type { LeaseHistory } from '../node/lease-history.ts';
 import type { LeaseQueryBatch } from '../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../node/requests/response.ts';
 import type { RecentLine } from '../ops/log/recent-lines.ts';
-import type { Caller } from '../state/auth/caller.ts';
-import type { Command, LeaseId } from '../state/commands/command.ts';
-import type { Outcome } from '../state/commands/outcome.ts';
-import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
+import type { MemberId } from '../raft/entry.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
-import type { MemberId } from '../storage/format/entry.ts';
+import type { Caller } from '../store/commands/caller.ts';
+import type { Command, LeaseId } from '../store/commands/command.ts';
+import type { Outcome } from '../store/commands/outcome.ts';
+import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
+import type { Waiter } from '../transport/rpc/waiter.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
 import type { LostLeases } from './lease/lost-leases.ts';
-import type { Waiter } from './wire/waiter.ts';
 
 /** The parts of a request that the node needs: its user, its timeout, and a signal that aborts when the caller stops waiting. */
 export interface RequestContext {

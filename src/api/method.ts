@@ -10,18 +10,19 @@
 
 import { unreachable } from '../base/assert.ts';
 import type { Metrics } from '../ops/metrics/metrics.ts';
-import type { Command } from '../state/commands/command.ts';
-import { isPlainPut, type Outcome, type Result } from '../state/commands/outcome.ts';
+import type { Command } from '../store/commands/command.ts';
+import { isPlainPut, type Outcome, type Result } from '../store/commands/outcome.ts';
+import { readScheduler } from '../transport/rpc/read-scheduler.ts';
+import type { Method, Outgoing, Reply, UnaryResponse } from '../transport/rpc/service.ts';
+import { ChainedWaiter, type MaybePromise, settle, toPromise, type Waiter } from '../transport/rpc/waiter.ts';
 import type { Admission } from './admission/admission.ts';
+import type { CallContext } from './call-context.ts';
 import type { ResponseHeaders } from './header.ts';
 import type { Member } from './member.ts';
 import type { Sparse, WireType } from './wire/codec.ts';
-import { measureResponse } from './wire/encode/large-response.ts';
+import { type LargeResponse, measureResponse } from './wire/encode/large-response.ts';
 import { rejectionError, rpcError, toRpcError } from './wire/errors.ts';
 import { type Message, type RpcName, wire } from './wire/messages.ts';
-import { readScheduler } from './wire/read-scheduler.ts';
-import type { CallContext, Method, Outgoing, Reply, UnaryResponse } from './wire/transport.ts';
-import { ChainedWaiter, type MaybePromise, settle, toPromise, type Waiter } from './wire/waiter.ts';
 
 /** What the services and interceptors of a client port share. */
 export interface Api {
@@ -94,7 +95,7 @@ export function serverStream(
 }
 
 /** Charges a response to the byte limit per event loop iteration (`ReadScheduler`). A `LargeResponse` is measured first. */
-export function accountResponse(response: UnaryResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
+export function accountResponse(response: Uint8Array | LargeResponse, ctx: CallContext): MaybePromise<UnaryResponse> {
   if (!(response instanceof Uint8Array))
     return measureResponse(response, ctx.peer).then((sized) =>
       sized instanceof Uint8Array ? accountResponse(sized, ctx) : sized,

@@ -3,13 +3,14 @@
  * an ErrorResponse, and the stream stays open.
  */
 
+import { type BidiStream, splitMethodName } from '../transport/rpc/service.ts';
+import { codes } from '../transport/rpc/status.ts';
 import type { ServiceMethods } from './access-levels.ts';
 import type { Sparse } from './wire/codec.ts';
-import { codes, rpcError } from './wire/errors.ts';
+import { rpcError } from './wire/errors.ts';
 import { type ReflectionRequest, type ReflectionResponse, wire } from './wire/messages.ts';
 import type { SerializedFile } from './wire/schema/build-descriptors.ts';
 import { loadProtos } from './wire/schema/protos.ts';
-import { type BidiStream, splitMethodName } from './wire/transport.ts';
 
 const methodNames = [
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',

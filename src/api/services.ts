@@ -5,6 +5,7 @@
  * then decodes it and calls the `Member`. To follow a LeaseGrant, continue in api/lease/service.ts.
  */
 import type { Metrics } from '../ops/metrics/metrics.ts';
+import type { Method, ServiceTable } from '../transport/rpc/service.ts';
 import { Admission } from './admission/admission.ts';
 import { admitMethod } from './admission/interceptor.ts';
 import { Logins } from './auth/logins.ts';
@@ -29,7 +30,6 @@ import type { Member } from './member.ts';
 import type { Api, Interceptor } from './method.ts';
 import { reflectionService } from './reflection.ts';
 import { watchService } from './watch/service.ts';
-import type { Method, ServiceTable } from './wire/transport.ts';
 
 export interface ServicesOptions {
   readonly metrics: Metrics;

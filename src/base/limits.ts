@@ -3,7 +3,7 @@
  * one iteration of the Raft loop (`node/node.ts`), unless a comment names the event loop. A shared limit applies to all clients together:
  * when it is nearly reached, the clients that use the most are rejected first (`SharedLimit`).
  *
- * A command is an operation in a Raft entry (`state/commands/command.ts`). The backend is the on-disk copy of the applied state.
+ * A command is an operation in a Raft entry (`store/commands/command.ts`). The backend is the on-disk copy of the applied state.
  */
 
 /** Payload bytes of one Raft entry. A larger batch of commands is split into several entries. */

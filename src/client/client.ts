@@ -4,6 +4,8 @@
  * @privateRemarks Invariants (docs/internals/invariants.md): V10 (closed clients leave nothing running).
  * @module leasehold/client
  */
+
+import type { LockInfo } from '../listing/read.ts';
 import { checkMethods } from './arguments/check.ts';
 import { type CompactOptions, Kv, type PutSettings } from './kv/kv.ts';
 import type { DeleteOptions, ListOptions, PutOptions, ReadOptions } from './kv/operations.ts';
@@ -11,7 +13,6 @@ import type { ScanOptions } from './kv/pages.ts';
 import type { Deleted, KeyValue, Listing, Written } from './kv/results.ts';
 import { Txn } from './kv/txn.ts';
 import { LeaseClient } from './lease/lease-client.ts';
-import type { LockInfo } from './listing/read.ts';
 import { Cleanup, deleteKeys } from './lock/cleanup.ts';
 import { Election, type ElectionOptions } from './lock/election.ts';
 import { TryLockFastPath } from './lock/fast-path.ts';
@@ -36,6 +37,8 @@ import { WatchStreamPool } from './watch/stream-pool.ts';
 import { View } from './watch/view.ts';
 import { Watch, type WatchOptions } from './watch/watch.ts';
 
+export type { LockParticipant, LockQueue } from '../listing/queues.ts';
+export type { LockHolder, LockInfo } from '../listing/read.ts';
 export type { Instant } from './clock.ts';
 export { type ErrorCode, LeaseError, type LeaseErrorOptions } from './errors.ts';
 export type { Comparable, Comparables, Compares } from './kv/compare.ts';
@@ -62,8 +65,6 @@ export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';
 export type { LostReason, Renewed } from './lease/tracked-lease.ts';
-export type { LockParticipant, LockQueue } from './listing/queues.ts';
-export type { LockHolder, LockInfo } from './listing/read.ts';
 export type { CampaignOptions, Election, ElectionOptions } from './lock/election.ts';
 export type { Held } from './lock/held.ts';
 export type { LockCallback, LockOptions, SemaphoreOptions } from './lock/locks.ts';

@@ -1,5 +1,5 @@
 /** Converts keys to and from the JSON API. */
-import type { StoredKey } from '../client/listing/queues.ts';
+import type { StoredKey } from '../listing/queues.ts';
 import { decodeBase64 } from './format.ts';
 
 export type JsonKey = Readonly<Partial<Record<'key' | 'value' | 'lease' | 'create_revision' | 'mod_revision', string>>>;

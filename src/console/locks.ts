@@ -1,6 +1,6 @@
 /** Lists locks through the JSON API, one screen at a time. */
-import type { LockQueue } from '../client/listing/queues.ts';
-import { addRemaining, type LockInfo, type LockSource, readQueues } from '../client/listing/read.ts';
+import type { LockQueue } from '../listing/queues.ts';
+import { addRemaining, type LockInfo, type LockSource, readQueues } from '../listing/read.ts';
 import { ApiError, callUnary } from './api.ts';
 import { encodeBase64, type JsonKey, parseKeyValue } from './keys.ts';
 

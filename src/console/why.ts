@@ -1,10 +1,10 @@
 /** Runs the queries of `leasectl why` through the JSON API. Members that the browser cannot reach are reported as such. */
 
-import { explain } from '../cli/why/explain.ts';
-import type { ExplainResponse } from '../cli/why/explain-response.ts';
-import { type HolderHistory, HolderTracker } from '../cli/why/holders.ts';
-import type { Row } from '../cli/why/rows.ts';
-import type { MemberReport } from '../cli/why/timeline.ts';
+import { explain } from '../diagnosis/explain.ts';
+import type { ExplainResponse } from '../diagnosis/explain-response.ts';
+import { type HolderHistory, HolderTracker } from '../diagnosis/holders.ts';
+import type { Row } from '../diagnosis/rows.ts';
+import type { MemberReport } from '../diagnosis/timeline.ts';
 import { ApiError, type ClusterStatus, callStream, callUnary, type MemberStatus } from './api.ts';
 import type { Cause } from './events.ts';
 import { currentOrigin } from './failover.ts';

@@ -19,10 +19,10 @@ import {
   NO_LEASE,
   type Revoke,
   type StampedLease,
-} from '../state/commands/command.ts';
-import type { DoneResult, GrantResult, RejectionReason } from '../state/commands/outcome.ts';
-import { deleteCauses } from '../state/mvcc/delete-cause.ts';
-import { type KvStore, type Rejection, rejectWith } from '../state/mvcc/kv-store.ts';
+} from '../store/commands/command.ts';
+import type { DoneResult, GrantResult, RejectionReason } from '../store/commands/outcome.ts';
+import { deleteCauses } from '../store/mvcc/delete-cause.ts';
+import { type KvStore, type Rejection, rejectWith } from '../store/mvcc/kv-store.ts';
 import type { Lessor } from './lessor.ts';
 
 const TTL_MS_MAX = leaseTtlSecondsMax * 1000;

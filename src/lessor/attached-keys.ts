@@ -9,9 +9,9 @@ import { Int32Column } from '../base/collections/columns.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { appendToList, type GrowingList, type Sequence } from '../base/collections/paged-list.ts';
 import { keysPerStep, PauseCounter, type Steps, sortInSteps } from '../base/steps.ts';
-import type { KeyTable } from '../state/mvcc/memory/key-table.ts';
-import type { KeySlot, KeyVersion } from '../state/mvcc/memory/key-version.ts';
-import { newVersionList } from '../state/mvcc/memory/version-list.ts';
+import type { KeyTable } from '../store/mvcc/memory/key-table.ts';
+import type { KeySlot, KeyVersion } from '../store/mvcc/memory/key-version.ts';
+import { newVersionList } from '../store/mvcc/memory/version-list.ts';
 
 export class AttachedKeys {
   readonly #keys: KeyTable;

@@ -4,9 +4,9 @@
  * countdown only when the stored duration changes, so a freeze that would store the same value is lengthened by 1 ms.
  * Invariants (docs/internals/invariants.md): L17 (no expiry during a freeze).
  */
-import type { Freeze, FreezeCheckpoint } from '../state/commands/command.ts';
-import type { DoneResult } from '../state/commands/outcome.ts';
-import type { Scalars } from '../state/scalars.ts';
+import type { Freeze, FreezeCheckpoint } from '../store/commands/command.ts';
+import type { DoneResult } from '../store/commands/outcome.ts';
+import type { Scalars } from '../store/scalars.ts';
 
 /** The longest freeze. It is bounded because the locks of dead clients are not released meanwhile. */
 export const freezeMsMax = 3_600_000;

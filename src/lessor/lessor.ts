@@ -35,12 +35,14 @@ import { Float64Column } from '../base/collections/columns.ts';
 import { IdTable, NO_SLOT } from '../base/collections/id-table.ts';
 import type { Sequence } from '../base/collections/paged-list.ts';
 import { runToCompletion, type Steps } from '../base/steps.ts';
-import type { LeaseId } from '../state/commands/command.ts';
-import { KeyTable } from '../state/mvcc/memory/key-table.ts';
-import type { KeySlot, KeyVersion } from '../state/mvcc/memory/key-version.ts';
-import { leaseQuotaBytes } from '../state/quota.ts';
-import { readUint64 } from '../state/schema/fields.ts';
-import { RecordSum } from '../state/schema/record-sum.ts';
+import type { BackendOp } from '../store/backend.ts';
+import type { LeaseId } from '../store/commands/command.ts';
+import type { LeaseAttachments } from '../store/leases.ts';
+import { KeyTable } from '../store/mvcc/memory/key-table.ts';
+import type { KeySlot, KeyVersion } from '../store/mvcc/memory/key-version.ts';
+import { leaseQuotaBytes } from '../store/quota.ts';
+import { readUint64 } from '../store/schema/fields.ts';
+import { RecordSum } from '../store/schema/record-sum.ts';
 import {
   decodeGrantedMs,
   KEY_BOUND_FLAG,
@@ -49,12 +51,11 @@ import {
   LEASES_PER_PAGE,
   type LeasePage,
   writeLease,
-} from '../state/schema/records.ts';
-import type { BackendOp } from '../storage/format/backend.ts';
+} from '../store/schema/records.ts';
 import { AttachedKeys } from './attached-keys.ts';
 import { LeasePages, type PagesSnapshot } from './pages.ts';
 
-export class Lessor {
+export class Lessor implements LeaseAttachments {
   readonly #ids: IdTable;
   /** 0 in free slots. */
   readonly #stamps = new Float64Column();

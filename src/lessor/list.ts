@@ -9,8 +9,8 @@ import type { ByteString } from '../base/bytes.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { appendToList, type GrowingList, type Sequence } from '../base/collections/paged-list.ts';
 import { keysPerStep, PauseCounter, runToCompletion, type Steps, sortInSteps } from '../base/steps.ts';
-import type { LeaseId } from '../state/commands/command.ts';
-import type { KeyVersion } from '../state/mvcc/memory/key-version.ts';
+import type { LeaseId } from '../store/commands/command.ts';
+import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
 import type { Lessor } from './lessor.ts';
 
 export interface Keyed {

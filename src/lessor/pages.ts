@@ -5,7 +5,8 @@
  */
 import { assert } from '../base/assert.ts';
 import { Uint8Column } from '../base/collections/columns.ts';
-import { CRC_BYTES } from '../state/schema/fields.ts';
+import type { BackendOp, BackendRecord } from '../store/backend.ts';
+import { CRC_BYTES } from '../store/schema/fields.ts';
 import {
   LEASE_BYTES,
   LEASE_PAGE_HEADER_BYTES,
@@ -15,8 +16,7 @@ import {
   sealRecord,
   writeChecksum,
   writeLeasePageHeader,
-} from '../state/schema/records.ts';
-import type { BackendOp, BackendRecord } from '../storage/format/backend.ts';
+} from '../store/schema/records.ts';
 
 const EMPTY_PAGE_BYTES = LEASE_PAGE_HEADER_BYTES + CRC_BYTES;
 

@@ -5,9 +5,9 @@
  */
 import { NO_SLOT } from '../base/collections/id-table.ts';
 import { keysPerStep, PauseCounter, type Steps } from '../base/steps.ts';
-import type { LeaseId } from '../state/commands/command.ts';
-import type { Interval, KeyIndex, Page } from '../state/mvcc/key-index.ts';
-import type { KeyVersion } from '../state/mvcc/memory/key-version.ts';
+import type { LeaseId } from '../store/commands/command.ts';
+import type { Interval, KeyIndex, Page } from '../store/mvcc/key-index.ts';
+import type { KeyVersion } from '../store/mvcc/memory/key-version.ts';
 import type { Lessor } from './lessor.ts';
 
 export interface LeaseSearch {

@@ -5,12 +5,13 @@
  */
 import { assert } from '../base/assert.ts';
 import { NO_SLOT } from '../base/collections/id-table.ts';
-import type { LeaseId, NewLease } from '../state/commands/command.ts';
-import type { RejectionReason } from '../state/commands/outcome.ts';
+import type { LeaseId, NewLease } from '../store/commands/command.ts';
+import type { RejectionReason } from '../store/commands/outcome.ts';
+import type { DeclaredLeases } from '../store/leases.ts';
 import { type LeaseObserver, validateGrant } from './apply.ts';
 import type { Lessor } from './lessor.ts';
 
-export class TxnLeases {
+export class TxnLeases implements DeclaredLeases {
   readonly #lessor: Lessor;
   readonly #observer: LeaseObserver | undefined;
   readonly #declared: readonly NewLease[];
@@ -33,7 +34,6 @@ export class TxnLeases {
     return this.#byId === undefined ? this.#declared.find((lease) => lease.id === id) : this.#byId.get(id);
   }
 
-  /** Records that a put in the chosen branch refers to the lease. Returns the reason if it cannot be granted. */
   reference(id: LeaseId): RejectionReason | undefined {
     const lease = this.#find(id);
     assert(lease !== undefined, 'L18: a txn must declare the leases that it grants');

@@ -6,8 +6,8 @@
  * Invariants (docs/internals/invariants.md): L19 (unrelated entries never delay renewals).
  */
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
+import type { Entry } from '../raft/entry.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import type { Entry } from '../storage/format/entry.ts';
 import type { NodeOptions, StepSizes } from './options.ts';
 import type { Ports } from './ports.ts';
 

@@ -12,10 +12,10 @@ import {
   logWaitingBytesMax,
   logWaitingEntriesMax,
 } from '../base/limits.ts';
+import type { Index, MemberId } from '../raft/entry.ts';
 import type { Raft } from '../raft/raft.ts';
-import { invalidationBatch } from '../state/schema/meta-record.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import type { Index, MemberId } from '../storage/format/entry.ts';
+import { invalidationBatch } from '../store/schema/meta-record.ts';
 import type { Ports } from './ports.ts';
 
 /** The log is no longer retained for a member that has been silent this long. Loading a snapshot can take seconds. */

@@ -6,11 +6,11 @@
 import { emptyBytes } from '../base/bytes.ts';
 import { decodedBytesMax } from '../base/limits.ts';
 import type { Steps } from '../base/steps.ts';
+import type { Entry, Index, MemberId } from '../raft/entry.ts';
 import type { Append } from '../raft/message.ts';
-import { decodeForwarded, decodePayload } from '../state/commands/codec.ts';
-import type { OriginatedCommand } from '../state/commands/command.ts';
-import { largeTxnBytes, precomputeGrowth } from '../state/quota.ts';
-import type { Entry, Index, MemberId } from '../storage/format/entry.ts';
+import { decodeForwarded, decodePayload } from '../store/commands/codec.ts';
+import type { OriginatedCommand } from '../store/commands/command.ts';
+import { largeTxnBytes, precomputeGrowth } from '../store/quota.ts';
 import type { ForwardCommands } from './peer-message.ts';
 
 interface CachedEntry {

@@ -1,9 +1,10 @@
 /** The events that drive a node. They are queued, and a turn (one iteration of the Raft loop) handles them in order. */
+
+import type { Index, MemberId } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
-import type { Caller } from '../state/auth/caller.ts';
-import type { Command, LeaseId } from '../state/commands/command.ts';
-import type { RecordStream } from '../storage/format/backend.ts';
-import type { Index, MemberId } from '../storage/format/entry.ts';
+import type { RecordStream } from '../store/backend.ts';
+import type { Caller } from '../store/commands/caller.ts';
+import type { Command, LeaseId } from '../store/commands/command.ts';
 import type { PeerMessage } from './peer-message.ts';
 import type { LeaseQueryBatch } from './requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from './requests/response.ts';

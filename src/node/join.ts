@@ -3,8 +3,9 @@
  * single member may not know yet that the joining member has become a voter, and a voter must not start empty.
  * Invariants (docs/internals/invariants.md): R16 (new voters catch up first).
  */
-import type { MemberId } from '../storage/format/entry.ts';
-import type { Membership } from '../storage/format/membership.ts';
+
+import type { Membership } from '../raft/confchange/membership.ts';
+import type { MemberId } from '../raft/entry.ts';
 import type { Node } from './node.ts';
 
 /** Calls `reply` with the payload of the latest applied member list, read linearizably; undefined if none completes in time. */

@@ -7,8 +7,8 @@ import { Float64Column, Int32Column, Uint8Column } from '../base/collections/col
 import { RecentIds } from '../base/collections/recent-ids.ts';
 import type { Revocation } from '../lessor/apply.ts';
 import type { LessorClock } from '../lessor/primary/clock.ts';
-import type { LeaseId } from '../state/commands/command.ts';
-import { type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+import { type Index, type MemberId, NO_MEMBER } from '../raft/entry.ts';
+import type { LeaseId } from '../store/commands/command.ts';
 
 /** A full history takes about 3 MB. */
 export const revocationsMax = 65_536;

@@ -5,10 +5,10 @@
  */
 
 import type { PrimaryOptions } from '../lessor/primary/primary.ts';
+import type { Entry, MemberId } from '../raft/entry.ts';
 import type { RaftInitialState } from '../raft/types.ts';
-import type { AppliedCommand } from '../state/commands/outcome.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import type { Entry, MemberId } from '../storage/format/entry.ts';
+import type { AppliedCommand } from '../store/commands/outcome.ts';
 import type { MemoryCheckOptions } from './corruption/memory-check-scheduler.ts';
 
 export interface NodeOptions extends Pick<PrimaryOptions, 'observeLag' | 'observeMargin'> {

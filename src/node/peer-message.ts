@@ -7,10 +7,10 @@
  */
 
 import type { LeaseResponse } from '../lessor/primary/primary.ts';
+import type { ChangeRejection } from '../raft/confchange/member-change.ts';
+import type { Index, MemberId, Term } from '../raft/entry.ts';
 import type { Envelope, Message } from '../raft/message.ts';
-import type { LeaseId } from '../state/commands/command.ts';
-import type { Index, MemberId, Term } from '../storage/format/entry.ts';
-import type { ChangeRejection } from '../storage/format/member-change.ts';
+import type { LeaseId } from '../store/commands/command.ts';
 
 /** Commands that a follower forwards for its clients, each with its sequence number. `batch` increases within one boot of the sender. */
 export interface ForwardCommands extends Envelope {

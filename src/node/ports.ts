@@ -4,11 +4,11 @@
  * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving).
  */
 
+import type { MemberDescriptor } from '../raft/confchange/membership.ts';
+import type { Index, MemberId, WriteGroup } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { InvalidMessage } from '../raft/types.ts';
-import type { BackendBatch } from '../storage/format/backend.ts';
-import type { Index, MemberId, WriteGroup } from '../storage/format/entry.ts';
-import type { MemberDescriptor } from '../storage/format/membership.ts';
+import type { BackendBatch } from '../store/backend.ts';
 import type { Dispute, Mismatch } from './corruption/digest-comparison.ts';
 import type { PeerMessage } from './peer-message.ts';
 

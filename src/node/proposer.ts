@@ -4,11 +4,11 @@
  * Invariants (docs/internals/invariants.md): L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../raft/entry.ts';
 import { isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
-import { encodeCommand, packCommands } from '../state/commands/codec.ts';
-import type { Command, Origin } from '../state/commands/command.ts';
-import { type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
+import { encodeCommand, packCommands } from '../store/commands/codec.ts';
+import type { Command, Origin } from '../store/commands/command.ts';
 import { ForwardQueue, type OutgoingCommand } from './leader/forward-queue.ts';
 import { GroupCommit } from './leader/group-commit.ts';
 import type { LeaderTasks } from './leader/leader-tasks.ts';

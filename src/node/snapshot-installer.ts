@@ -8,10 +8,10 @@ import { assert } from '../base/assert.ts';
 import { snapshotStepsPerTurnMax } from '../base/limits.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
 import type { Raft } from '../raft/raft.ts';
-import { loadStateInSteps } from '../state/load/state-loader.ts';
-import type { BackendCorruption } from '../state/schema/verifier.ts';
+import { loadStateInSteps } from '../state/state-loader.ts';
 import { StateMachine } from '../state/state-machine.ts';
-import type { RecordStream } from '../storage/format/backend.ts';
+import type { RecordStream } from '../store/backend.ts';
+import type { BackendCorruption } from '../store/schema/verifier.ts';
 import { findSnapshotConflict } from './corruption/snapshot-conflict.ts';
 import type { Ports } from './ports.ts';
 

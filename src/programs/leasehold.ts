@@ -8,13 +8,13 @@ import { checkDataDir, resolveDataDir } from '../ops/config/preflight.ts';
 import { exitProcess } from '../ops/exit.ts';
 import { openLogDestinations } from '../ops/log/destinations.ts';
 import { createLogger, type Logger } from '../ops/log/logger.ts';
-import { openFilesWarning } from '../ops/open-files.ts';
 import { createNotifier } from '../ops/systemd.ts';
 import { setMemoryFlags } from '../ops/v8-flags.ts';
 import { attachToApplication } from '../platform/embedding.ts';
 import { onShutdownRequest } from '../platform/shutdown.ts';
 import { runRestore } from '../server/restore/restore.ts';
 import { runMember } from '../server/run-member.ts';
+import { openFilesWarning } from '../transport/socket/open-files.ts';
 
 // All files of this process are private to its owner, including LevelDB's.
 process.umask(0o077);

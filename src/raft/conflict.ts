@@ -5,8 +5,8 @@
  * Invariants (docs/internals/invariants.md): R4 (leaders have all committed entries), R17 (conflicting histories are kept apart).
  */
 import { compareBytes } from '../base/bytes.ts';
-import type { Entry, Index, Term } from '../storage/format/entry.ts';
 import type { Core } from './core.ts';
+import type { Entry, Index, Term } from './entry.ts';
 import type { Append } from './message.ts';
 
 /**

@@ -13,6 +13,8 @@ import {
   walSegmentBytes,
   walWriteBytesMax,
 } from '../base/limits.ts';
+import { Configurations } from './confchange/configurations.ts';
+import type { Configuration } from './confchange/membership.ts';
 import {
   type Entry,
   type HardState,
@@ -21,9 +23,7 @@ import {
   NO_MEMBER,
   type Term,
   type WriteGroup,
-} from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
-import { Configurations } from './confchange/configurations.ts';
+} from './entry.ts';
 import { RaftLog } from './log.ts';
 import type { Message, RoundRequest, SnapshotHeader } from './message.ts';
 import type { Progress } from './progress.ts';

@@ -4,8 +4,9 @@
  * once its own vote is durable. A broken connection to the leader starts a pre-vote immediately (docs/decisions/0025).
  * Invariants (docs/internals/invariants.md): R1, R4, R6, R10, V1, V5, V11.
  */
-import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+
 import type { Core } from './core.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 import { becomeLeader } from './leader.ts';
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './message.ts';
 import { voteResult } from './quorum.ts';

@@ -4,8 +4,8 @@
  * Invariants (docs/internals/invariants.md): R7 (committed entries are durable), R8 (only entries of the current term are counted), R12.
  */
 import { announcedBytesMax } from '../base/limits.ts';
-import type { MemberId } from '../storage/format/entry.ts';
 import type { Core, Leadership } from './core.ts';
+import type { MemberId } from './entry.ts';
 import type { DurableIndex } from './message.ts';
 import type { Progress } from './progress.ts';
 import { isQuorumOfTwo } from './quorum.ts';

@@ -5,9 +5,10 @@
  * The log's *base* is its last compacted entry. Responses echo `round`, by which the leader confirms reads (`read-index.ts`).
  * Invariants (docs/internals/invariants.md): R3, R5, R6, R7, R9, R17.
  */
-import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+
 import { findAppendConflict } from './conflict.ts';
 import type { Core } from './core.ts';
+import { type Entry, type MemberId, NO_MEMBER } from './entry.ts';
 import type { Append, Heartbeat, Message } from './message.ts';
 
 export function handleAppendEntries(core: Core, message: Append): void {

@@ -8,9 +8,9 @@
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesMax, uncommittedBytesMax } from '../base/limits.ts';
-import { type Entry, type EntryKind, type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
+import type { Configuration } from './confchange/membership.ts';
 import type { Core, Leadership } from './core.ts';
+import { type Entry, type EntryKind, type Index, type MemberId, NO_MEMBER } from './entry.ts';
 import { maybeAnnounceDurable } from './follower-commit.ts';
 import { totalPayloadBytes } from './log.ts';
 import type { AppendReply, HeartbeatReply } from './message.ts';

@@ -5,7 +5,7 @@
  * Invariants (docs/internals/invariants.md): R3 (log matching), R6 (persist before sending), R9 (callers truncate only at a conflict).
  */
 import { assert } from '../base/assert.ts';
-import type { Entry, Index, LogBase, Term } from '../storage/format/entry.ts';
+import type { Entry, Index, LogBase, Term } from './entry.ts';
 
 /** Entries base.index + 1 … lastIndex, without a gap. */
 export class RaftLog {

@@ -3,8 +3,9 @@
  *
  * A quorum *round* is a numbered heartbeat exchange for ReadIndex (`read-index.ts`). `boot` counts the starts of a member.
  */
-import type { Entry, Index, MemberId, Term } from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
+
+import type { Configuration } from './confchange/membership.ts';
+import type { Entry, Index, MemberId, Term } from './entry.ts';
 
 export interface Envelope {
   readonly from: MemberId;

@@ -9,7 +9,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { appendBytesInFlightMax, appendsInFlightMax } from '../base/limits.ts';
-import type { Index } from '../storage/format/entry.ts';
+import type { Index } from './entry.ts';
 
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 

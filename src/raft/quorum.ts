@@ -2,8 +2,9 @@
  * Computes vote results and the commit index for a configuration. Learners never count.
  * Invariants (docs/internals/invariants.md): R7 (committed entries are durable), R10 (quorums use the latest configuration).
  */
-import type { Index, MemberId } from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
+
+import type { Configuration } from './confchange/membership.ts';
+import type { Index, MemberId } from './entry.ts';
 
 /** The state of an election. It is `lost` once the outstanding votes cannot complete a quorum. */
 export type VoteResult = 'won' | 'open' | 'lost';

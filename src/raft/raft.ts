@@ -30,16 +30,7 @@
  * Ids such as R7 refer to docs/internals/invariants.md, and "Raft thesis" to Diego Ongaro's dissertation.
  */
 import { assert, unreachable } from '../base/assert.ts';
-import {
-  type EntryKind,
-  type Index,
-  type LogBase,
-  type MemberId,
-  NO_MEMBER,
-  type Term,
-  type WriteGroup,
-} from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
+import type { Configuration } from './confchange/membership.ts';
 import { Core } from './core.ts';
 import {
   handleLeaderUnreachable,
@@ -52,6 +43,15 @@ import {
   maybeCountOwnVote,
   tickElection,
 } from './election.ts';
+import {
+  type EntryKind,
+  type Index,
+  type LogBase,
+  type MemberId,
+  NO_MEMBER,
+  type Term,
+  type WriteGroup,
+} from './entry.ts';
 import { handleAppendEntries, handleHeartbeat, respondToStaleTerm } from './follower.ts';
 import { handleDurableIndex, maybeCommitOnFollower } from './follower-commit.ts';
 import { assertInvariants } from './invariants.ts';

@@ -12,9 +12,9 @@
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), R17 (conflicting histories are kept apart).
  */
 import { assert } from '../base/assert.ts';
-import { type Index, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
 import { findTermConflict } from './conflict.ts';
 import type { Core, Leadership, ReadTickets, RoundInFlight } from './core.ts';
+import { type Index, type MemberId, NO_MEMBER } from './entry.ts';
 import type { RoundReply, RoundRequest } from './message.ts';
 import { hasQuorum, isQuorumOfTwo, isVoter } from './quorum.ts';
 

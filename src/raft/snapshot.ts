@@ -4,10 +4,10 @@
  * (the commit and applied indexes never decrease, and a matching log suffix is kept).
  */
 import { assert } from '../base/assert.ts';
-import { NO_MEMBER, type WriteGroup } from '../storage/format/entry.ts';
 import { Configurations } from './confchange/configurations.ts';
 import { findTermConflict } from './conflict.ts';
 import type { Core } from './core.ts';
+import { NO_MEMBER, type WriteGroup } from './entry.ts';
 import { acceptAppend, hasOtherLeader } from './follower.ts';
 import type { SnapshotHeader } from './message.ts';
 import { pickTransferee } from './transfer.ts';

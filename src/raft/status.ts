@@ -2,9 +2,10 @@
  * A read-only copy of the Raft state, for status, metrics and traces.
  * Invariants (docs/internals/invariants.md): R15 (one voter change at a time).
  */
-import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from '../storage/format/entry.ts';
-import type { Configuration, Membership } from '../storage/format/membership.ts';
+
+import type { Configuration, Membership } from './confchange/membership.ts';
 import type { Core } from './core.ts';
+import { type Index, type LogBase, type MemberId, NO_MEMBER, type Term } from './entry.ts';
 import { canChangeConfiguration } from './leader.ts';
 import type { Progress, ProgressState, SnapshotStreamState } from './progress.ts';
 import { canTakeOver } from './transfer.ts';

@@ -3,8 +3,9 @@
  * The transfer is aborted after an election timeout. A leader whose disk is stuck starts a transfer itself, unless all followers are slow
  * too. Invariants (docs/internals/invariants.md): R14 (no commands during leadership transfer).
  */
-import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
+
 import type { Core, Leadership } from './core.ts';
+import { type MemberId, NO_MEMBER } from './entry.ts';
 import type { Progress } from './progress.ts';
 import { isVoter } from './quorum.ts';
 

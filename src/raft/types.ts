@@ -1,8 +1,9 @@
 /** The inputs and outputs of `Raft` (`raft.ts`): its settings, the state recovered from disk, and the `Ready` that it returns. */
-import type { Entry, Index, MemberId, Term, WriteGroup } from '../storage/format/entry.ts';
-import type { Configuration } from '../storage/format/membership.ts';
-import type { LoadedLog } from '../storage/format/wal.ts';
+
+import type { Configuration } from './confchange/membership.ts';
+import type { Entry, Index, MemberId, Term, WriteGroup } from './entry.ts';
 import type { Message, SnapshotHeader } from './message.ts';
+import type { LoadedLog } from './wal.ts';
 
 /** The last entry that a snapshot includes, and the configuration at that entry. */
 export type SnapshotMeta = SnapshotHeader['meta'];

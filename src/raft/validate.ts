@@ -4,8 +4,8 @@
  * Invariants (docs/internals/invariants.md): R1 (one leader per term), R3 (log matching), R5 (members apply identical entries).
  */
 import { peerReassembledBytesMax } from '../base/limits.ts';
-import { type Entry, type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import { decodeMembership, isValidConfiguration } from '../storage/format/membership.ts';
+import { decodeMembership, isValidConfiguration } from './confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER } from './entry.ts';
 import type { Append, AppendReply, Envelope, Message, SnapshotHeader } from './message.ts';
 
 /** Upper limit for terms, indexes, rounds and contexts: far below the point where adding one loses precision. */

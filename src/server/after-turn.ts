@@ -2,7 +2,7 @@
  * Defers the results that the node produces during a turn (one iteration of the Raft loop) until the turn ends, and delivers them in order
  * in one microtask. A `Waiter` (the callbacks of a request) may read the state and enqueue input, which is not allowed during a turn.
  */
-import type { Waiter } from '../api/wire/waiter.ts';
+import type { Waiter } from '../transport/rpc/waiter.ts';
 
 const resolved = Promise.resolve();
 

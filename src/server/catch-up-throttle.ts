@@ -5,7 +5,7 @@
  */
 import type { Input } from '../node/input.ts';
 import type { Node } from '../node/node.ts';
-import type { Index } from '../storage/format/entry.ts';
+import type { Index } from '../raft/entry.ts';
 
 /** Limits the total pause. Constant load could otherwise keep the member behind forever, and a quorum may need it. */
 const pauseMsMax = 5_000;

@@ -8,8 +8,8 @@
 import type { HostClock } from '../api/host-clock.ts';
 import { largeBytesMin } from '../node/input-queue.ts';
 import type { Node } from '../node/node.ts';
-import type { Command } from '../state/commands/command.ts';
-import { growthBytes, rewrittenBytes } from '../state/quota.ts';
+import type { Command } from '../store/commands/command.ts';
+import { growthBytes, rewrittenBytes } from '../store/quota.ts';
 
 /** The backend is far behind when this many bytes are waiting to be written to it. */
 export const backlogBytesMax = 16 * 1024 * 1024;

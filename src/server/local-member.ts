@@ -16,7 +16,6 @@ import type {
   StateDigest,
 } from '../api/member.ts';
 import { UnavailableError } from '../api/wire/errors.ts';
-import { toPromise, type Waiter } from '../api/wire/waiter.ts';
 import type { Steps } from '../base/steps.ts';
 import { findNextToExpire } from '../lessor/primary/next-to-expire.ts';
 import type { Problem } from '../node/health/health.ts';
@@ -25,12 +24,13 @@ import type { Node } from '../node/node.ts';
 import { LeaseQueryBatch } from '../node/requests/lease-query.ts';
 import type { BarrierResponse, ClientLeaseResponse, UnavailableReason } from '../node/requests/response.ts';
 import { TcpAckProbe } from '../ops/tcp-ack-probe.ts';
-import type { Command, LeaseId } from '../state/commands/command.ts';
-import type { Outcome } from '../state/commands/outcome.ts';
-import type { RaisedAlarm } from '../state/schema/alarm-record.ts';
+import { decodeMembership } from '../raft/confchange/membership.ts';
+import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
 import type { WatchHub } from '../state/watch/hub.ts';
-import { type MemberId, NO_MEMBER } from '../storage/format/entry.ts';
-import { decodeMembership } from '../storage/format/membership.ts';
+import type { Command, LeaseId } from '../store/commands/command.ts';
+import type { Outcome } from '../store/commands/outcome.ts';
+import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
+import { toPromise, type Waiter } from '../transport/rpc/waiter.ts';
 import { AfterTurn } from './after-turn.ts';
 import { LargeWriteThrottle } from './large-write-throttle.ts';
 import type { BackendMaintenance } from './maintenance/backend.ts';

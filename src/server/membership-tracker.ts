@@ -1,13 +1,13 @@
 /** Tracks the applied member list, persists it to the MEMBERS file, and logs each change. */
 
 import type { Logger } from '../ops/log/logger.ts';
-import { isVoter } from '../raft/quorum.ts';
 import {
   decodeMembership,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from '../storage/format/membership.ts';
+} from '../raft/confchange/membership.ts';
+import { isVoter } from '../raft/quorum.ts';
 import type { MemberStorage } from '../storage/storage.ts';
 
 export class MembershipTracker {

@@ -5,17 +5,17 @@
  * Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), D1 (replicas have identical state).
  */
 import { alarmsMax } from '../base/limits.ts';
-import type { MemberId } from '../storage/format/entry.ts';
-import type { Alarm, AlarmKind, Command } from './commands/command.ts';
-import { commandTraits } from './commands/kinds.ts';
-import type { DoneResult, RejectionReason } from './commands/outcome.ts';
-import { type Rejection, rejectWith } from './mvcc/kv-store.ts';
-import { isReadOnly } from './mvcc/txn.ts';
-import { mayGrowState } from './quota.ts';
-import type { RaisedAlarm } from './schema/alarm-record.ts';
-import type { RawRecord } from './schema/fields.ts';
-import { alarmsRecord } from './schema/records.ts';
-import { SmallStore } from './schema/small-store.ts';
+import type { MemberId } from '../raft/entry.ts';
+import type { Alarm, AlarmKind, Command } from '../store/commands/command.ts';
+import { commandTraits } from '../store/commands/kinds.ts';
+import type { DoneResult, RejectionReason } from '../store/commands/outcome.ts';
+import { type Rejection, rejectWith } from '../store/mvcc/kv-store.ts';
+import { isReadOnly } from '../store/mvcc/txn.ts';
+import { mayGrowState } from '../store/quota.ts';
+import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
+import type { RawRecord } from '../store/schema/fields.ts';
+import { alarmsRecord } from '../store/schema/records.ts';
+import { SmallStore } from '../store/schema/small-store.ts';
 
 export class Alarms extends SmallStore {
   #raised: readonly RaisedAlarm[] = [];

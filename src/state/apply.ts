@@ -19,20 +19,20 @@ import {
 import { applyFreeze, applyFreezeCheckpoint, isFrozen } from '../lessor/freeze.ts';
 import type { Lessor } from '../lessor/lessor.ts';
 import { revokeEmptiedLeases, TxnLeases } from '../lessor/txn-leases.ts';
-import type { Term } from '../storage/format/entry.ts';
+import type { Term } from '../raft/entry.ts';
+import type { Command, DeleteRange, OriginatedCommand } from '../store/commands/command.ts';
+import type { AppliedCommand, DoneResult, Outcome, Result } from '../store/commands/outcome.ts';
+import { applyBump } from '../store/mvcc/bump.ts';
+import { type KvStore, type Rejection, rejectWith } from '../store/mvcc/kv-store.ts';
+import type { OpenRead } from '../store/mvcc/open-read.ts';
+import { checkResponseSize } from '../store/mvcc/reads.ts';
+import { LATEST_REVISION, type Position } from '../store/mvcc/revision.ts';
+import { applyTxn } from '../store/mvcc/txn.ts';
+import type { Scalars } from '../store/scalars.ts';
 import type { Alarms } from './alarms.ts';
 import type { Authorizer } from './auth/authorizer.ts';
 import type { AuthStore } from './auth/store.ts';
-import type { Command, DeleteRange, OriginatedCommand } from './commands/command.ts';
-import type { AppliedCommand, DoneResult, Outcome, Result } from './commands/outcome.ts';
 import type { MemberAttributes } from './member-attributes.ts';
-import { applyBump } from './mvcc/bump.ts';
-import { type KvStore, type Rejection, rejectWith } from './mvcc/kv-store.ts';
-import type { OpenRead } from './mvcc/open-read.ts';
-import { checkResponseSize } from './mvcc/reads.ts';
-import { LATEST_REVISION, type Position } from './mvcc/revision.ts';
-import { applyTxn } from './mvcc/txn.ts';
-import type { Scalars } from './scalars.ts';
 
 /** The parts of the state that commands change. */
 export interface StateParts {

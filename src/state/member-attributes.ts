@@ -1,9 +1,9 @@
 /** The names and client URLs that members have published. Membership itself is defined by the Raft configuration. */
-import type { MemberId } from '../storage/format/entry.ts';
-import type { Publish } from './commands/command.ts';
-import type { RawRecord } from './schema/fields.ts';
-import { type MemberRecord, memberRecord } from './schema/records.ts';
-import { SmallStore } from './schema/small-store.ts';
+import type { MemberId } from '../raft/entry.ts';
+import type { Publish } from '../store/commands/command.ts';
+import type { RawRecord } from '../store/schema/fields.ts';
+import { type MemberRecord, memberRecord } from '../store/schema/records.ts';
+import { SmallStore } from '../store/schema/small-store.ts';
 
 export class MemberAttributes extends SmallStore {
   readonly #byId = new Map<MemberId, MemberRecord>();

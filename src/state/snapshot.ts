@@ -7,10 +7,10 @@
 
 import { compareBytes } from '../base/bytes.ts';
 import type { PagesSnapshot } from '../lessor/pages.ts';
-import type { BackendRecord, RecordOrPack } from '../storage/format/backend.ts';
-import type { Blocks } from './mvcc/memory/blocks.ts';
-import type { BlocksSnapshot } from './mvcc/memory/blocks-snapshot.ts';
-import { packVersions } from './schema/version-pack.ts';
+import type { BackendRecord, RecordOrPack } from '../store/backend.ts';
+import type { Blocks } from '../store/mvcc/memory/blocks.ts';
+import type { BlocksSnapshot } from '../store/mvcc/memory/blocks-snapshot.ts';
+import { packVersions } from '../store/schema/version-pack.ts';
 
 const recordsPerChunk = 64;
 

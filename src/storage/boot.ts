@@ -8,8 +8,11 @@
  */
 
 import { randomInt } from 'node:crypto';
-import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
+import { decodeMembership, type Membership, membershipVersion } from '../raft/confchange/membership.ts';
+import type { Entry } from '../raft/entry.ts';
+import type { LoadedLog } from '../raft/wal.ts';
 import { StateMachine } from '../state/state-machine.ts';
+import { BACKEND_FORMAT } from '../store/schema/meta-record.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
 import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
@@ -32,9 +35,6 @@ import {
   memberPaths,
 } from './datadir/paths.ts';
 import { PeerSecretsFile } from './datadir/peer-secrets.ts';
-import type { Entry } from './format/entry.ts';
-import { decodeMembership, type Membership, membershipVersion } from './format/membership.ts';
-import type { LoadedLog } from './format/wal.ts';
 import { noHook, pathExists, readIfExists, type StepHook } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
 import { DiskRepair } from './repair.ts';

@@ -12,17 +12,17 @@ import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { syncDirectory } from '../platform/files.ts';
 import { restoredClusterId } from '../raft/confchange/bootstrap.ts';
-import { type BootOptions, type BootResult, bootMember } from './boot.ts';
-import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
-import { type DataPaths, memberPaths } from './datadir/paths.ts';
-import { type Entry, type MemberId, NO_MEMBER } from './format/entry.ts';
 import {
   decodeMembership,
   encodeMembership,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from './format/membership.ts';
+} from '../raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER } from '../raft/entry.ts';
+import { type BootOptions, type BootResult, bootMember } from './boot.ts';
+import { DataDirError, type DataDirErrorKind } from './datadir/error.ts';
+import { type DataPaths, memberPaths } from './datadir/paths.ts';
 import { pathExists } from './fs/durable.ts';
 import { replaceFile } from './fs/replace-file.ts';
 import { openSnapshot } from './snapshot/source.ts';

@@ -40,8 +40,18 @@ import {
 } from '../base/data-format.ts';
 import { logWaitingBytesMax } from '../base/limits.ts';
 import { syncDirectory } from '../platform/files.ts';
+import {
+  dataFormatOfEntries,
+  dataFormatOfMembership,
+  decodeMembership,
+  type Membership,
+  membershipVersion,
+} from '../raft/confchange/membership.ts';
+import type { Entry, Index, LogBase, WriteGroup } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
-import { BACKEND_FORMAT } from '../state/schema/meta-record.ts';
+import type { WriteCallback } from '../raft/wal.ts';
+import type { BackendBatch } from '../store/backend.ts';
+import { BACKEND_FORMAT } from '../store/schema/meta-record.ts';
 import type { DiskBackend } from './backend/backend.ts';
 import { classifyBackendError, isCausedByDamage, isCausedByFullDisk } from './backend/errors.ts';
 import type { BackendQuarantine } from './backend/quarantine.ts';
@@ -49,16 +59,6 @@ import { type Identity, writeIdentity } from './datadir/identity.ts';
 import { refreshMembers, writeMembers } from './datadir/members-file.ts';
 import type { Ownership } from './datadir/ownership.ts';
 import { type DataPaths, generationPaths, memberPaths } from './datadir/paths.ts';
-import type { BackendBatch } from './format/backend.ts';
-import type { Entry, Index, LogBase, WriteGroup } from './format/entry.ts';
-import {
-  dataFormatOfEntries,
-  dataFormatOfMembership,
-  decodeMembership,
-  type Membership,
-  membershipVersion,
-} from './format/membership.ts';
-import type { WriteCallback } from './format/wal.ts';
 import { type Guard, removeTree, type StepHook } from './fs/durable.ts';
 import { type DiskSpace, measureSpace } from './fs/space.ts';
 import { scrubBackend } from './scrub/backend.ts';

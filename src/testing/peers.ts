@@ -5,8 +5,8 @@
  */
 import { Prng } from '../base/prng.ts';
 import type { PeerMessage } from '../node/peer-message.ts';
+import type { MemberId } from '../raft/entry.ts';
 import type { SnapshotHeader } from '../raft/message.ts';
-import type { MemberId } from '../storage/format/entry.ts';
 import { defaultTimings } from '../transport/peer/timings.ts';
 import type { TestMember } from './member.ts';
 import type { Network } from './network.ts';

@@ -3,10 +3,14 @@
  * server.
  */
 
+import type { CallContext } from '../api/call-context.ts';
 import type { Member } from '../api/member.ts';
-import { codes, type RpcError, rpcError, toRpcError } from '../api/wire/errors.ts';
+import { rpcError, toRpcError } from '../api/wire/errors.ts';
+import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
+import type { Timer } from '../client/clock.ts';
+import { CallFailure } from '../client/errors.ts';
+import type { Metadata } from '../client/transport/channel.ts';
 import {
-  type CallContext,
   callUnary,
   type Incoming,
   type Method,
@@ -15,11 +19,8 @@ import {
   type Sink,
   splitMethodName,
   type UnaryResponse,
-} from '../api/wire/transport.ts';
-import { receiveSlackBytes, watchStreamBufferBytesMax } from '../base/limits.ts';
-import type { Timer } from '../client/clock.ts';
-import { CallFailure } from '../client/errors.ts';
-import type { Metadata } from '../client/transport/channel.ts';
+} from '../transport/rpc/service.ts';
+import { codes, type RpcError } from '../transport/rpc/status.ts';
 import type { ConnectionEnd } from './connection.ts';
 import { ReadCounter, SendWindow } from './window.ts';
 

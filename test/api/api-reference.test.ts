@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { declaredMethods } from '../../src/api/wire/codec.ts';
-import { codes } from '../../src/api/wire/errors.ts';
 import { toInt64 } from '../../src/api/wire/int64.ts';
 import { wire } from '../../src/api/wire/messages.ts';
+import { codes } from '../../src/transport/rpc/status.ts';
 import { otherMember } from './fake-member.ts';
 import { Fixture, type Status } from './wire-client.ts';
 

@@ -18,20 +18,20 @@ import type {
   StateDigest,
 } from '../../src/api/member.ts';
 import { UnavailableError } from '../../src/api/wire/errors.ts';
-import { settle, type Waiter } from '../../src/api/wire/waiter.ts';
 import type { Steps } from '../../src/base/steps.ts';
 import { findNextToExpire } from '../../src/lessor/primary/next-to-expire.ts';
 import { LeaseHistory } from '../../src/node/lease-history.ts';
 import { LeaseQueryBatch } from '../../src/node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../src/node/requests/response.ts';
 import type { RecentLine } from '../../src/ops/log/recent-lines.ts';
-import type { Caller } from '../../src/state/auth/caller.ts';
-import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
-import type { Command, LeaseId } from '../../src/state/commands/command.ts';
-import type { Outcome } from '../../src/state/commands/outcome.ts';
+import type { Entry } from '../../src/raft/entry.ts';
 import { type LeaseObserver, StateMachine } from '../../src/state/state-machine.ts';
 import { WatchHub } from '../../src/state/watch/hub.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
+import type { Caller } from '../../src/store/commands/caller.ts';
+import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
+import type { Command, LeaseId } from '../../src/store/commands/command.ts';
+import type { Outcome } from '../../src/store/commands/outcome.ts';
+import { settle, type Waiter } from '../../src/transport/rpc/waiter.ts';
 
 export const memberId = 0xddd6_7b31_2462_fd7bn;
 export const clusterId = 12_101_053_776_118_486_841n;

@@ -5,14 +5,16 @@
  */
 import { expect, test } from 'vitest';
 import { Logins } from '../../src/api/auth/logins.ts';
+import type { CallContext } from '../../src/api/call-context.ts';
 import { createServices } from '../../src/api/services.ts';
 import { methodTypes, wireType } from '../../src/api/wire/codec.ts';
 import { LargeResponse } from '../../src/api/wire/encode/large-response.ts';
-import { errorTable, errorText, RpcError } from '../../src/api/wire/errors.ts';
+import { errorTable, errorText } from '../../src/api/wire/errors.ts';
 import { wire } from '../../src/api/wire/messages.ts';
-import { type CallContext, callUnary, type Method, type Outgoing } from '../../src/api/wire/transport.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { Metrics } from '../../src/ops/metrics/metrics.ts';
+import { callUnary, type Method, type Outgoing } from '../../src/transport/rpc/service.ts';
+import { RpcError } from '../../src/transport/rpc/status.ts';
 import { FakeMember } from './fake-member.ts';
 import { randomRequest } from './random-requests.ts';
 import { bytes, Fixture } from './wire-client.ts';

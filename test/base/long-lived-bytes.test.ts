@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { toWatchSpec } from '../../src/api/wire/convert.ts';
 import { wire } from '../../src/api/wire/messages.ts';
 import { allocLongLived } from '../../src/base/bytes.ts';
-import { packCommands } from '../../src/state/commands/codec.ts';
+import { packCommands } from '../../src/store/commands/codec.ts';
 
 test('allocLongLived allocates exactly the requested size', () => {
   for (const count of [1, 100, 1_000, 5_000, 100_000]) expect(allocLongLived(count).buffer.byteLength).toBe(count);

@@ -3,17 +3,12 @@
  * turn of each member that has work. Time advances only on request, so there are no heartbeats, and counts are the same on every machine.
  */
 
-import { totalLength } from '../../src/api/wire/framed-messages.ts';
-import {
-  type BidiStream,
-  type CallContext,
-  callUnary,
-  type Incoming,
-  type Outgoing,
-} from '../../src/api/wire/transport.ts';
+import type { CallContext } from '../../src/api/call-context.ts';
 import { gatherFreshMsMax } from '../../src/base/limits.ts';
 import { planMembers } from '../../src/testing/member.ts';
 import { MessageReader } from '../../src/transport/grpc/framing.ts';
+import { totalLength } from '../../src/transport/rpc/framed-messages.ts';
+import { type BidiStream, callUnary, type Incoming, type Outgoing } from '../../src/transport/rpc/service.ts';
 import { type Counters, zeroCounters } from './counters.ts';
 import { CountedMember } from './member.ts';
 

@@ -2,17 +2,17 @@
 
 import { hostClock } from '../../src/api/host-clock.ts';
 import { createServices } from '../../src/api/services.ts';
-import type { ServiceTable } from '../../src/api/wire/transport.ts';
+import { groupSizeBytes } from '../../src/format/wal-group.ts';
 import { Node } from '../../src/node/node.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import { Metrics } from '../../src/ops/metrics/metrics.ts';
+import type { MemberId } from '../../src/raft/entry.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
-import type { MemberId } from '../../src/storage/format/entry.ts';
-import { groupSizeBytes } from '../../src/storage/format/wal-group.ts';
 import { Disks } from '../../src/testing/disks.ts';
 import type { MemberPlan } from '../../src/testing/member.ts';
 import { FrameWriter, frameHeaderBytes } from '../../src/transport/peer/wire/frame.ts';
 import { decodePeerMessage, writePeerMessage } from '../../src/transport/peer/wire/message-codec.ts';
+import type { ServiceTable } from '../../src/transport/rpc/service.ts';
 import type { Counters } from './counters.ts';
 
 const tickMs = 20;

@@ -6,12 +6,12 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { buildLargeResponse } from '../../src/api/wire/encode/large-kv-responses.ts';
 import type { LargeResponse } from '../../src/api/wire/encode/large-response.ts';
-import type { Command, Range, Txn } from '../../src/state/commands/command.ts';
-import type { RangeResult, TxnResult } from '../../src/state/commands/outcome.ts';
-import { Blocks } from '../../src/state/mvcc/memory/blocks.ts';
-import { KeyVersion } from '../../src/state/mvcc/memory/key-version.ts';
-import { VersionList } from '../../src/state/mvcc/memory/version-list.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import type { Command, Range, Txn } from '../../src/store/commands/command.ts';
+import type { RangeResult, TxnResult } from '../../src/store/commands/outcome.ts';
+import { Blocks } from '../../src/store/mvcc/memory/blocks.ts';
+import { KeyVersion } from '../../src/store/mvcc/memory/key-version.ts';
+import { VersionList } from '../../src/store/mvcc/memory/version-list.ts';
 import { compare, del, makeEntry, put, range, txn } from '../state/support/commands.ts';
 
 const keys = 20_000;

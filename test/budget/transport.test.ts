@@ -3,8 +3,9 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { afterEach, describe, expect, it } from 'vitest';
 import { callUnary, StreamCall } from '../../scripts/bench/load/calls.ts';
 import { Connection } from '../../scripts/bench/load/connection.ts';
-import type { Outgoing, ServiceTable, Unary } from '../../src/api/wire/transport.ts';
+import { transportErrors } from '../../src/api/wire/errors.ts';
 import { GrpcServer } from '../../src/transport/grpc/server.ts';
+import type { Outgoing, ServiceTable, Unary } from '../../src/transport/rpc/service.ts';
 import { DirectSocket } from '../../src/transport/socket/direct-socket.ts';
 import { createUploadAccount } from '../support/upload-account.ts';
 
@@ -35,9 +36,9 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
     receiveBytesMax: 1_000_000,
     streamsPerConnectionMax: 1_000,
     streamBufferBytesMax: 1_000_000,
-    onBug: (error) => {
+    errors: transportErrors((error) => {
       throw error;
-    },
+    }),
   });
   const server: Server = createServer((socket) => {
     socket.on('error', () => undefined);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { runToCompletion } from '../../src/base/steps.ts';
-import { toInterval } from '../../src/state/mvcc/key-index.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { toInterval } from '../../src/store/mvcc/key-index.ts';
 import { MachineDriver, put } from '../state/support/commands.ts';
 import { checkLeaseListing } from '../state/support/listed-leases.ts';
 

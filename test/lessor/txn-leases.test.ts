@@ -1,8 +1,8 @@
 /** Tests the leases that a transaction grants for its puts (L18). */
 import { expect, test } from 'vitest';
 import type { Revocation } from '../../src/lessor/apply.ts';
-import type { Txn } from '../../src/state/commands/command.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import type { Txn } from '../../src/store/commands/command.ts';
 import { compare, del, MachineDriver, put, txn } from '../state/support/commands.ts';
 import { FakeBackend } from '../state/support/fake-backend.ts';
 

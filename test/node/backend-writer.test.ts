@@ -7,9 +7,9 @@ import {
 } from '../../src/base/limits.ts';
 import { BackendWriter } from '../../src/node/backend-writer.ts';
 import type { Ports } from '../../src/node/ports.ts';
+import type { Index } from '../../src/raft/entry.ts';
 import type { Raft } from '../../src/raft/raft.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import type { Index } from '../../src/storage/format/entry.ts';
 
 /** The size that the fake log assumes for each entry. */
 const entryBytes = 1024 * 1024;

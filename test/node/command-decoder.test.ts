@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { decodedBytesMax } from '../../src/base/limits.ts';
 import { CommandDecoder } from '../../src/node/command-decoder.ts';
-import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
-import type { Entry, EntryKind } from '../../src/storage/format/entry.ts';
+import type { Entry, EntryKind } from '../../src/raft/entry.ts';
+import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
 
 const entry = (kind: EntryKind, payload: Uint8Array, index = 2): Entry => ({ index, term: 1, kind, payload });
 const origin = { member: 1n, boot: 1, seq: 1 };

@@ -8,10 +8,10 @@ import type { NodeOptions } from '../../src/node/options.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import type { Diagnostic } from '../../src/node/ports.ts';
 import type { BarrierResponse, ClientLeaseResponse, ProposalResponse } from '../../src/node/requests/response.ts';
-import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
-import type { Command } from '../../src/state/commands/command.ts';
+import type { Entry, Index, MemberId, Term } from '../../src/raft/entry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import type { Entry, Index, MemberId, Term } from '../../src/storage/format/entry.ts';
+import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
+import type { Command } from '../../src/store/commands/command.ts';
 import { initialState } from '../raft/support/harness.ts';
 
 const tickMs = 20;

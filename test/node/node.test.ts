@@ -1,7 +1,7 @@
 /** Tests forwarding, responses, limits and shutdown on a small simulated cluster with reliable links. */
 import { expect, test } from 'vitest';
 import type { ClientLeaseResponse, ProposalResponse } from '../../src/node/requests/response.ts';
-import type { Command } from '../../src/state/commands/command.ts';
+import type { Command } from '../../src/store/commands/command.ts';
 import type { SimMember } from '../sim/cluster/member.ts';
 import { createFaultFreeSim } from '../sim/scenarios/fault-free.ts';
 import type { Simulation } from '../sim/simulation.ts';

@@ -1,8 +1,8 @@
 /** Tests how many local and forwarded commands the leader proposes in one turn. */
 import { expect, test } from 'vitest';
 import { entryPayloadBytesMax } from '../../src/base/limits.ts';
-import { encodeCommand } from '../../src/state/commands/codec.ts';
-import type { Command } from '../../src/state/commands/command.ts';
+import { encodeCommand } from '../../src/store/commands/codec.ts';
+import type { Command } from '../../src/store/commands/command.ts';
 import { NodeHarness } from './harness.ts';
 
 const count = 5;

@@ -5,8 +5,8 @@ import {
   logWaitingBytesMax,
   logWaitingEntriesMax,
 } from '../../src/base/limits.ts';
+import type { Entry } from '../../src/raft/entry.ts';
 import type { Append } from '../../src/raft/message.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
 import { entry, initialState, RaftHarness } from './support/harness.ts';
 import { shorterAppend } from './support/shorter-append.ts';
 

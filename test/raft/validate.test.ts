@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { peerReassembledBytesMax } from '../../src/base/limits.ts';
+import type { Entry } from '../../src/raft/entry.ts';
 import type { Append, Message, SnapshotHeader } from '../../src/raft/message.ts';
 import { validateMessage, validateSnapshotHeader } from '../../src/raft/validate.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
 import { entry, initialState, membership, RaftHarness, voters } from './support/harness.ts';
 
 const append = (overrides: Partial<Append> = {}): Append => ({

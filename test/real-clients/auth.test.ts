@@ -6,8 +6,8 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { userLines } from '../../scripts/compat/clients/etcdctl-user-lines.ts';
 import { wireType } from '../../src/api/wire/codec.ts';
-import { codes } from '../../src/api/wire/errors.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { codes } from '../../src/transport/rpc/status.ts';
 import type { Status } from '../api/wire-client.ts';
 import { type GrpcConnection, openConnection } from '../cluster/support/helpers.ts';
 import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';

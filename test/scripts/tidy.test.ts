@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, test } from 'vitest';
+import { checkLayerOrder } from '../../scripts/tidy/layers.ts';
 import { tidy } from '../../scripts/tidy.ts';
 import { tempDir } from '../support/temp.ts';
 
@@ -77,7 +78,7 @@ describe('purity of the core', () => {
     expect(
       violations({
         'src/storage/wal/fs-wal.ts': `${header}import { open } from 'node:fs/promises';\nexport const f = async () => open('x');\n`,
-        'src/state/commands/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
+        'src/store/commands/msgpack.ts': `${header}import { Packr } from 'msgpackr/pack';\nexport const packr = new Packr();\n`,
         'src/base/binary/crc.ts': `${header}import { crc32 } from 'node:zlib';\nexport const crc = crc32;\n`,
       }),
     ).toEqual([]);
@@ -99,28 +100,37 @@ describe('layers', () => {
     ]);
   });
 
-  it('applies the rules of the longest matching folder', () => {
+  it('applies the rules of the top-level folder', () => {
     const usesClock = `${header}export const now = () => Date.now();\n`;
     const found = violations({
       'src/storage/wal/a.ts': usesClock,
-      'src/storage/format/b.ts': `${header}import { now } from '../wal/a.ts';\nexport const b = now;\n`,
-      'src/storage/format/nested/c.ts': usesClock,
-      'src/transport/d.ts': value,
+      'src/format/b.ts': `${header}import { now } from '../storage/wal/a.ts';\nexport const b = now;\n`,
+      'src/format/nested/c.ts': usesClock,
     });
     expect(found).toEqual([
-      'src/storage/format/b.ts:2 storage/format must not import from storage (src/storage/wal/a.ts)',
-      'src/storage/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
-      'src/transport/d.ts:1 folder is not in the table of scripts/tidy/layers.ts',
+      'src/format/b.ts:2 format must not import from storage (src/storage/wal/a.ts)',
+      'src/format/nested/c.ts:2 Date (no clock): not allowed in the pure core',
     ]);
   });
 
-  it('allows watch to import only types from state', () => {
+  it('counts imports of types', () => {
     const found = violations({
-      'src/state/x.ts': value,
-      'src/state/watch/a.ts': `${header}import type { X } from '../x.ts';\nexport type A = X;\n`,
-      'src/state/watch/b.ts': `${header}import { x } from '../x.ts';\nexport const b = x;\n`,
+      'src/lessor/x.ts': value,
+      'src/store/a.ts': `${header}import type { X } from '../lessor/x.ts';\nexport type A = X;\n`,
     });
-    expect(found).toEqual(['src/state/watch/b.ts:2 state/watch may import only types from state (src/state/x.ts)']);
+    expect(found).toEqual(['src/store/a.ts:2 store must not import from lessor (src/lessor/x.ts)']);
+  });
+
+  it('rejects a table that permits a cycle, or I/O below the core', () => {
+    const table = new Map([
+      ['a', { uses: ['c'], pure: false }],
+      ['b', { uses: ['a'], pure: true }],
+      ['c', { uses: ['b'], pure: false }],
+    ]);
+    expect(checkLayerOrder(table).map(({ reason }) => reason)).toEqual([
+      'a uses c, which does not precede it',
+      'b is deterministic, but uses a',
+    ]);
   });
 
   it('allows the test cluster to import the server, but not the client to import the test cluster', () => {

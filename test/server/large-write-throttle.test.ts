@@ -8,9 +8,9 @@ import { runToCompletion } from '../../src/base/steps.ts';
 import { largeBytesMin } from '../../src/node/input-queue.ts';
 import { backlogBytesMax, batchBytes } from '../../src/server/large-write-throttle.ts';
 import { LocalMember } from '../../src/server/local-member.ts';
-import { preEncodeTxn } from '../../src/state/commands/codec.ts';
-import type { Command, Txn, TxnOp } from '../../src/state/commands/command.ts';
-import { precomputeGrowth } from '../../src/state/quota.ts';
+import { preEncodeTxn } from '../../src/store/commands/codec.ts';
+import type { Command, Txn, TxnOp } from '../../src/store/commands/command.ts';
+import { precomputeGrowth } from '../../src/store/quota.ts';
 import { NodeHarness } from '../node/harness.ts';
 
 beforeEach(() => void vi.useFakeTimers());

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Logger } from '../../src/ops/log/logger.ts';
+import { encodeMembership, type Membership } from '../../src/raft/confchange/membership.ts';
 import { MembershipTracker } from '../../src/server/membership-tracker.ts';
-import { encodeMembership, type Membership } from '../../src/storage/format/membership.ts';
 
 function list(number: number, voters: readonly bigint[], learners: readonly bigint[] = [], host = 'h'): Membership {
   const ids = [...voters, ...learners].sort();

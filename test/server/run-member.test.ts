@@ -4,6 +4,7 @@
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { WalRecovery } from '../../src/format/wal-recovery.ts';
 import { Applier } from '../../src/node/applier.ts';
 import { type MemberConfig, readConfig } from '../../src/ops/config/config.ts';
 import { openLogDestinations } from '../../src/ops/log/destinations.ts';
@@ -12,7 +13,6 @@ import { freePorts } from '../../src/platform/free-ports.ts';
 import * as peerPorts from '../../src/server/network/peer-port.ts';
 import { runMember } from '../../src/server/run-member.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import { WalRecovery } from '../../src/storage/format/wal-recovery.ts';
 import { collectGarbage } from '../support/collect-garbage.ts';
 import { tempDir } from '../support/temp.ts';
 

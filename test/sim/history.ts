@@ -3,6 +3,7 @@
  * it in place.
  */
 import type { ClientLeaseResponse, UnavailableReason } from '../../src/node/requests/response.ts';
+import type { Entry } from '../../src/raft/entry.ts';
 import type {
   Command,
   Compact,
@@ -13,10 +14,9 @@ import type {
   Range,
   Revoke,
   Txn,
-} from '../../src/state/commands/command.ts';
-import type { AppliedCommand, Outcome, RangeResult, RejectionReason } from '../../src/state/commands/outcome.ts';
-import type { EventView } from '../../src/state/mvcc/events.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
+} from '../../src/store/commands/command.ts';
+import type { AppliedCommand, Outcome, RangeResult, RejectionReason } from '../../src/store/commands/outcome.ts';
+import type { EventView } from '../../src/store/mvcc/events.ts';
 
 /** A client request with concrete IDs, keys and values. Put values are unique within a run. */
 export type ClientCall =

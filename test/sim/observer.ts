@@ -5,9 +5,9 @@
 import type { Node } from '../../src/node/node.ts';
 import type { PeerMessage } from '../../src/node/peer-message.ts';
 import type { Diagnostic } from '../../src/node/ports.ts';
-import type { AppliedCommand, Outcome } from '../../src/state/commands/outcome.ts';
-import type { EventView } from '../../src/state/mvcc/events.ts';
-import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../../src/storage/format/entry.ts';
+import type { Entry, HardState, Index, LogBase, MemberId, Term, WriteGroup } from '../../src/raft/entry.ts';
+import type { AppliedCommand, Outcome } from '../../src/store/commands/outcome.ts';
+import type { EventView } from '../../src/store/mvcc/events.ts';
 import type { CallRecord, LockRecord, WatchRecord } from './history.ts';
 import type { Fault } from './schedule/schedule.ts';
 

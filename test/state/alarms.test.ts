@@ -1,12 +1,12 @@
 /** Which commands an active alarm blocks (S5, C50). */
 import { describe, expect, it } from 'vitest';
 import { alarmsMax } from '../../src/base/limits.ts';
-import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
-import type { Alarm, AlarmKind, Command } from '../../src/state/commands/command.ts';
-import type { Outcome } from '../../src/state/commands/outcome.ts';
-import { loadState } from '../../src/state/load/state-loader.ts';
-import { growthBytes } from '../../src/state/quota.ts';
+import { loadState } from '../../src/state/state-loader.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
+import type { Alarm, AlarmKind, Command } from '../../src/store/commands/command.ts';
+import type { Outcome } from '../../src/store/commands/outcome.ts';
+import { growthBytes } from '../../src/store/quota.ts';
 import { bytes, compare, del, MachineDriver, put, range, txn } from './support/commands.ts';
 
 function alarm(action: Alarm['action'], member: bigint, kind: AlarmKind = 'noSpace'): Alarm {

@@ -1,9 +1,9 @@
 /** The fast paths for common commands give the same results as the general ones. */
 import { expect, test } from 'vitest';
 import { txnDepthMax } from '../../src/base/limits.ts';
-import { decodeCommand, decodePayload, encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
-import type { Command, Txn } from '../../src/state/commands/command.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { decodeCommand, decodePayload, encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
+import type { Command, Txn } from '../../src/store/commands/command.ts';
 import { compare, del, MachineDriver, put, range, text, txn } from './support/commands.ts';
 
 const origin = { member: 1n, boot: 1, seq: 1 };

@@ -1,10 +1,10 @@
 /** A snapshot of the in-memory state equals the backend that incremental batches built up to the same index (D3, S10). */
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
-import { loadState } from '../../src/state/load/state-loader.ts';
-import { BackendCorruption } from '../../src/state/schema/verifier.ts';
-import { unpackRecords } from '../../src/state/schema/version-pack.ts';
+import { loadState } from '../../src/state/state-loader.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import { BackendCorruption } from '../../src/store/schema/verifier.ts';
+import { unpackRecords } from '../../src/store/schema/version-pack.ts';
 import { verifyRecords } from './support/at-once.ts';
 import { MachineDriver, put, randomLog } from './support/commands.ts';
 import { FakeBackend } from './support/fake-backend.ts';

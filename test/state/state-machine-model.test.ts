@@ -5,9 +5,9 @@
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { runToCompletion } from '../../src/base/steps.ts';
+import { decodeMembership } from '../../src/raft/confchange/membership.ts';
+import type { Entry } from '../../src/raft/entry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import type { Entry } from '../../src/storage/format/entry.ts';
-import { decodeMembership } from '../../src/storage/format/membership.ts';
 import { unpackCommands } from './support/at-once.ts';
 import { randomLog, range } from './support/commands.ts';
 import { expectMatchesModel, readEvents } from './support/compare.ts';

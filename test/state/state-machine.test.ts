@@ -2,9 +2,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { leasesMax } from '../../src/base/limits.ts';
 import { runToCompletion } from '../../src/base/steps.ts';
-import type { Command } from '../../src/state/commands/command.ts';
-import type { Outcome, RangeResult, Result, TxnResult } from '../../src/state/commands/outcome.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import type { Command } from '../../src/store/commands/command.ts';
+import type { Outcome, RangeResult, Result, TxnResult } from '../../src/store/commands/outcome.ts';
 import { bytes, compare, del, INT64_MIN, MachineDriver, put, range, text, txn } from './support/commands.ts';
 import { readEvents } from './support/compare.ts';
 import { modelValue } from './support/model-format.ts';

@@ -5,13 +5,13 @@
 import { describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
 import { runToCompletion } from '../../src/base/steps.ts';
-import type { Command, Range, Txn, TxnOp } from '../../src/state/commands/command.ts';
-import type { RangeResult, TxnResult } from '../../src/state/commands/outcome.ts';
 import { oldestKeyRange } from '../../src/state/lock/queue.ts';
-import type { OpenRead } from '../../src/state/mvcc/open-read.ts';
-import { Queue } from '../../src/state/mvcc/queue-cache.ts';
-import { defaultRange } from '../../src/state/mvcc/range.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import type { Command, Range, Txn, TxnOp } from '../../src/store/commands/command.ts';
+import type { RangeResult, TxnResult } from '../../src/store/commands/outcome.ts';
+import type { OpenRead } from '../../src/store/mvcc/open-read.ts';
+import { Queue } from '../../src/store/mvcc/queue-cache.ts';
+import { defaultRange } from '../../src/store/mvcc/range.ts';
 import { readTxn } from './support/at-once.ts';
 import { del, put } from './support/commands.ts';
 

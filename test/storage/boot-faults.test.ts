@@ -7,7 +7,7 @@ import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { Prng } from '../../src/base/prng.ts';
-import { StateLoader } from '../../src/state/load/state-loader.ts';
+import { StateLoader } from '../../src/state/state-loader.ts';
 import { readBackend } from '../../src/storage/backend/open.ts';
 import { formatChecksummed } from '../../src/storage/datadir/checksummed-text.ts';
 import { readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';

@@ -4,10 +4,10 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { matchesConfiguredId } from '../../src/raft/confchange/bootstrap.ts';
+import { encodeMembership, type Membership } from '../../src/raft/confchange/membership.ts';
 import { disownMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths } from '../../src/storage/datadir/paths.ts';
 import { convertToNewCluster, recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
-import { encodeMembership, type Membership } from '../../src/storage/format/membership.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,

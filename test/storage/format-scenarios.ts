@@ -5,13 +5,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { sealRecord } from '../../src/state/schema/records.ts';
 import { peekMeta } from '../../src/storage/backend/leveldb/peek-meta.ts';
 import { DataDirError } from '../../src/storage/datadir/error.ts';
 import { readIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../src/storage/datadir/paths.ts';
-import type { BackendRecord } from '../../src/storage/format/backend.ts';
+import type { BackendRecord } from '../../src/store/backend.ts';
+import { sealRecord } from '../../src/store/schema/records.ts';
 import { hashFiles } from './hash-files.ts';
 import { downgradeBackend, readMetaRecord, writeInto } from './legacy-backend.ts';
 import { boot, createOptions, entryAt, memberGeneration, run, writeBackend } from './test-member.ts';

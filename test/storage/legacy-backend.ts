@@ -1,6 +1,6 @@
 /** Rewrites a backend on disk in the format used before release 0.1.0. */
 import { DiskBackend } from '../../src/storage/backend/backend.ts';
-import type { BackendOp, BackendRecord } from '../../src/storage/format/backend.ts';
+import type { BackendOp, BackendRecord } from '../../src/store/backend.ts';
 import { toLegacyMeta } from '../state/support/legacy-backend.ts';
 
 /** Writes directly to a closed backend. */

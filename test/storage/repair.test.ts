@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { fileFaults, listFiles } from '../../cluster/chaos/damage/file-faults.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { loadState } from '../../src/state/load/state-loader.ts';
-import { unpackRecords } from '../../src/state/schema/version-pack.ts';
+import { loadState } from '../../src/state/state-loader.ts';
 import * as ownerFile from '../../src/storage/backend/owner-file.ts';
 import { nextBoot, readIdentity, writeIdentity } from '../../src/storage/datadir/identity.ts';
 import { createMember } from '../../src/storage/datadir/member.ts';
 import { dataPaths } from '../../src/storage/datadir/paths.ts';
 import { recordForced, wasForced } from '../../src/storage/force-new-cluster.ts';
 import * as space from '../../src/storage/fs/space.ts';
+import { unpackRecords } from '../../src/store/schema/version-pack.ts';
 import { scratchDirectory } from './scratch.ts';
 import {
   boot,

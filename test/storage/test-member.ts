@@ -3,15 +3,15 @@
  */
 
 import { initialLog, initialMembership } from '../../src/raft/confchange/bootstrap.ts';
-import { encodeCommand, packCommands } from '../../src/state/commands/codec.ts';
+import type { Entry, WriteGroup } from '../../src/raft/entry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
 import { type BootOptions, type BootResult, bootMember } from '../../src/storage/boot.ts';
 import { type CreateMemberOptions, createMember } from '../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, generationPaths } from '../../src/storage/datadir/paths.ts';
-import type { BackendBatch, BackendRecord } from '../../src/storage/format/backend.ts';
-import type { Entry, WriteGroup } from '../../src/storage/format/entry.ts';
 import type { MemberStorage } from '../../src/storage/storage.ts';
 import { fsWalProvider } from '../../src/storage/wal/fs-wal.ts';
+import type { BackendBatch, BackendRecord } from '../../src/store/backend.ts';
+import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
 import { scratchDirectory } from './scratch.ts';
 
 export const memberId = 7n;

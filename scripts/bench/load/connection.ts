@@ -3,7 +3,7 @@
  * status. It obeys flow control, SETTINGS and PING, and has no deadlines or retries.
  */
 import { connect, type Socket } from 'node:net';
-import { readUint31 } from '../../../src/transport/http2/frame-reader.ts';
+import { readUint31 } from '../../../src/http2/frame-reader.ts';
 import { FrameWriter, flag, frameBytesMax, frameHeaderBytes, initialWindow, setting, type } from './frames.ts';
 import { HeaderEncoder } from './header-encoder.ts';
 import { HpackReader } from './hpack-reader.ts';

@@ -5,9 +5,10 @@
 import { lockWaitersMax, pendingRequestBytesMax, waitingRequestsMax, watchersMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import type { ClientMetrics } from '../../ops/metrics/clients.ts';
+import { hasCallEnded, onCallEnd } from '../../transport/rpc/service.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { rpcError } from '../wire/errors.ts';
-import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
 import { Client, type Resource } from './client.ts';
 import { renewalCostUs } from './costs.ts';
 import { FairQueue, type Ticket } from './fair-queue.ts';

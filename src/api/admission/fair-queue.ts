@@ -4,9 +4,9 @@
  * for a heavy one. Invariants (docs/internals/invariants.md): V3 (every call ends), V6 (pending work is bounded).
  */
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
+import type { TaskOutcome } from '../call-context.ts';
 import type { HostClock, HostTimer } from '../host-clock.ts';
 import { UnavailableError } from '../wire/errors.ts';
-import type { TaskOutcome } from '../wire/transport.ts';
 import { AdaptiveWindow, type WindowSizes } from './adaptive-window.ts';
 
 /** The credit that each `Flow.owner` gets in each pass of the round robin. */

@@ -4,17 +4,16 @@
  * Invariants (docs/internals/invariants.md): V6 (pending work is bounded).
  */
 
-import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
 import {
-  type CallContext,
   hasCallEnded,
   type Method,
   onCallEnd,
   type Reply,
-  type TaskOutcome,
   type Unary,
   type UnaryResponse,
-} from '../wire/transport.ts';
+} from '../../transport/rpc/service.ts';
+import type { CallContext, TaskOutcome } from '../call-context.ts';
+import { rpcError, UnavailableError, unknownError } from '../wire/errors.ts';
 import type { Admission } from './admission.ts';
 import type { Client } from './client.ts';
 import { requestCostUs, requestWeight, transferCostUs, txnCostUs, watcherWeight } from './costs.ts';

@@ -11,9 +11,9 @@
 import { constants, createHmac, type KeyObject, sign, timingSafeEqual, verify } from 'node:crypto';
 import { promisify } from 'node:util';
 import type { SignMethod } from '../../ops/config/auth-token.ts';
-import type { Caller } from '../../state/auth/caller.ts';
-import type { AuthSettings, User } from '../../state/auth/codec.ts';
 import type { AuthStore } from '../../state/auth/store.ts';
+import type { Caller } from '../../store/commands/caller.ts';
+import type { AuthSettings, User } from '../../store/schema/auth-record.ts';
 import { rpcError } from '../wire/errors.ts';
 
 export interface JwtKeys {

@@ -1,12 +1,13 @@
 /** Identifies callers and issues tokens; shared by all client ports of a member. */
 import { randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../base/bytes.ts';
-import { type Caller, internalCaller } from '../../state/auth/caller.ts';
-import { authChange } from '../../state/auth/change.ts';
+import { authChange } from '../../store/commands/auth-change.ts';
+import { type Caller, internalCaller } from '../../store/commands/caller.ts';
+import { RpcError } from '../../transport/rpc/status.ts';
+import type { CallContext } from '../call-context.ts';
 import { fetchPeerReport } from '../cluster/look.ts';
 import type { Member } from '../member.ts';
-import { RpcError, rejectionError, rpcError, UnavailableError, unavailableError } from '../wire/errors.ts';
-import type { CallContext } from '../wire/transport.ts';
+import { rejectionError, rpcError, UnavailableError, unavailableError } from '../wire/errors.ts';
 import { Jwt, type JwtKeys } from './jwt.ts';
 import { Passwords } from './passwords.ts';
 import { type Issuers, Tokens } from './tokens.ts';

@@ -1,17 +1,18 @@
 /** etcd's Auth service: authentication and the management of users and roles. Passwords are hashed here, before anything is proposed. */
 import { randomBytes } from 'node:crypto';
 import { emptyBytes } from '../../base/bytes.ts';
-import { accessTypes, authChange } from '../../state/auth/change.ts';
-import type { Permission } from '../../state/auth/codec.ts';
 import { root } from '../../state/auth/store.ts';
-import type { Command } from '../../state/commands/command.ts';
+import { accessTypes, authChange } from '../../store/commands/auth-change.ts';
+import type { Command } from '../../store/commands/command.ts';
+import type { Permission } from '../../store/schema/auth-record.ts';
+import type { Method } from '../../transport/rpc/service.ts';
+import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import { type Api, unary, write } from '../method.ts';
 import { normalizeBytes } from '../wire/convert.ts';
 import { rpcError, throwIfDenied } from '../wire/errors.ts';
 import type { Message, RpcName } from '../wire/messages.ts';
-import type { CallContext, Method } from '../wire/transport.ts';
-import type { MaybePromise } from '../wire/waiter.ts';
 import { clientHost, type Logins } from './logins.ts';
 
 /** The root role's implicit permission on all keys. */

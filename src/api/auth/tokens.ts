@@ -9,8 +9,8 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
-import type { Caller } from '../../state/auth/caller.ts';
-import type { AuthSettings, User } from '../../state/auth/codec.ts';
+import type { Caller } from '../../store/commands/caller.ts';
+import type { AuthSettings, User } from '../../store/schema/auth-record.ts';
 import { TokenActivity, tokenIdBytes } from './token-activity.ts';
 
 const idOffset = 12;

@@ -8,7 +8,8 @@ import { lessorClockStepMsMax } from '../../base/limits.ts';
 import type { RecentLine } from '../../ops/log/recent-lines.ts';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import { leaseholdVersion } from '../../ops/version.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import { statusErrors } from '../maintenance/service.ts';
 import type { Member } from '../member.ts';
@@ -16,7 +17,6 @@ import { type Api, unary } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { toInt64 } from '../wire/int64.ts';
 import { type Message, wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
 
 const cacheTtlMs = 900;
 /** Maximum number of leases that Lease/Soonest returns. */

@@ -1,12 +1,12 @@
 /** etcd's Cluster service: lists and changes the membership. The Raft leader validates each change. */
 
 import { randomBytes } from 'node:crypto';
-import type { MemberChange } from '../../storage/format/member-change.ts';
+import type { MemberChange } from '../../raft/confchange/member-change.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import { type Api, unary } from '../method.ts';
 import { rejectionError, UnavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64 } from '../wire/int64.ts';
-import type { CallContext } from '../wire/transport.ts';
 
 export function clusterService({ member, headers }: Api): ServiceMethods {
   // As in etcd, the member list belongs to no revision of the store.

@@ -8,14 +8,15 @@ import {
   watchStreamBufferBytesMax,
 } from '../../base/limits.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { metricsConnectionLimit } from '../../ops/open-files.ts';
 import { ClientListener, type ListenerOptions } from '../../transport/grpc/listener/client-listener.ts';
 import type { ProtocolServer } from '../../transport/grpc/listener/protocol-server.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../transport/grpc/server.ts';
+import { metricsConnectionLimit } from '../../transport/socket/open-files.ts';
 import { Logins } from '../auth/logins.ts';
 import { delayPreface } from '../interceptors/catch-up.ts';
 import type { Member } from '../member.ts';
 import { createServices, type ServicesOptions } from '../services.ts';
+import { transportErrors } from '../wire/errors.ts';
 import type { HttpAccessRules } from './access-control.ts';
 import type { HttpHandler } from './exchange.ts';
 import { createHttpHandler } from './handler.ts';
@@ -96,7 +97,7 @@ function http2Options(options: ClientPortOptions): Omit<GrpcServerOptions, 'rece
     ...(ping === undefined ? {} : { ping }),
     ...(grpcIdleMs === undefined ? {} : { idleMs: grpcIdleMs }),
     onStreamRefused: (host) => metrics.clients.rejected('streams', host),
-    onBug,
+    errors: transportErrors(onBug),
   };
 }
 

@@ -4,7 +4,7 @@
  * mapping is grpc-gateway's.
  */
 import { STATUS_CODES } from 'node:http';
-import { codes, type RpcError } from '../wire/errors.ts';
+import { codes, type RpcError } from '../../transport/rpc/status.ts';
 import { jsonString } from './json/go-quote.ts';
 
 const statuses: Readonly<Record<keyof typeof codes, number>> = {

@@ -5,13 +5,14 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
-import { openFilesMax } from '../../ops/open-files.ts';
 import { etcdClusterVersion, etcdVersion, leaseholdVersion } from '../../ops/version.ts';
+import { RpcError } from '../../transport/rpc/status.ts';
+import { openFilesMax } from '../../transport/socket/open-files.ts';
 import type { Logins } from '../auth/logins.ts';
 import { authenticate } from '../interceptors/auth.ts';
 import type { Member } from '../member.ts';
 import type { Api } from '../method.ts';
-import { RpcError, rpcError } from '../wire/errors.ts';
+import { rpcError } from '../wire/errors.ts';
 import { checkAccess, type HttpAccessRules } from './access-control.ts';
 import { serveConsoleAsset } from './console-assets.ts';
 import { errorJson, httpStatus } from './errors.ts';

@@ -3,7 +3,7 @@
  * whether it should receive requests.
  */
 
-import { NO_MEMBER } from '../../storage/format/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
 import { alarmNames } from '../maintenance/alarm.ts';
 import type { Member } from '../member.ts';
 import { errorText, toRpcError } from '../wire/errors.ts';

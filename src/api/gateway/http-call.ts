@@ -3,11 +3,13 @@
  * client, its signal aborts once and nothing more is written.
  */
 import type { OutgoingHttpHeaders } from 'node:http';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { Outgoing } from '../../transport/rpc/service.ts';
+import { callEnded, RpcError } from '../../transport/rpc/status.ts';
 import { remoteHost } from '../../transport/socket/remote-host.ts';
+import type { CallContext } from '../call-context.ts';
 import type { LargeResponse } from '../wire/encode/large-response.ts';
-import { callEnded, RpcError, rpcError } from '../wire/errors.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, Outgoing } from '../wire/transport.ts';
+import { rpcError } from '../wire/errors.ts';
 import { BodyUpload } from './body-upload.ts';
 import { errorJson, httpStatus, streamErrorJson } from './errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';

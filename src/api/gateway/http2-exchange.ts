@@ -6,11 +6,11 @@ import { EventEmitter } from 'node:events';
 import type { OutgoingHttpHeaders } from 'node:http';
 import { httpRequestMsMax } from '../../base/limits.ts';
 import type { UploadAccount } from '../../base/upload-budget.ts';
+import type { ResponseField } from '../../http2/hpack/encoder.ts';
+import { errorCodes } from '../../http2/protocol.ts';
+import type { Stream, StreamHandler } from '../../http2/stream.ts';
 import type { AcceptedConnection } from '../../transport/grpc/listener/protocol-server.ts';
 import type { HttpStreamHandler } from '../../transport/grpc/server.ts';
-import type { ResponseField } from '../../transport/http2/hpack/encoder.ts';
-import { errorCodes } from '../../transport/http2/protocol.ts';
-import type { Stream, StreamHandler } from '../../transport/http2/stream.ts';
 import type { HttpConnections, HttpHandler, HttpRequest, HttpResponse } from './exchange.ts';
 import { Http2Request } from './http2-request.ts';
 

@@ -3,9 +3,9 @@ import { EventEmitter } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Upload } from '../../base/upload-budget.ts';
+import type { RequestHeaders } from '../../http2/request-headers.ts';
+import type { Stream } from '../../http2/stream.ts';
 import { InputBuffer } from '../../transport/grpc/input-buffer.ts';
-import type { RequestHeaders } from '../../transport/http2/request-headers.ts';
-import type { Stream } from '../../transport/http2/stream.ts';
 import type { HttpRequest } from './exchange.ts';
 
 export class Http2Request extends EventEmitter implements HttpRequest {

@@ -3,11 +3,13 @@
  * The body must arrive before the HTTP request timeout, which is suspended while the method runs. Error texts match etcd's and gRPC's.
  */
 
+import { assert } from '../../base/assert.ts';
 import { jsonBytesPerMessageByteMax, responsePartBytes } from '../../base/limits.ts';
+import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../../transport/rpc/service.ts';
+import { type CodeName, RpcError } from '../../transport/rpc/status.ts';
 import type { Api } from '../method.ts';
 import { LargeResponse } from '../wire/encode/large-response.ts';
-import { type CodeName, RpcError, toRpcError } from '../wire/errors.ts';
-import { type BidiStream, callUnary, type Method, type ServiceTable, type Sink } from '../wire/transport.ts';
+import { toRpcError } from '../wire/errors.ts';
 import type { HttpConnections, HttpRequest, HttpResponse } from './exchange.ts';
 import { HttpCall, type HttpCallOptions } from './http-call.ts';
 import { JsonBody, type NextValue } from './json/body.ts';
@@ -105,7 +107,8 @@ export class JsonApi {
       callUnary(method.call, message, call)
         .then(
           (response) => {
-            if (!(response instanceof Uint8Array)) return call.respondLarge(response);
+            if (response instanceof LargeResponse) return call.respondLarge(response);
+            assert(response instanceof Uint8Array, 'every chunked message must be a LargeResponse');
             return response.length <= responsePartBytes
               ? call.respond(response)
               : call.respondLarge(new LargeResponse([response]));

@@ -1,6 +1,7 @@
 /** Routes of the JSON gateway, read from the `google.api.http` options in `proto/`, so that there is no second table. */
+
+import type { Method, ServiceTable } from '../../transport/rpc/service.ts';
 import { declaredMethods, httpPaths, methodTypes } from '../wire/codec.ts';
-import type { Method, ServiceTable } from '../wire/transport.ts';
 import { type JsonMessage, JsonTypes } from './json/schema.ts';
 
 export interface Route {

@@ -4,23 +4,18 @@
  * only when they recognize that form. Invariants (docs/internals/invariants.md): A1 (roles limit access).
  */
 import { assert } from '../../base/assert.ts';
+import { deliver } from '../../transport/rpc/framed-messages.ts';
+import { type BidiStream, callUnary, type Incoming, type Outgoing, type Unary } from '../../transport/rpc/service.ts';
+import type { RpcError } from '../../transport/rpc/status.ts';
+import { ChainedWaiter } from '../../transport/rpc/waiter.ts';
 import { type AccessLevel, accessLevels } from '../access-levels.ts';
 import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
-import { goErrorText, type RpcError, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
-import { deliver } from '../wire/framed-messages.ts';
+import { goErrorText, rpcError, toAuthError, unknownError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import {
-  type BidiStream,
-  type CallContext,
-  callUnary,
-  type Incoming,
-  type Outgoing,
-  type Unary,
-} from '../wire/transport.ts';
-import { ChainedWaiter } from '../wire/waiter.ts';
 import { withGuard } from './guards.ts';
 
 type AuthError = 'userEmpty' | 'badAuthToken' | 'permissionDenied';

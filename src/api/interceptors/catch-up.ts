@@ -5,12 +5,14 @@
  * Invariants (docs/internals/invariants.md): K5 (serializable reads return real past states), V6 (pending work is bounded).
  */
 import { waitingBytesMax } from '../../base/limits.ts';
+import { hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../../transport/rpc/service.ts';
+import { RpcError, TryAnotherMember } from '../../transport/rpc/status.ts';
 import { requestWeight } from '../admission/costs.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import type { Api, Interceptor } from '../method.ts';
-import { RpcError, rpcError, TryAnotherMember, toRpcError } from '../wire/errors.ts';
+import { rpcError, toRpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { type CallContext, hasCallEnded, type Incoming, type Method, onCallEnd, type Sink } from '../wire/transport.ts';
 import { clientVersionKey, forwardsRenewals } from './guards.ts';
 
 /** Long enough for a client to connect to another member, and half of the dial timeout of `etcdctl` and `leasectl`. */

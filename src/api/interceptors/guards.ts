@@ -6,13 +6,15 @@
 
 import { isUtf8 } from 'node:buffer';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
-import { NO_MEMBER } from '../../storage/format/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { type Method, type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
+import { RpcError, TryAnotherMember } from '../../transport/rpc/status.ts';
+import type { CallContext } from '../call-context.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
 import type { Interceptor } from '../method.ts';
-import { RpcError, rpcError, TryAnotherMember } from '../wire/errors.ts';
+import { rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { type CallContext, type Method, type Outgoing, onCallEnd } from '../wire/transport.ts';
 
 interface Guard {
   /** Returns the error to reject the RPC with, or undefined to admit it. `request` is passed only for unary RPCs. */

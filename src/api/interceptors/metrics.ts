@@ -5,14 +5,9 @@
 import type { AuthRejectionReason } from '../../ops/metrics/access.ts';
 import type { Metrics } from '../../ops/metrics/metrics.ts';
 import type { RpcMeter } from '../../ops/metrics/rpc.ts';
-import type { Api } from '../method.ts';
-import { declaredMethods } from '../wire/codec.ts';
-import type { LargeResponse } from '../wire/encode/large-response.ts';
-import { errorText, RpcError, toRpcError } from '../wire/errors.ts';
-import { deliver, sendFramed, sendLarge, totalLength } from '../wire/framed-messages.ts';
+import { deliver, sendFramed, sendLarge, totalLength } from '../../transport/rpc/framed-messages.ts';
 import {
   type BidiStream,
-  type CallContext,
   grpcPrefixBytes,
   type Method,
   type Outgoing,
@@ -24,7 +19,13 @@ import {
   splitMethodName,
   type Unary,
   type UnaryResponse,
-} from '../wire/transport.ts';
+} from '../../transport/rpc/service.ts';
+import { RpcError } from '../../transport/rpc/status.ts';
+import type { CallContext } from '../call-context.ts';
+import type { Api } from '../method.ts';
+import { declaredMethods } from '../wire/codec.ts';
+import type { LargeResponse } from '../wire/encode/large-response.ts';
+import { errorText, toRpcError } from '../wire/errors.ts';
 import { clientVersionKey } from './guards.ts';
 
 /** Maps the texts of auth errors to metric labels. */

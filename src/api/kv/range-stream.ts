@@ -6,17 +6,18 @@
 
 import type { Sequence } from '../../base/collections/paged-list.ts';
 import { responseStallMsMax } from '../../base/limits.ts';
-import type { RangeResult } from '../../state/commands/outcome.ts';
-import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
-import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
+import type { RangeResult } from '../../store/commands/outcome.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../store/mvcc/memory/version-writer.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { Outgoing } from '../../transport/rpc/service.ts';
+import type { CallContext } from '../call-context.ts';
 import { resolvesWithin } from '../host-clock.ts';
 import type { Api } from '../method.ts';
 import { toRange } from '../wire/convert.ts';
 import { encodeRangeStreamResponse } from '../wire/encode/large-kv-responses.ts';
 import { rpcError } from '../wire/errors.ts';
 import type { RangeRequest } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, Outgoing } from '../wire/transport.ts';
 import { readRange, waitUntilReadable } from './read.ts';
 import { checkRange } from './validate.ts';
 

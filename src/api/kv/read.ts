@@ -3,16 +3,17 @@
  * `ReadScheduler`. It then runs in steps (base/steps.ts), so that a range of a million keys does not block other requests. It sees the
  * revision at which it began.
  */
-import type { Range } from '../../state/commands/command.ts';
-import type { RangeResult, TxnOpResult } from '../../state/commands/outcome.ts';
-import type { Rejection } from '../../state/mvcc/kv-store.ts';
-import type { OpenRead } from '../../state/mvcc/open-read.ts';
+import type { Range } from '../../store/commands/command.ts';
+import type { RangeResult, TxnOpResult } from '../../store/commands/outcome.ts';
+import type { Rejection } from '../../store/mvcc/kv-store.ts';
+import type { OpenRead } from '../../store/mvcc/open-read.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { Reply, UnaryResponse } from '../../transport/rpc/service.ts';
+import { ChainedWaiter, type MaybePromise } from '../../transport/rpc/waiter.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member, MemberState } from '../member.ts';
 import type { Api, ResultAtRevision } from '../method.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, Reply, UnaryResponse } from '../wire/transport.ts';
-import { ChainedWaiter, type MaybePromise } from '../wire/waiter.ts';
 
 /** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
 const smallReadStepsMax = 4;

@@ -7,14 +7,18 @@
 
 import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Steps } from '../../base/steps.ts';
-import { preEncodeTxn } from '../../state/commands/codec.ts';
-import { type NewLease, type Range, type Txn, withLeases } from '../../state/commands/command.ts';
-import type { TxnOpResult, TxnResult } from '../../state/commands/outcome.ts';
-import { toRangeResult } from '../../state/mvcc/reads.ts';
-import { isSmallResult } from '../../state/mvcc/results.ts';
-import { isReadOnly } from '../../state/mvcc/txn.ts';
-import { largeTxnBytes, precomputeGrowth } from '../../state/quota.ts';
+import { preEncodeTxn } from '../../store/commands/codec.ts';
+import { type NewLease, type Range, type Txn, withLeases } from '../../store/commands/command.ts';
+import type { TxnOpResult, TxnResult } from '../../store/commands/outcome.ts';
+import { toRangeResult } from '../../store/mvcc/reads.ts';
+import { isSmallResult } from '../../store/mvcc/results.ts';
+import { isReadOnly } from '../../store/mvcc/txn.ts';
+import { largeTxnBytes, precomputeGrowth } from '../../store/quota.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import { hasCallEnded, type UnaryResponse } from '../../transport/rpc/service.ts';
+import { type MaybePromise, settle, toPromise } from '../../transport/rpc/waiter.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import { toLeaseCaller } from '../lease/callers.ts';
 import type { Member, MemberState } from '../member.ts';
 import {
@@ -36,10 +40,7 @@ import { encodeSingleKeyResponse } from '../wire/encode/version.ts';
 import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toNumber } from '../wire/int64.ts';
 import { type Message, type TxnRequest, wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import { type CallContext, hasCallEnded, type UnaryResponse } from '../wire/transport.ts';
 import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
-import { type MaybePromise, settle, toPromise } from '../wire/waiter.ts';
 import { streamRange } from './range-stream.ts';
 import { readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';

@@ -5,16 +5,16 @@
  */
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
 import type { Incident, RevocationRecord } from '../../node/lease-history.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type Api, unary } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';
 import type { Message } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext } from '../wire/transport.ts';
 import type { LeaseCaller } from './callers.ts';
 import { type ClientState, revocationTimeMs } from './lost-leases.ts';
 

@@ -9,25 +9,20 @@ import { int64From } from '../../base/binary/int64.ts';
 import { keepAlivesPerStreamMax } from '../../base/limits.ts';
 import { ClientLeaseQuery, type QuerySource } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse, UnavailableReason } from '../../node/requests/response.ts';
-import type { Denial } from '../../state/auth/caller.ts';
+import type { Denial } from '../../store/commands/caller.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import { type Incoming, type Method, type Outgoing, onCallEnd, type Sink } from '../../transport/rpc/service.ts';
+import { RpcError } from '../../transport/rpc/status.ts';
 import type { Client } from '../admission/client.ts';
 import { renewalCostUs } from '../admission/costs.ts';
 import type { Task, Ticket } from '../admission/fair-queue.ts';
 import { RenewalPermit } from '../admission/renewal-permit.ts';
+import type { CallContext } from '../call-context.ts';
 import type { HeaderField } from '../header.ts';
 import { cutOffError } from '../interceptors/guards.ts';
 import type { Api } from '../method.ts';
-import { RpcError, rpcError, toAuthError, unavailableError } from '../wire/errors.ts';
+import { rpcError, toAuthError, unavailableError } from '../wire/errors.ts';
 import type { LeaseIdSink } from '../wire/keep-alive-codec.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import {
-  type CallContext,
-  type Incoming,
-  type Method,
-  type Outgoing,
-  onCallEnd,
-  type Sink,
-} from '../wire/transport.ts';
 import { type LeaseCaller, toLeaseCaller } from './callers.ts';
 import { type Flushable, RenewalBatcher } from './renewal-batcher.ts';
 import { isPeriodic, type PreviousRenewal, RenewalDelay } from './renewal-delay.ts';

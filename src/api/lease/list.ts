@@ -8,16 +8,16 @@ import type { FoundLease } from '../../lessor/search.ts';
 import { ClientLeaseQuery } from '../../node/requests/lease-query.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { Authorizer } from '../../state/auth/authorizer.ts';
-import { toInterval } from '../../state/mvcc/key-index.ts';
+import { toInterval } from '../../store/mvcc/key-index.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type Api, accountResponse, encodedUnary } from '../method.ts';
 import { encodeListResponse, type ListedLease } from '../wire/encode/lease-lists.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { type Int, toBigInt, toNumber } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext } from '../wire/transport.ts';
 
 export function leaseListService(api: Api): ServiceMethods {
   const { member, headers, admission } = api;

@@ -4,9 +4,9 @@
  * process still acknowledges TCP segments.
  */
 import { type LeaseHistory, type RevocationRecord, revocationsMax } from '../../node/lease-history.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import type { ConnectionLiveness } from '../../transport/rpc/service.ts';
 import type { HostClock } from '../host-clock.ts';
-import type { ConnectionLiveness } from '../wire/transport.ts';
 import type { LastRenewal, LeaseCallers } from './callers.ts';
 
 /**

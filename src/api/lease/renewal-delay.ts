@@ -2,7 +2,7 @@
  * Delays periodic renewals briefly, so that those of many clients share one quorum round, in which a majority confirms the leader before it
  * responds (docs/decisions/0054). A renewal is delayed before the node sees it, which is equivalent to network latency.
  */
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 import type { HostClock } from '../host-clock.ts';
 
 export const renewalDelayMs = 25;

@@ -8,7 +8,10 @@
  */
 
 import { freezeMsMax } from '../../lessor/freeze.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { UnaryResponse } from '../../transport/rpc/service.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import {
   type Api,
   accountResponse,
@@ -25,8 +28,6 @@ import { encodeGrantResponse } from '../wire/encode/responses.ts';
 import { rpcError, throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, UnaryResponse } from '../wire/transport.ts';
 import { toLeaseCaller } from './callers.ts';
 import { batchKeepAliveFormat, etcdKeepAliveFormat } from './keep-alive-formats.ts';
 import { keepAliveMethod } from './keep-alive-stream.ts';

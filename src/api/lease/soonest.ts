@@ -1,14 +1,14 @@
 /** leasehold.v1.Lease/Soonest: returns the leases that expire first. The response is bounded regardless of the number of leases. */
 import { toBytes } from '../../base/bytes.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import { candidatesMax, fetchPeerReport, soonestMax } from '../cluster/look.ts';
 import type { Member } from '../member.ts';
 import { type Api, unary } from '../method.ts';
 import { throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext } from '../wire/transport.ts';
 import { type LeaseTtl, unwrapTtl } from './time-to-live.ts';
 
 const keysMax = 5;

@@ -5,8 +5,12 @@
 
 import { keysPerStep, type Steps } from '../../base/steps.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
-import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import type { Method, UnaryResponse } from '../../transport/rpc/service.ts';
+import { ChainedWaiter, type MaybePromise, settle } from '../../transport/rpc/waiter.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type Api, accountResponse, callbackUnary } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
@@ -15,9 +19,6 @@ import { encodeTimeToLiveResponse } from '../wire/encode/responses.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
 import { toBigInt } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import type { CallContext, Method, UnaryResponse } from '../wire/transport.ts';
-import { ChainedWaiter, type MaybePromise, settle } from '../wire/waiter.ts';
 
 export type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: number };
 

@@ -8,7 +8,7 @@
  * the latest write is that call's.
  * Invariants (docs/internals/invariants.md): A1 (roles limit access), F3 (one owner per lock), F10 (cleanup releases no lock).
  */
-import type { LeaseId, Txn } from '../../state/commands/command.ts';
+
 import {
   type Candidate,
   isFirstAfter,
@@ -22,12 +22,14 @@ import {
   queuePrefix,
   rewriteCommand,
 } from '../../state/lock/queue.ts';
+import type { LeaseId, Txn } from '../../store/commands/command.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import { hasCallEnded, onCallEnd } from '../../transport/rpc/service.ts';
+import type { Waiter } from '../../transport/rpc/waiter.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { type WriteResult, write } from '../method.ts';
 import { isNoLeaderOrTimeout, rpcError, throwIfDenied } from '../wire/errors.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import { type CallContext, hasCallEnded, onCallEnd } from '../wire/transport.ts';
-import type { Waiter } from '../wire/waiter.ts';
 
 export interface AcquireRequest {
   readonly name: Uint8Array;

@@ -4,15 +4,17 @@
  * Invariants (docs/internals/invariants.md): F5 (former election leaders cannot proclaim), W12 (slow watchers use bounded memory).
  */
 import { watchPullBytesMax, watchPullsPerIterationMax } from '../../base/limits.ts';
-import type { Range } from '../../state/commands/command.ts';
 import { ElectionObserver } from '../../state/lock/election-observer.ts';
 import { oldestKeyRange } from '../../state/lock/queue.ts';
+import type { Range } from '../../store/commands/command.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
+import { type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
+import type { RpcError } from '../../transport/rpc/status.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Api } from '../method.ts';
 import { keyValueMessage } from '../wire/convert.ts';
-import { type RpcError, rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
+import { rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
-import { type CallContext, type Outgoing, onCallEnd } from '../wire/transport.ts';
 
 export class ObserveStream {
   readonly #api: Api;

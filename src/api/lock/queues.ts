@@ -8,16 +8,16 @@
 import { byteString } from '../../base/bytes.ts';
 import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import { queueLeaveAttemptsMax } from '../../base/limits.ts';
-import { internalCaller } from '../../state/auth/caller.ts';
-import { type Command, type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
 import { abandonCommand, candidateKey, queuePrefix } from '../../state/lock/queue.ts';
+import { internalCaller } from '../../store/commands/caller.ts';
+import { type Command, type LeaseId, NO_LEASE } from '../../store/commands/command.ts';
+import { toPromise } from '../../transport/rpc/waiter.ts';
 import type { Client } from '../admission/client.ts';
 import { lockCostUs, lockWaiterWeight } from '../admission/costs.ts';
+import type { CallContext } from '../call-context.ts';
 import type { RequestContext } from '../member.ts';
 import { type Api, write } from '../method.ts';
 import { rpcError, toRpcError, UnavailableError } from '../wire/errors.ts';
-import type { CallContext } from '../wire/transport.ts';
-import { toPromise } from '../wire/waiter.ts';
 import { AcquireCall, type AcquireRequest, type AcquireResult } from './acquire-call.ts';
 
 /** TTL of the lease that the server grants to a caller without one, as in etcd. The server never renews it. */

@@ -7,19 +7,21 @@
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
-import { type LeaseId, NO_LEASE } from '../../state/commands/command.ts';
 import { leaveCommand, oldestKeyRange, proclaimCommand, queuePrefix } from '../../state/lock/queue.ts';
+import { type LeaseId, NO_LEASE } from '../../store/commands/command.ts';
+import type { Method } from '../../transport/rpc/service.ts';
+import { RpcError } from '../../transport/rpc/status.ts';
 import type { ServiceMethods } from '../access-levels.ts';
+import type { CallContext } from '../call-context.ts';
 import { readRange } from '../kv/read.ts';
 import { checkDeleteRange } from '../kv/validate.ts';
 import type { Member } from '../member.ts';
 import { type Api, type UnaryHandler, unary, write } from '../method.ts';
 import type { Sparse } from '../wire/codec.ts';
 import { keyValueMessage, normalizeBytes } from '../wire/convert.ts';
-import { RpcError, rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
+import { rpcError, UnavailableError, unavailableError, unknownError } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type Message, type RpcName, wire } from '../wire/messages.ts';
-import type { CallContext, Method } from '../wire/transport.ts';
 import type { AcquireResult } from './acquire-call.ts';
 import { ObserveStream } from './observe-stream.ts';
 import type { LockQueues } from './queues.ts';

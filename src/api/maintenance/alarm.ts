@@ -2,14 +2,14 @@
  * Maintenance.Alarm: lists, raises and disarms alarms (etcd: EtcdServer.Alarm). As in etcd, any member id is accepted, and a disarm affects
  * exactly that member and kind. Unlike in etcd, unknown kinds are never raised and unknown actions are rejected.
  */
-import type { AlarmKind } from '../../state/commands/command.ts';
-import type { RaisedAlarm } from '../../state/schema/alarm-record.ts';
+import type { AlarmKind } from '../../store/commands/command.ts';
+import type { RaisedAlarm } from '../../store/schema/alarm-record.ts';
+import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
 import { write } from '../method.ts';
 import { rpcError } from '../wire/errors.ts';
 import { toBigInt, toInt64 } from '../wire/int64.ts';
 import type { Message } from '../wire/messages.ts';
-import type { CallContext } from '../wire/transport.ts';
 
 /** etcd's AlarmType and AlarmAction. */
 const NONE = 0;

@@ -4,13 +4,13 @@
  */
 
 import { etcdClusterVersion, etcdVersion } from '../../ops/version.ts';
-import { NO_MEMBER } from '../../storage/format/entry.ts';
+import { NO_MEMBER } from '../../raft/entry.ts';
+import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { Member, MemberStatus } from '../member.ts';
 import { type Api, unary } from '../method.ts';
 import { errorText, rejectionError, rpcError } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
-import { readScheduler } from '../wire/read-scheduler.ts';
 import { alarmMessage, alarmText, runAlarmAction } from './alarm.ts';
 import { snapshotMethod } from './snapshot.ts';
 

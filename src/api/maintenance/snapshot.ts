@@ -6,12 +6,13 @@
 import { createHash } from 'node:crypto';
 import { snapshotStallMsMax, snapshotStreamsMax } from '../../base/limits.ts';
 import { etcdClusterVersion as version } from '../../ops/version.ts';
+import type { Method, Outgoing } from '../../transport/rpc/service.ts';
+import type { CallContext } from '../call-context.ts';
 import { resolvesWithin } from '../host-clock.ts';
 import type { Member, MemberSnapshot } from '../member.ts';
 import { type Api, serverStream } from '../method.ts';
 import { rpcError } from '../wire/errors.ts';
 import { wire } from '../wire/messages.ts';
-import type { CallContext, Method, Outgoing } from '../wire/transport.ts';
 
 export function snapshotMethod(api: Api, stallMs: number = snapshotStallMsMax): Method {
   let streams = 0;

@@ -5,9 +5,9 @@
 import { byteString } from '../../base/bytes.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import type { WatchSpec } from '../../state/watch/watcher.ts';
+import type { CallContext } from '../call-context.ts';
 import { clientVersionKey } from '../interceptors/guards.ts';
 import type { Member } from '../member.ts';
-import type { CallContext } from '../wire/transport.ts';
 
 export const lockWaitCheckMs = 1_000;
 /** A slash and a lease ID in hexadecimal. */

@@ -7,7 +7,7 @@
 
 import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts';
 import { watchPullsPerIterationMax } from '../../base/limits.ts';
-import type { Incoming } from '../wire/transport.ts';
+import type { Incoming } from '../../transport/rpc/service.ts';
 
 /** A stream that may have something to send. */
 export interface Sender extends Linked<Sender> {

@@ -1,10 +1,10 @@
 /** etcd's Watch service, and leasehold's variant that also reports why keys were deleted. Each RPC is served by a `WatchStream`. */
 
 import { watchProgressMsDefault } from '../../base/limits.ts';
+import type { Method } from '../../transport/rpc/service.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { Api } from '../method.ts';
 import { EventCache } from '../wire/encode/watch-responses.ts';
-import type { Method } from '../wire/transport.ts';
 import { WatchScheduler, WatchTaskQueue } from './scheduler.ts';
 import { WatchStream } from './stream.ts';
 

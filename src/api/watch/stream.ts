@@ -12,8 +12,10 @@ import { type Linked, LinkedQueue } from '../../base/collections/linked-queue.ts
 import { receiveSlackBytes, watchersPerStreamMax, watchPullBytesMax } from '../../base/limits.ts';
 import type { Steps } from '../../base/steps.ts';
 import { toKeyRange, type Watcher, type WatchSpec } from '../../state/watch/watcher.ts';
+import { type Incoming, type Outgoing, onCallEnd } from '../../transport/rpc/service.ts';
 import type { Client } from '../admission/client.ts';
 import { requestCostUs, watcherWeight } from '../admission/costs.ts';
+import type { CallContext } from '../call-context.ts';
 import { ResponseHeaders } from '../header.ts';
 import type { HostTimer } from '../host-clock.ts';
 import type { Member } from '../member.ts';
@@ -26,7 +28,6 @@ import { type EventCache, type FieldBytes, WatchResponses, watchIdField } from '
 import { errorText, goErrorText, rpcError } from '../wire/errors.ts';
 import { type Int, toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../wire/messages.ts';
-import { type CallContext, type Incoming, type Outgoing, onCallEnd } from '../wire/transport.ts';
 import { isLockWait, isNearCompaction, lockWaitCheckMs } from './lock-wait.ts';
 import type { Sender, WatchScheduler, WatchTaskQueue, WatchTasks } from './scheduler.ts';
 

@@ -1,9 +1,9 @@
 /** Converts between protobuf messages and the state machine's commands, watches and results. Requests must have been validated first. */
 import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../state/commands/command.ts';
-import type { KeyValue } from '../../state/commands/outcome.ts';
 import type { WatchSpec } from '../../state/watch/watcher.ts';
+import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../store/commands/command.ts';
+import type { KeyValue } from '../../store/commands/outcome.ts';
 import type { Sparse } from './codec.ts';
 import { rpcError } from './errors.ts';
 import { toBigInt, toInt64, toNumber } from './int64.ts';

@@ -6,47 +6,9 @@
  * Unknown "not a primary lessor"), so that clients retry.
  */
 import type { UnavailableReason } from '../../node/requests/response.ts';
-import type { Denial } from '../../state/auth/caller.ts';
-import type { RejectionReason } from '../../state/commands/outcome.ts';
-
-/** gRPC's status codes, by name (google.rpc.Code). */
-export const codes = {
-  OK: 0,
-  Canceled: 1,
-  Unknown: 2,
-  InvalidArgument: 3,
-  DeadlineExceeded: 4,
-  NotFound: 5,
-  AlreadyExists: 6,
-  PermissionDenied: 7,
-  ResourceExhausted: 8,
-  FailedPrecondition: 9,
-  Aborted: 10,
-  OutOfRange: 11,
-  Unimplemented: 12,
-  Internal: 13,
-  Unavailable: 14,
-  DataLoss: 15,
-  Unauthenticated: 16,
-} as const;
-export type CodeName = keyof typeof codes;
-
-/** A gRPC status that is sent to the client unchanged. It has no stack trace, because it is a response rather than a bug. */
-export class RpcError extends Error {
-  override readonly name = 'RpcError';
-  readonly code: CodeName;
-
-  constructor(code: CodeName, text: string) {
-    const depth = Error.stackTraceLimit;
-    Error.stackTraceLimit = 0;
-    super(text);
-    Error.stackTraceLimit = depth;
-    this.code = code;
-  }
-}
-
-/** Rejects a call that has not been processed and that another member may serve. gRPC asks the client to retry it there at once. */
-export class TryAnotherMember extends RpcError {}
+import type { Denial } from '../../store/commands/caller.ts';
+import type { RejectionReason } from '../../store/commands/outcome.ts';
+import { type CodeName, RpcError, type TransportErrors } from '../../transport/rpc/status.ts';
 
 /** Reports that the node has no outcome for a request. It has no stack trace, because thousands may time out at once. */
 export class UnavailableError extends Error {
@@ -213,8 +175,10 @@ export function toRpcError(error: unknown, onBug: (error: unknown) => void): Rpc
   return rpcError('internal');
 }
 
-/** The shared abort reason of ended RPCs. Without a reason, each signal would create an exception, which costs more than most RPCs. */
-export const callEnded = new Error('the call has ended');
+/** Returns the statuses that a transport ends RPCs with. `onBug` is as in `toRpcError`. */
+export function transportErrors(onBug: (error: unknown) => void): TransportErrors {
+  return { named: rpcError, fromThrown: (error) => toRpcError(error, onBug) };
+}
 
 /** A token for a former password or a deleted user is reported as invalid. */
 export function toAuthError(denial: Denial): Exclude<Denial, 'authOldRevision'> | 'badAuthToken' {

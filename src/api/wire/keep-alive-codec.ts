@@ -3,6 +3,8 @@
  * protobufjs. A property test compares the two paths.
  */
 import { BufferView } from '../../base/binary/buffer-view.ts';
+import { FramedMessages } from '../../transport/rpc/framed-messages.ts';
+import { grpcPrefixBytes, type Outgoing } from '../../transport/rpc/service.ts';
 import {
   bytesType,
   int64FieldSize,
@@ -19,9 +21,7 @@ import {
   varintSizeMax,
   varintType,
 } from './encode/fields.ts';
-import { FramedMessages } from './framed-messages.ts';
 import { wire } from './messages.ts';
-import { grpcPrefixBytes, type Outgoing } from './transport.ts';
 
 /** Receives each lease id as its high and low 32 bits, both int32. */
 export interface LeaseIdSink {

@@ -1,6 +1,6 @@
 /**
  * A queue of uint32 values with stable indexes. It consists of chunks, so growth copies nothing and dropped chunks can be freed. A full
- * chunk whose values ascend in small increments, as the addresses of key versions in `History` (`state/mvcc/history.ts`) usually do, is
+ * chunk whose values ascend in small increments, as the addresses of key versions in `History` (`store/mvcc/history.ts`) usually do, is
  * packed (delta-encoded) to about half its size, unless a slice already refers to it.
  */
 import { allocStateMemory } from '../bytes.ts';

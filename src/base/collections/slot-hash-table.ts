@@ -3,7 +3,7 @@
  * a lookup usually compares only one key. The table consists of segments that grow and split independently (extendible hashing), which
  * avoids long rehashing pauses.
  *
- * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`state/mvcc/memory/key-table.ts`), which
+ * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`store/mvcc/memory/key-table.ts`), which
  * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
 import { assert } from '../assert.ts';

@@ -6,7 +6,7 @@ export const LEAF_MAX = 256;
 /** Beyond this distance from the last insertion, binary search reads fewer keys than exponential search. */
 const nearMax = 16;
 
-/** Gives the tree access to the key of each slot. `KeyTable` (`state/mvcc/memory/key-table.ts`) implements it. */
+/** Gives the tree access to the key of each slot. `KeyTable` (`store/mvcc/memory/key-table.ts`) implements it. */
 export interface SlotKeys {
   /**
    * Returns 0 if the slot's key equals `key`. Otherwise returns the common prefix length plus 1, negated if the slot's key is smaller. The

@@ -1,7 +1,7 @@
 /** `leasectl locks` lists the locks, semaphores and elections that are in use. */
 import type { LockInfo } from '../../client/client.ts';
 import { hasCode } from '../../client/errors.ts';
-import { lockRows } from '../../client/listing/format.ts';
+import { lockRows } from '../../listing/format.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';

@@ -1,10 +1,14 @@
 /**
  * `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. Each member returns its own records of
- * the lease through leasehold's `Explain` RPC, and ../why/explain.ts combines them.
+ * the lease through leasehold's `Explain` RPC, and ../../diagnosis/explain.ts combines them.
  */
 import { LeaseError } from '../../client/errors.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { explain, type LeaseExplanation } from '../../diagnosis/explain.ts';
+import { type HolderHistory, HolderTracker } from '../../diagnosis/holders.ts';
+import type { Row } from '../../diagnosis/rows.ts';
+import type { MemberReport } from '../../diagnosis/timeline.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
@@ -12,10 +16,6 @@ import { hex16, type JsonValue } from '../output/go-format.ts';
 import { messageJson } from '../output/message.ts';
 import { formatTable } from '../output/table.ts';
 import { isProgress, RawWatcher } from '../raw-watcher.ts';
-import { explain, type LeaseExplanation } from '../why/explain.ts';
-import { type HolderHistory, HolderTracker } from '../why/holders.ts';
-import type { Row } from '../why/rows.ts';
-import type { MemberReport } from '../why/timeline.ts';
 
 const progressIntervalMs = 50;
 

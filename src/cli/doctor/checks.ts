@@ -1,8 +1,8 @@
 /** Diagnoses a cluster from the status, metrics and health reports of its members. Performs no I/O. */
 
 import type { Messages } from '../../client/wire/codec.ts';
+import { describeClients, describeProblems } from '../../diagnosis/health.ts';
 import { escapeControls, formatDuration } from '../output/go-format.ts';
-import { describeClients, describeProblems } from '../why/health.ts';
 import type { ParsedMetrics } from './metrics.ts';
 
 export interface MemberStatus {

@@ -1,10 +1,10 @@
 /**
  * Formats Raft log entries as text and JSON for `leasectl log`. An entry holds a batch of commands, each a msgpack array that `Tuple`
- * reads. state/commands/kinds.ts numbers the command kinds, and state/commands/command.ts explains them.
+ * reads. store/commands/kinds.ts numbers the command kinds, and store/commands/command.ts explains them.
  */
 
-import type { Entry } from '../../storage/format/entry.ts';
-import { decodeMembership } from '../../storage/format/membership.ts';
+import { decodeMembership } from '../../raft/confchange/membership.ts';
+import type { Entry } from '../../raft/entry.ts';
 import { escapeBytes, formatDuration, hex16, type JsonObject, type JsonValue, quoteGo } from '../output/go-format.ts';
 import { formatId } from '../output/text.ts';
 import { DecodeError, decodeCommands, type Tuple } from './tuples.ts';

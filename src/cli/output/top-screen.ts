@@ -1,6 +1,6 @@
 /** Renders the screen of `leasectl top` as lines of text. Performs no I/O. */
 import type { Messages } from '../../client/wire/codec.ts';
-import { type DescribedClient, describeClients, describeProblems } from '../why/health.ts';
+import { type DescribedClient, describeClients, describeProblems } from '../../diagnosis/health.ts';
 import { escapeControls, formatBytes } from './go-format.ts';
 import type { ScreenSize, Style } from './style.ts';
 import { alignColumns } from './table.ts';

@@ -10,10 +10,10 @@ import {
   snapshotBodyBytes,
   snapshotHashBytes,
 } from '../../base/snapshot-header.ts';
+import { NewestChanges } from '../../format/bbolt/newest-changes.ts';
+import { EtcdFile, EtcdFileError, isEtcdFile } from '../../format/bbolt/reader.ts';
+import { readKeyValue, readRevisionKey } from '../../format/bbolt/records.ts';
 import { crc32c } from '../../storage/backend/leveldb/crc32c.ts';
-import { NewestChanges } from '../../storage/bbolt/newest-changes.ts';
-import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/bbolt/reader.ts';
-import { readKeyValue, readRevisionKey } from '../../storage/bbolt/records.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';
 import { Exit, exitCodes, generalError } from '../exit.ts';
 

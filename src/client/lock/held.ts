@@ -4,12 +4,12 @@
  * immediately after a process pause.
  */
 
+import { encodeIdentity, type Identity } from '../../listing/identity.ts';
 import { onAbort } from '../abort.ts';
 import { checkMethods } from '../arguments/check.ts';
 import { elapsedMs, readClocks, type Timer } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import type { Guard } from '../kv/guard.ts';
-import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { withoutNamespace } from '../values.ts';
 import type { DeletionCause } from '../watch/causes.ts';

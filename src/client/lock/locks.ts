@@ -1,7 +1,7 @@
 /** Acquires locks of every mode, with or without waiting, and runs callbacks under them. */
 import { hostname } from 'node:os';
+import { encodeIdentity, type Identity } from '../../listing/identity.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import { encodeIdentity, type Identity } from '../listing/identity.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, decodeUtf8, durationMs, type KeyLike, toBytes, type WireRange } from '../values.ts';
 import type { TryLockFastPath } from './fast-path.ts';

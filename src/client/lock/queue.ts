@@ -4,10 +4,11 @@
  * linearizable read shows its own key and no blocker (see `findBlockers`). A wait that ends early deletes its key.
  * Invariants (docs/internals/invariants.md): V9 (lock waiters eventually acquire).
  */
+
+import { parseSuffix } from '../../listing/lock-key.ts';
 import { unlessAborted, withAnySignal } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { LeaseError, withFlags } from '../errors.ts';
-import { parseSuffix } from '../listing/lock-key.ts';
 import { decodeUtf8, type KeyRange, keyId, type WireRange, withoutNamespace } from '../values.ts';
 import type { WatchStreamPool } from '../watch/stream-pool.ts';
 import { Watch } from '../watch/watch.ts';

@@ -1,5 +1,5 @@
 /** Shows the heaviest clients of all members. */
-import { type ClientLoad, describeClients } from '../../cli/why/health.ts';
+import { type ClientLoad, describeClients } from '../../diagnosis/health.ts';
 import type { ClientLoadJson, ClusterStatus } from '../api.ts';
 import { byId, element } from '../dom.ts';
 import { memberName } from '../format.ts';

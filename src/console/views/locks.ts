@@ -1,6 +1,6 @@
 /** Shows the table of `leasectl locks`. Its first screen is refreshed periodically. Later screens show the state at that refresh. */
-import { lockRows } from '../../client/listing/format.ts';
-import type { LockInfo } from '../../client/listing/read.ts';
+import { lockRows } from '../../listing/format.ts';
+import type { LockInfo } from '../../listing/read.ts';
 import { ApiError } from '../api.ts';
 import { byId, element, setText } from '../dom.ts';
 import { formatDuration, formatError } from '../format.ts';

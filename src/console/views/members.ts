@@ -1,6 +1,6 @@
 /** Shows one card per member, with its role, health and log position. */
 
-import { describeProblems, type ReportingMember } from '../../cli/why/health.ts';
+import { describeProblems, type ReportingMember } from '../../diagnosis/health.ts';
 import type { ClusterStatus, MemberStatus, Report } from '../api.ts';
 import { byId, element } from '../dom.ts';
 import { formatBytes, formatCount, formatDuration, memberName } from '../format.ts';

@@ -11,8 +11,8 @@
 
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
 import { checkpointEveryMs, leaseMovesPerTurnMax, promotionSliceLeasesMax } from '../../base/limits.ts';
-import type { Checkpoint } from '../../state/commands/command.ts';
-import type { Term } from '../../storage/format/entry.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { Checkpoint } from '../../store/commands/command.ts';
 import { checkpointRemainingMs } from './deadlines.ts';
 import type { PendingDecisions } from './decisions.ts';
 import type { Expiry } from './expiry.ts';

@@ -8,8 +8,8 @@
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
 import { NO_SLOT } from '../../base/collections/id-table.ts';
-import type { Clear } from '../../state/commands/command.ts';
-import type { Index, Term } from '../../storage/format/entry.ts';
+import type { Index, Term } from '../../raft/entry.ts';
+import type { Clear } from '../../store/commands/command.ts';
 import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';

@@ -9,8 +9,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { Float64Column, Uint8Column } from '../../base/collections/columns.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
-import type { Term } from '../../storage/format/entry.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 
 export type Decision = 'expire' | 'checkpoint' | 'clear';
 

@@ -10,8 +10,8 @@
 import { assert } from '../../base/assert.ts';
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
 import { deadlineScanSlotsMax, leaseMovesPerTurnMax } from '../../base/limits.ts';
-import type { Expire } from '../../state/commands/command.ts';
-import type { Term } from '../../storage/format/entry.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { Expire } from '../../store/commands/command.ts';
 import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';

@@ -3,7 +3,7 @@
  * Invariants (docs/internals/invariants.md): L8 (outdated lease commands are ignored), L18 (transaction-created leases end with their
  * keys).
  */
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 import type { Keyed } from '../list.ts';
 
 /** Leases are addressed by slot, a small integer that is reused after a revoke. A stamp is a lease's version number (L8). */

@@ -1,6 +1,6 @@
 /** Finds the leases that will expire first, for display to operators. A slot is a lease's row in the table. */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 import type { LeaseTable } from './lease-table.ts';
 
 /** The scan yields to other work after this many slots, which take about 0.1 ms. */

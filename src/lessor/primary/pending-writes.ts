@@ -6,10 +6,10 @@
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
 import { valueCost } from '../../base/steps.ts';
-import { containsInterval, mergeIntervals, type Ranges } from '../../state/auth/ranges.ts';
-import type { Command, DeleteRange, Put, TxnOp } from '../../state/commands/command.ts';
-import { type Interval, toInterval } from '../../state/mvcc/key-index.ts';
-import type { Index } from '../../storage/format/entry.ts';
+import type { Index } from '../../raft/entry.ts';
+import type { Command, DeleteRange, Put, TxnOp } from '../../store/commands/command.ts';
+import { containsInterval, mergeIntervals, type Ranges } from '../../store/mvcc/intervals.ts';
+import { type Interval, toInterval } from '../../store/mvcc/key-index.ts';
 
 /** Limits the tracked operations to bound memory and sorting time; a long key counts as several. Beyond it, all keys count as written. */
 export const pendingWritesMax = 2_000;

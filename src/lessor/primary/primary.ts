@@ -15,8 +15,8 @@
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
-import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../state/commands/command.ts';
-import type { Index, Term } from '../../storage/format/entry.ts';
+import type { Index, Term } from '../../raft/entry.ts';
+import type { Checkpoint, Clear, Command, Expire, LeaseId } from '../../store/commands/command.ts';
 import { CheckpointScheduler } from './checkpoints.ts';
 import { ClearBatcher } from './clears.ts';
 import { checkpointRemainingMs, renewalDeadlineMs, timeToLiveMs } from './deadlines.ts';

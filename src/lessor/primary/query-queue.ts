@@ -7,8 +7,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { inputsPerTurnMax, waitingRequestsMax } from '../../base/limits.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
-import type { Index } from '../../storage/format/entry.ts';
+import type { Index } from '../../raft/entry.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 
 export interface LeaseQuery<Key> {
   /** Identifies the caller; opaque here. */

@@ -14,7 +14,7 @@
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
 import { Float64Column } from '../../base/collections/columns.ts';
-import type { Index, Term } from '../../storage/format/entry.ts';
+import type { Index, Term } from '../../raft/entry.ts';
 import { renewalDeadlineMs } from './deadlines.ts';
 import type { LeaseTable } from './lease-table.ts';
 

@@ -9,11 +9,11 @@
  * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
+import type { MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { InvalidKind } from '../../raft/types.ts';
-import { internalCaller } from '../../state/auth/caller.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { MemberId, Term } from '../../storage/format/entry.ts';
+import { internalCaller } from '../../store/commands/caller.ts';
 import type { BackendWriter } from '../backend-writer.ts';
 import type { DigestMessage, DigestMismatch, DigestRequest } from '../peer-message.ts';
 import type { Diagnostic, Ports } from '../ports.ts';

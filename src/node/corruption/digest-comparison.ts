@@ -9,9 +9,9 @@
  * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D6 (diverged members stop serving).
  */
 import { digestCompareEveryMs, digestCompareIdleMs, unverifiedSnapshotDelayMs } from '../../base/limits.ts';
+import type { Index, MemberId, Term } from '../../raft/entry.ts';
 import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import type { Index, MemberId, Term } from '../../storage/format/entry.ts';
 
 /**
  * The time from the start of a round until a dispute is reported, or until a round with a mismatch is repeated in case its notification was

@@ -3,8 +3,8 @@
  * whenever members report different checksums.
  */
 import { memoryCheckEveryMs, memoryCheckVersionsMax } from '../../base/limits.ts';
-import type { MemoryCheck } from '../../state/mvcc/memory-check.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
+import type { MemoryCheck } from '../../store/mvcc/memory-check.ts';
 
 export interface MemoryCheckOptions {
   readonly intervalMs: number;

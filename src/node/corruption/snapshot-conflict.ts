@@ -3,8 +3,9 @@
  * compare, but it contains the history of the keys.
  * Invariants (docs/internals/invariants.md): R17 (conflicting histories are kept apart), D1 (replicas have identical state).
  */
-import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
+
 import type { StateMachine } from '../../state/state-machine.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 
 /** Describes the conflict, if there is one. Only our latest revision is compared, and only if neither state has compacted it. */
 export function findSnapshotConflict(ours: StateMachine, snapshot: StateMachine): string | undefined {

@@ -7,9 +7,9 @@
  * respond to them. Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 import type { LessorClock } from '../../lessor/primary/clock.ts';
+import { type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
 import type { NodeOptions } from '../options.ts';
 import type { HealthReport, PeerMessage, Shortage, SpaceStatus } from '../peer-message.ts';
 import type { Ports } from '../ports.ts';

@@ -4,9 +4,10 @@
  * ignore it and start a pre-vote, which still needs a majority.
  * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
+
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import type { HealthReport, PeerMessage } from '../peer-message.ts';
 import { type PeerHealth, reportsPerTimeout } from './peer-health.ts';
 

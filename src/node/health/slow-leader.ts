@@ -3,9 +3,10 @@
  * its round trip to a majority, which together bound how fast it could commit as the leader. A long backlog on a full link counts too.
  * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
+
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
 import { CommitDelay } from '../leader/commit-delay.ts';
 import type { Ports } from '../ports.ts';
 import { type PeerHealth, reportsPerTimeout, slownessRatio } from './peer-health.ts';

@@ -2,8 +2,9 @@
  * Measures how long a new entry waits behind the leader's backlog of uncommitted entries, as on a link with little bandwidth. It times one
  * entry at a time.
  */
+
+import type { Index } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
-import type { Index } from '../../storage/format/entry.ts';
 
 /** With fewer uncommitted bytes there is no backlog, and a delay is the latency of the disks or the network. */
 const backlogBytesMin = 32 * 1024;

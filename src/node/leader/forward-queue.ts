@@ -10,9 +10,9 @@
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../base/limits.ts';
 import { runToCompletion } from '../../base/steps.ts';
 import { isPrimaryCommand } from '../../lessor/primary/primary.ts';
-import { decodeForwarded } from '../../state/commands/codec.ts';
-import type { Command, OriginatedCommand } from '../../state/commands/command.ts';
-import type { MemberId, Term } from '../../storage/format/entry.ts';
+import type { MemberId, Term } from '../../raft/entry.ts';
+import { decodeForwarded } from '../../store/commands/codec.ts';
+import type { Command, OriginatedCommand } from '../../store/commands/command.ts';
 import type { ForwardCommands, ForwardRejection } from '../peer-message.ts';
 
 /** A command that is not yet in the leader's log. */

@@ -4,7 +4,7 @@
  * A response names the boot (process run) that sent the query, because sequence numbers start again after a restart.
  */
 import type { AddressedResponse, LeaseResponse } from '../../lessor/primary/primary.ts';
-import type { MemberId, Term } from '../../storage/format/entry.ts';
+import type { MemberId, Term } from '../../raft/entry.ts';
 import type { NodeOptions } from '../options.ts';
 import type { PeerResponse } from '../peer-message.ts';
 import type { PeersPort } from '../ports.ts';

@@ -9,15 +9,7 @@
  */
 import { membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../raft/confchange/changer.ts';
-import type { Raft } from '../../raft/raft.ts';
-import type { RaftStatus } from '../../raft/status.ts';
-import type { Caller } from '../../state/auth/caller.ts';
-import { decodeCommand, peekOrigin } from '../../state/commands/codec.ts';
-import type { Command } from '../../state/commands/command.ts';
-import { dataFormatOfCommand } from '../../state/commands/kinds.ts';
-import type { StateMachine } from '../../state/state-machine.ts';
-import { type Entry, type MemberId, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
-import type { ChangeRejection, MemberChange } from '../../storage/format/member-change.ts';
+import type { ChangeRejection, MemberChange } from '../../raft/confchange/member-change.ts';
 import {
   type ChangeOrigin,
   type Configuration,
@@ -25,7 +17,15 @@ import {
   encodeMembership,
   type Membership,
   membershipVersion,
-} from '../../storage/format/membership.ts';
+} from '../../raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
+import type { Raft } from '../../raft/raft.ts';
+import type { RaftStatus } from '../../raft/status.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import type { Caller } from '../../store/commands/caller.ts';
+import { decodeCommand, peekOrigin } from '../../store/commands/codec.ts';
+import type { Command } from '../../store/commands/command.ts';
+import { dataFormatOfCommand } from '../../store/commands/kinds.ts';
 import type { PeersPort } from '../ports.ts';
 import type { Proposal, Proposals } from '../requests/proposals.ts';
 

@@ -3,10 +3,10 @@
  * at a time, with pauses for other work. Sweeps are idempotent, and a new leader continues from the replicated position of the last one.
  */
 import { sweepBytesMax, sweepChangesMax, sweepEveryMs } from '../../base/limits.ts';
-import type { Sweep } from '../../state/commands/command.ts';
-import { isBefore } from '../../state/mvcc/revision.ts';
+import type { Term } from '../../raft/entry.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { Term } from '../../storage/format/entry.ts';
+import type { Sweep } from '../../store/commands/command.ts';
+import { isBefore } from '../../store/mvcc/revision.ts';
 
 export class SweepScheduler {
   readonly #machine: StateMachine;

@@ -3,9 +3,10 @@
  * waits for a compaction. It passes on the events that concern several queues, such as timeouts, leader changes and shutdown.
  * Every request gets a response. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
+
+import { type Index, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import { type Index, NO_MEMBER, type Term } from '../../storage/format/entry.ts';
 import type { Input } from '../input.ts';
 import type { LeaderTasks } from '../leader/leader-tasks.ts';
 import type { NodeOptions } from '../options.ts';

@@ -3,8 +3,8 @@
  * Other members may lag, and LevelDB shrinks its files later. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
+import type { Index } from '../../raft/entry.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { Index } from '../../storage/format/entry.ts';
 import type { BarrierResponse, RejectReason } from './response.ts';
 
 interface Waiter {

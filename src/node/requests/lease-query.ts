@@ -3,8 +3,8 @@
  * allocates only one object.
  */
 import { append } from '../../base/collections/append.ts';
-import type { LeaseId } from '../../state/commands/command.ts';
-import type { Term } from '../../storage/format/entry.ts';
+import type { Term } from '../../raft/entry.ts';
+import type { LeaseId } from '../../store/commands/command.ts';
 import type { PeerQuery } from '../peer-message.ts';
 import type { ClientLeaseResponse } from './response.ts';
 

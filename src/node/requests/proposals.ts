@@ -11,11 +11,11 @@
 import { assert } from '../../base/assert.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../../base/limits.ts';
-import type { Caller } from '../../state/auth/caller.ts';
-import { encodeCommand } from '../../state/commands/codec.ts';
-import type { Command, Origin, OriginatedCommand } from '../../state/commands/command.ts';
-import type { Outcome } from '../../state/commands/outcome.ts';
-import type { MemberId, Term } from '../../storage/format/entry.ts';
+import type { MemberId, Term } from '../../raft/entry.ts';
+import type { Caller } from '../../store/commands/caller.ts';
+import { encodeCommand } from '../../store/commands/codec.ts';
+import type { Command, Origin, OriginatedCommand } from '../../store/commands/command.ts';
+import type { Outcome } from '../../store/commands/outcome.ts';
 import type { ForwardRejection } from '../peer-message.ts';
 import type { ProposalResponse, RejectReason, UnavailableReason } from './response.ts';
 

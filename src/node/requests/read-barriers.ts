@@ -4,8 +4,8 @@
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
 import { waitingRequestsMax } from '../../base/limits.ts';
+import type { Index, Term } from '../../raft/entry.ts';
 import type { ReadState } from '../../raft/types.ts';
-import type { Index, Term } from '../../storage/format/entry.ts';
 import type { BarrierResponse, RejectReason } from './response.ts';
 
 interface Barrier {

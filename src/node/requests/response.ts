@@ -1,7 +1,7 @@
 /** The node's responses to client requests. Each request gets exactly one. */
 
 import type { LeaseResponse } from '../../lessor/primary/primary.ts';
-import type { Outcome } from '../../state/commands/outcome.ts';
+import type { Outcome } from '../../store/commands/outcome.ts';
 
 /** The reason why a request has no outcome. */
 export type UnavailableReason =

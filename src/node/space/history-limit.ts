@@ -4,8 +4,8 @@
  * compacts in small steps until it fills 80 %. Invariants (docs/internals/invariants.md): S12 (history never stops writes).
  */
 import { sweepChangesMax } from '../../base/limits.ts';
-import type { Compact } from '../../state/commands/command.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
+import type { Compact } from '../../store/commands/command.ts';
 import type { Ports } from '../ports.ts';
 
 const mebibyte = 1024 * 1024;

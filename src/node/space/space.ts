@@ -7,12 +7,12 @@
  * pass. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), S12 (history never stops writes).
  */
 import { shortageEndMs } from '../../base/limits.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum, isVoter } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
-import type { Command } from '../../state/commands/command.ts';
-import { growthBytes, rewrittenBytes } from '../../state/quota.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
+import type { Command } from '../../store/commands/command.ts';
+import { growthBytes, rewrittenBytes } from '../../store/quota.ts';
 import type { Health } from '../health/health.ts';
 import type { SpaceReport } from '../input.ts';
 import type { NodeOptions } from '../options.ts';

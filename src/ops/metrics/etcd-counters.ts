@@ -3,8 +3,8 @@
  * names.
  */
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import type { Command } from '../../state/commands/command.ts';
-import type { Result, TxnResult } from '../../state/commands/outcome.ts';
+import type { Command } from '../../store/commands/command.ts';
+import type { Result, TxnResult } from '../../store/commands/outcome.ts';
 import type { CounterSeries, MetricRegistry } from './collectors.ts';
 
 type Operation = 'put' | 'delete' | 'range' | 'txn';

@@ -1,7 +1,7 @@
 /** The metrics of the process and of Node. Most come from prom-client. */
 import { collectDefaultMetrics, type Gauge, Registry } from 'prom-client';
 import { countOpenFiles } from '../../platform/proc.ts';
-import { openFilesMax } from '../open-files.ts';
+import { openFilesMax } from '../../transport/socket/open-files.ts';
 import type { MetricRegistry } from './collectors.ts';
 
 /** The sampling interval of the event loop lag. The default of 10 ms would cause most of an idle member's wake-ups. */

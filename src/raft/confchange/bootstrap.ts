@@ -4,7 +4,8 @@
  * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration), D1 (replicas have identical state).
  */
 import { assert } from '../../base/assert.ts';
-import { type MemberId, NO_MEMBER, type WriteGroup } from '../../storage/format/entry.ts';
+import { type MemberId, NO_MEMBER, type WriteGroup } from '../entry.ts';
+import { sortById } from './changer.ts';
 import {
   encodeMembership,
   encodeMemberText,
@@ -13,8 +14,7 @@ import {
   type Membership,
   memberTextBytesMax,
   memberUrlsMax,
-} from '../../storage/format/membership.ts';
-import { sortById } from './changer.ts';
+} from './membership.ts';
 
 /** Ids and first entry of a new cluster; each member derives the same from the same flags. */
 export interface InitialMembership {

@@ -4,16 +4,16 @@
  * Invariants (docs/internals/invariants.md): R15 (one voter change at a time), R16 (new voters catch up first).
  */
 import { assert, unreachable } from '../../base/assert.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
-import type { ChangeRejection, MemberChange } from '../../storage/format/member-change.ts';
+import type { MemberId } from '../entry.ts';
+import { hasQuorum, isMember, isVoter } from '../quorum.ts';
+import type { ChangeRejection, MemberChange } from './member-change.ts';
 import {
   type ChangeOrigin,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
   memberUrlsMax,
-} from '../../storage/format/membership.ts';
-import { hasQuorum, isMember, isVoter } from '../quorum.ts';
+} from './membership.ts';
 
 /** The leader's view of the members, against which a change is validated. */
 export interface ChangeContext {

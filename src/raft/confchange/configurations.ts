@@ -4,8 +4,8 @@
  * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration).
  */
 import { assert } from '../../base/assert.ts';
-import type { Entry, Index } from '../../storage/format/entry.ts';
-import { type Configuration, decodeMembership, type Membership } from '../../storage/format/membership.ts';
+import type { Entry, Index } from '../entry.ts';
+import { type Configuration, decodeMembership, type Membership } from './membership.ts';
 
 interface IndexedConfiguration {
   readonly from: Index;

@@ -14,11 +14,11 @@ import {
   matchesConfiguredId,
   validateInitialMembers,
 } from '../../raft/confchange/bootstrap.ts';
+import type { Membership } from '../../raft/confchange/membership.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import type { BootResult } from '../../storage/boot.ts';
 import type { MemberKey } from '../../storage/datadir/identity.ts';
 import type { ExistingMember } from '../../storage/datadir/inspect.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
-import type { Membership } from '../../storage/format/membership.ts';
 import type { PeerAddress } from '../../transport/peer/address.ts';
 import { StartupError } from '../startup-error.ts';
 

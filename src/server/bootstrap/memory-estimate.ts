@@ -7,15 +7,15 @@ import { readdir } from 'node:fs/promises';
 import { availableParallelism } from 'node:os';
 import { fitsInMemory } from '../../ops/memory.ts';
 import { availableMemory } from '../../platform/memory.ts';
-import { versionQuotaBytes } from '../../state/quota.ts';
-import { RecordChecker } from '../../state/schema/record-checker.ts';
-import { unpackRecords } from '../../state/schema/version-pack.ts';
-import { readVersion } from '../../state/schema/version-record.ts';
 import type { DiskBackend } from '../../storage/backend/backend.ts';
 import { visitRecords } from '../../storage/backend/load.ts';
 import { workersOnlyBytesMin } from '../../storage/backend/load-threads.ts';
-import type { BackendRecord } from '../../storage/format/backend.ts';
 import { totalFileBytes } from '../../storage/fs/file-sizes.ts';
+import type { BackendRecord } from '../../store/backend.ts';
+import { versionQuotaBytes } from '../../store/quota.ts';
+import { RecordChecker } from '../../store/schema/record-checker.ts';
+import { unpackRecords } from '../../store/schema/version-pack.ts';
+import { readVersion } from '../../store/schema/version-record.ts';
 import { StartupError } from '../startup-error.ts';
 
 /** Upper bound on memory per byte on disk. A backend with only short, new keys reaches it. */

@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberConfig } from '../../ops/config/config.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { bumpedRevisionMax, fixedBump } from '../../state/mvcc/bump.ts';
+import { bumpedRevisionMax, fixedBump } from '../../store/mvcc/bump.ts';
 import type { LocalMember } from '../local-member.ts';
 
 const attemptTimeoutMs = 2_000;

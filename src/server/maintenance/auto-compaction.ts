@@ -7,7 +7,7 @@
 import type { Member } from '../../api/member.ts';
 import type { AutoCompactionRule } from '../../ops/config/numbers.ts';
 import type { Logger } from '../../ops/log/logger.ts';
-import { internalCaller } from '../../state/auth/caller.ts';
+import { internalCaller } from '../../store/commands/caller.ts';
 
 const hourMs = 3_600_000;
 const samplesPerCompaction = 10;

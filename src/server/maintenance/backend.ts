@@ -7,13 +7,14 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberSnapshot } from '../../api/member.ts';
-import { type RpcError, rpcError, UnavailableError } from '../../api/wire/errors.ts';
+import { rpcError, UnavailableError } from '../../api/wire/errors.ts';
 import type { Node } from '../../node/node.ts';
 import type { BarrierResponse } from '../../node/requests/response.ts';
 import type { Logger } from '../../ops/log/logger.ts';
 import type { DiskMetrics } from '../../ops/metrics/disk.ts';
+import { type Index, NO_MEMBER } from '../../raft/entry.ts';
 import type { BootResources } from '../../storage/boot.ts';
-import { type Index, NO_MEMBER } from '../../storage/format/entry.ts';
+import type { RpcError } from '../../transport/rpc/status.ts';
 import type { DiskIntegrity } from './disk-integrity.ts';
 
 const pollIntervalMs = 20;

@@ -5,8 +5,8 @@
 import { unreachable } from '../../base/assert.ts';
 import type { Diagnostic } from '../../node/ports.ts';
 import type { Logger } from '../../ops/log/logger.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import type { InvalidKind } from '../../raft/types.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
 
 const historyGuide = 'docs/operate/troubleshooting.md#diverged-history';
 

@@ -5,8 +5,8 @@
 import { requestGc } from '../../base/gc.ts';
 import { memoryReserve } from '../../ops/memory.ts';
 import { availableMemory, memoryLimit } from '../../platform/memory.ts';
-import type { Blocks } from '../../state/mvcc/memory/blocks.ts';
-import type { KeyTable } from '../../state/mvcc/memory/key-table.ts';
+import type { Blocks } from '../../store/mvcc/memory/blocks.ts';
+import type { KeyTable } from '../../store/mvcc/memory/key-table.ts';
 
 /** Large responses raise memory use briefly, so a mild shortage must last this long before writes are rejected. */
 const shortageMsMin = 900;

@@ -3,7 +3,7 @@ import { getHeapStatistics } from 'node:v8';
 import { problemKinds } from '../../node/health/health.ts';
 import type { Node } from '../../node/node.ts';
 import type { MetricRegistry } from '../../ops/metrics/collectors.ts';
-import { type MemberId, NO_MEMBER } from '../../storage/format/entry.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { type LocalMember, reportedQuota } from '../local-member.ts';
 import type { SpaceMonitor } from './space-monitor.ts';
 import type { TurnMonitor } from './turn-monitor.ts';

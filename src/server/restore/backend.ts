@@ -6,19 +6,19 @@
  */
 
 import { Lessor } from '../../lessor/lessor.ts';
-import { authRecord } from '../../state/auth/codec.ts';
-import { createBumpMarker, markerPrefix } from '../../state/mvcc/bump.ts';
-import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
-import { createDetachedVersion } from '../../state/mvcc/memory/version-writer.ts';
-import { FIRST_REVISION } from '../../state/mvcc/revision.ts';
-import { quotaSize } from '../../state/quota.ts';
-import { Scalars } from '../../state/scalars.ts';
-import { type BackendMeta, metaRecord } from '../../state/schema/meta-record.ts';
-import { RecordSum } from '../../state/schema/record-sum.ts';
-import { sealRecord } from '../../state/schema/records.ts';
-import { stateDigest } from '../../state/schema/state-digest.ts';
-import { WriteQueue } from '../../state/schema/write-queue.ts';
-import type { BackendOps } from '../../storage/format/backend.ts';
+import type { BackendOps } from '../../store/backend.ts';
+import { createBumpMarker, markerPrefix } from '../../store/mvcc/bump.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../store/mvcc/memory/version-writer.ts';
+import { FIRST_REVISION } from '../../store/mvcc/revision.ts';
+import { quotaSize } from '../../store/quota.ts';
+import { Scalars } from '../../store/scalars.ts';
+import { authRecord } from '../../store/schema/auth-record.ts';
+import { type BackendMeta, metaRecord } from '../../store/schema/meta-record.ts';
+import { RecordSum } from '../../store/schema/record-sum.ts';
+import { sealRecord } from '../../store/schema/records.ts';
+import { stateDigest } from '../../store/schema/state-digest.ts';
+import { WriteQueue } from '../../store/schema/write-queue.ts';
 import type { Contents } from './contents.ts';
 
 /** The log position of a restored backend. No such entry exists; it only serves as the base of the new logs. */
@@ -31,7 +31,7 @@ export interface RestoredRevision {
   readonly revision: number;
   /** Defaults to `revision`. */
   readonly compactRevision?: number;
-  /** Before it serves, the cluster must still move its revision according to the clock (`state/mvcc/bump.ts`). */
+  /** Before it serves, the cluster must still move its revision according to the clock (`store/mvcc/bump.ts`). */
   readonly bumpPending: boolean;
 }
 

@@ -1,14 +1,14 @@
 /**
  * The data that a restore copies from its source: the current keys, leases and users. History, alarms and member attributes are omitted.
- * `EtcdState` (`src/storage/bbolt/state.ts`) provides the same for an etcd database.
+ * `EtcdState` (`src/format/bbolt/state.ts`) provides the same for an etcd database.
  */
 
 import { emptyBytes } from '../../base/bytes.ts';
+import type { RestoredLease } from '../../format/bbolt/state.ts';
 import { allLeases } from '../../lessor/list.ts';
-import type { AuthRecord, Role, User } from '../../state/auth/codec.ts';
-import type { KeyVersion } from '../../state/mvcc/memory/key-version.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { RestoredLease } from '../../storage/bbolt/state.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
+import type { AuthRecord, Role, User } from '../../store/schema/auth-record.ts';
 
 export interface Contents {
   readonly revision: number;

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { asBuffer } from '../../base/bytes.ts';
-import { asBytes, asNumber, decodeFields } from '../../storage/bbolt/records.ts';
+import { asBytes, asNumber, decodeFields } from '../../format/bbolt/records.ts';
 import { openFile } from '../../storage/snapshot/open-file.ts';
 import type { RestoredRevision } from './backend.ts';
 import type { Contents } from './contents.ts';

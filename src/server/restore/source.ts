@@ -5,10 +5,10 @@
 import { randomInt } from 'node:crypto';
 import { realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { EtcdFile, EtcdFileError, isEtcdFile } from '../../format/bbolt/reader.ts';
+import { EtcdState } from '../../format/bbolt/state.ts';
 import { errorCode } from '../../platform/error-code.ts';
 import { lockingProcess } from '../../platform/file-locks.ts';
-import { EtcdFile, EtcdFileError, isEtcdFile } from '../../storage/bbolt/reader.ts';
-import { EtcdState } from '../../storage/bbolt/state.ts';
 import { dataPaths, memberPaths } from '../../storage/datadir/paths.ts';
 import { pathExists } from '../../storage/fs/durable.ts';
 import { hasHash, type OpenFile, openFile, verifyHash } from '../../storage/snapshot/open-file.ts';

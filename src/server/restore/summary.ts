@@ -1,6 +1,7 @@
 /** The output of a successful `leasehold restore`. */
+
+import type { MemberDescriptor, Membership } from '../../raft/confchange/membership.ts';
 import type { DataPaths } from '../../storage/datadir/paths.ts';
-import type { MemberDescriptor, Membership } from '../../storage/format/membership.ts';
 import type { RestoredRevision, RestoredState } from './backend.ts';
 import type { Migration } from './migration.ts';
 import type { RestoreOptions } from './options.ts';

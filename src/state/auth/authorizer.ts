@@ -8,12 +8,12 @@ import { emptyBytes } from '../../base/bytes.ts';
 import { keysPerStep, PauseCounter, runToCompletion, type Steps } from '../../base/steps.ts';
 import type { Lessor } from '../../lessor/lessor.ts';
 import { type Keyed, listLeaseKeys } from '../../lessor/list.ts';
-import { type Command, type Compare, type LeaseId, NO_LEASE, type TxnOp } from '../commands/command.ts';
-import { commandTraits } from '../commands/kinds.ts';
-import { type RequestRange, requestInterval } from '../mvcc/key-index.ts';
-import { type Caller, type Denial, internalCaller } from './caller.ts';
-import type { User } from './codec.ts';
-import { containsInterval, type Ranges } from './ranges.ts';
+import { type Caller, type Denial, internalCaller } from '../../store/commands/caller.ts';
+import { type Command, type Compare, type LeaseId, NO_LEASE, type TxnOp } from '../../store/commands/command.ts';
+import { commandTraits } from '../../store/commands/kinds.ts';
+import { containsInterval, type Ranges } from '../../store/mvcc/intervals.ts';
+import { type RequestRange, requestInterval } from '../../store/mvcc/key-index.ts';
+import type { User } from '../../store/schema/auth-record.ts';
 import { type AuthStore, root } from './store.ts';
 
 /** Size of the lease permission cache, and the minimum number of keys for a lease to be cached. */

@@ -4,11 +4,10 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { byteString, compareBytes, emptyBytes } from '../../base/bytes.ts';
-import type { DoneResult } from '../commands/outcome.ts';
-import { type Rejection, rejectWith } from '../mvcc/kv-store.ts';
-import type { RawRecord } from '../schema/fields.ts';
-import { SmallStore } from '../schema/small-store.ts';
-import { type AuthChange, authGrowthBytes, authQuotaBytes } from './change.ts';
+import { type AuthChange, authGrowthBytes, authQuotaBytes } from '../../store/commands/auth-change.ts';
+import type { DoneResult } from '../../store/commands/outcome.ts';
+import { isValidPermissionRange, permittedRanges, type Ranges } from '../../store/mvcc/intervals.ts';
+import { type Rejection, rejectWith } from '../../store/mvcc/kv-store.ts';
 import {
   type AuthRecord,
   type AuthSettings,
@@ -19,8 +18,9 @@ import {
   settingsRecord,
   type User,
   userRecord,
-} from './codec.ts';
-import { isValidPermissionRange, permittedRanges, type Ranges } from './ranges.ts';
+} from '../../store/schema/auth-record.ts';
+import type { RawRecord } from '../../store/schema/fields.ts';
+import { SmallStore } from '../../store/schema/small-store.ts';
 
 /** The name of the superuser and of its role. The role can be granted without being created. */
 export const root = 'root';

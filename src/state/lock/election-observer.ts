@@ -6,11 +6,11 @@
  */
 import { compareBytes, emptyBytes } from '../../base/bytes.ts';
 import { runToCompletion } from '../../base/steps.ts';
-import type { Range } from '../commands/command.ts';
-import type { KeyValue, RangeResult } from '../commands/outcome.ts';
-import { toEventViews } from '../mvcc/events.ts';
-import type { Rejection } from '../mvcc/kv-store.ts';
-import type { OpenRead } from '../mvcc/open-read.ts';
+import type { Range } from '../../store/commands/command.ts';
+import type { KeyValue, RangeResult } from '../../store/commands/outcome.ts';
+import { toEventViews } from '../../store/mvcc/events.ts';
+import type { Rejection } from '../../store/mvcc/kv-store.ts';
+import type { OpenRead } from '../../store/mvcc/open-read.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 import { oldestKeyRange, prefixEnd, queueWatchSpec } from './queue.ts';

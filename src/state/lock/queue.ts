@@ -9,10 +9,10 @@
  */
 import { assert } from '../../base/assert.ts';
 import { emptyBytes, toBytes } from '../../base/bytes.ts';
-import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../commands/command.ts';
-import type { KeyValue, RangeResult, TxnResult } from '../commands/outcome.ts';
-import type { Rejection } from '../mvcc/kv-store.ts';
-import { defaultRange } from '../mvcc/range.ts';
+import type { Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../store/commands/command.ts';
+import type { KeyValue, RangeResult, TxnResult } from '../../store/commands/outcome.ts';
+import type { Rejection } from '../../store/mvcc/kv-store.ts';
+import { defaultRange } from '../../store/mvcc/range.ts';
 import type { WatchHub } from '../watch/hub.ts';
 import type { Watcher, WatchSpec } from '../watch/watcher.ts';
 

@@ -7,9 +7,9 @@
 
 import type { List } from '../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
-import type { LargeRevisionEvents } from '../mvcc/events.ts';
-import type { History } from '../mvcc/history.ts';
-import type { KeyVersion } from '../mvcc/memory/key-version.ts';
+import type { LargeRevisionEvents } from '../../store/mvcc/events.ts';
+import type { History } from '../../store/mvcc/history.ts';
+import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 import type { Watcher } from './watcher.ts';
 
 /** Changes scanned per step. */

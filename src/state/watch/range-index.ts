@@ -6,7 +6,7 @@
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';
 import { ShardedMap } from '../../base/collections/sharded-map.ts';
-import type { Interval } from '../mvcc/key-index.ts';
+import type { Interval } from '../../store/mvcc/key-index.ts';
 
 /** One distinct range, and the watchers registered for it. */
 interface RangeNode<T> {

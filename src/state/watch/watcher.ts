@@ -4,8 +4,8 @@
  * Invariants (docs/internals/invariants.md): W7 (only matching events), W8 (exact previous values).
  */
 import { type ByteString, byteString } from '../../base/bytes.ts';
-import type { KvEvent } from '../mvcc/events.ts';
-import type { Interval } from '../mvcc/key-index.ts';
+import type { KvEvent } from '../../store/mvcc/events.ts';
+import type { Interval } from '../../store/mvcc/key-index.ts';
 
 /** A watch request for [key, rangeEnd). An empty `rangeEnd` selects only `key`, and a single zero byte selects all keys from `key` on. */
 export interface WatchSpec {

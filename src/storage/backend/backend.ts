@@ -9,9 +9,9 @@
  */
 
 import { assert } from '../../base/assert.ts';
-import { unpackRecords } from '../../state/schema/version-pack.ts';
-import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../format/backend.ts';
-import type { WriteCallback } from '../format/wal.ts';
+import type { WriteCallback } from '../../raft/wal.ts';
+import type { Backend, BackendBatch, BackendRecord, RecordOrPack } from '../../store/backend.ts';
+import { unpackRecords } from '../../store/schema/version-pack.ts';
 import type { ReadFile } from '../fs/durable.ts';
 import { SerialQueue } from '../serial-queue.ts';
 import { type BackendSnapshot, LevelStore } from './leveldb/store.ts';

@@ -4,11 +4,12 @@
  * deleted, and an empty one is reused instead of replaced.
  * Invariants (docs/internals/invariants.md): S3 (corrupt members are repaired or stop), S7 (data is kept until durably replaced).
  */
+
+import type { WalIdentity } from '../../format/wal-segment.ts';
+import type { LoadedLog } from '../../raft/wal.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import { DataDirError } from '../datadir/error.ts';
 import type { Identity } from '../datadir/identity.ts';
-import type { LoadedLog } from '../format/wal.ts';
-import type { WalIdentity } from '../format/wal-segment.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
 import type { LoadedState } from './load.ts';

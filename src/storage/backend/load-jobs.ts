@@ -1,7 +1,7 @@
 /** The jobs into which loading a backend is split. Their inputs and outputs are plain data, so that they can run on any thread. */
 
-import { type VersionPart, VersionPartLoader } from '../../state/load/version-part.ts';
-import type { RecordOrPack } from '../format/backend.ts';
+import type { RecordOrPack } from '../../store/backend.ts';
+import { type VersionPart, VersionPartLoader } from '../../store/load/version-part.ts';
 import { runInSlices } from '../time-slice.ts';
 import { findTableDamage, type TableFiles } from './leveldb/table-check.ts';
 import { mergeTables, type TableRange } from './leveldb/table-merge.ts';

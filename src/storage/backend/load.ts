@@ -8,11 +8,11 @@
 import { randomInt } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
 import { compareBytes } from '../../base/bytes.ts';
-import { StateLoader } from '../../state/load/state-loader.ts';
-import { BackendCorruption } from '../../state/schema/verifier.ts';
-import { VERSION_FAMILY } from '../../state/schema/version-record.ts';
+import { StateLoader } from '../../state/state-loader.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
-import type { RecordOrPack } from '../format/backend.ts';
+import type { RecordOrPack } from '../../store/backend.ts';
+import { BackendCorruption } from '../../store/schema/verifier.ts';
+import { VERSION_FAMILY } from '../../store/schema/version-record.ts';
 import { totalFileBytes } from '../fs/file-sizes.ts';
 import { runInSlices, TimeSlice } from '../time-slice.ts';
 import { findTableDamage } from './leveldb/table-check.ts';

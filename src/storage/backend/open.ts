@@ -4,11 +4,11 @@
  */
 import { randomInt } from 'node:crypto';
 import { requestGc } from '../../base/gc.ts';
-import { StateLoader } from '../../state/load/state-loader.ts';
-import { BackendCorruption, UnsupportedBackend } from '../../state/schema/verifier.ts';
+import type { WalIdentity } from '../../format/wal-segment.ts';
+import { StateLoader } from '../../state/state-loader.ts';
 import { StateMachine } from '../../state/state-machine.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../store/schema/verifier.ts';
 import { DataDirError } from '../datadir/error.ts';
-import type { WalIdentity } from '../format/wal-segment.ts';
 import { makeDirectory, pathExists } from '../fs/durable.ts';
 import { hasErrorCode } from '../fs/errors.ts';
 import { runInSlices } from '../time-slice.ts';

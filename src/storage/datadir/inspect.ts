@@ -3,7 +3,7 @@
  * belongs to etcd. Invariants (docs/internals/invariants.md): S6 (wrong data directories are rejected).
  */
 import { join } from 'node:path';
-import type { Membership } from '../format/membership.ts';
+import type { Membership } from '../../raft/confchange/membership.ts';
 import { pathExists, readIfExists } from '../fs/durable.ts';
 import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './error.ts';
 import { type Identity, readIdentity } from './identity.ts';

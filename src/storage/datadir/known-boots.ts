@@ -8,7 +8,7 @@
  * contents are uncertain and the process must exit.
  * Invariants (docs/internals/invariants.md): S4 (failed syncs are never acknowledged), S6 (wrong data directories are rejected).
  */
-import type { MemberId } from '../format/entry.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import { type Guard, readIfExists, type StepHook } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { SerialQueue } from '../serial-queue.ts';

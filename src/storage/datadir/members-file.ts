@@ -4,13 +4,13 @@
  * only a warning.
  */
 
-import { type MemberId, NO_MEMBER } from '../format/entry.ts';
 import {
   isValidConfiguration,
   type MemberDescriptor,
   type Membership,
   membershipVersion,
-} from '../format/membership.ts';
+} from '../../raft/confchange/membership.ts';
+import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { type Guard, readIfExists } from '../fs/durable.ts';
 import { replaceFile } from '../fs/replace-file.ts';
 import { formatChecksummed, formatId, parseChecksummed, parseCount, parseId } from './checksummed-text.ts';

@@ -1,7 +1,7 @@
 /** Verifies a segment of an open WAL. Unlike recovery at startup, this knows where the log ends, so it detects a damaged last write. */
 import { stat } from 'node:fs/promises';
-import { decodeEntries, decodeGroupHeader } from '../format/wal-group.ts';
-import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../format/wal-segment.ts';
+import { decodeEntries, decodeGroupHeader } from '../../format/wal-group.ts';
+import { findDataEnd, PAGE_BYTES, SECTOR_BYTES, segmentKey } from '../../format/wal-segment.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { ScrubReader } from './reader.ts';
 

@@ -6,14 +6,7 @@
  */
 
 import { PauseCounter } from '../../base/steps.ts';
-import type { AuthRecord } from '../../state/auth/codec.ts';
-import { RecordChecker, type VerifiedRecord } from '../../state/schema/record-checker.ts';
-import { countLeases, decodeRecord } from '../../state/schema/records.ts';
-import { BackendCorruption, BackendVerifier } from '../../state/schema/verifier.ts';
-import { unpackRecords } from '../../state/schema/version-pack.ts';
-import { readVersion } from '../../state/schema/version-record.ts';
-import type { BackendSnapshot } from '../backend/leveldb/store.ts';
-import { authItems } from '../bbolt/auth-records.ts';
+import { authItems } from '../../format/bbolt/auth-records.ts';
 import {
   type BucketItem,
   countVersion,
@@ -23,10 +16,17 @@ import {
   leaseItemBytes,
   metaItems,
   versionItem,
-} from '../bbolt/buckets.ts';
-import { FileLayout, TreeSize, TreeWriter } from '../bbolt/writer.ts';
-import type { BackendRecord, RecordOrPack } from '../format/backend.ts';
-import { recordsByteLength } from '../format/contiguous-record.ts';
+} from '../../format/bbolt/buckets.ts';
+import { FileLayout, TreeSize, TreeWriter } from '../../format/bbolt/writer.ts';
+import type { BackendRecord, RecordOrPack } from '../../store/backend.ts';
+import type { AuthRecord } from '../../store/schema/auth-record.ts';
+import { recordsByteLength } from '../../store/schema/contiguous-record.ts';
+import { RecordChecker, type VerifiedRecord } from '../../store/schema/record-checker.ts';
+import { countLeases, decodeRecord } from '../../store/schema/records.ts';
+import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.ts';
+import { unpackRecords } from '../../store/schema/version-pack.ts';
+import { readVersion } from '../../store/schema/version-record.ts';
+import type { BackendSnapshot } from '../backend/leveldb/store.ts';
 import { runInSlices } from '../time-slice.ts';
 import { type BackendSource, BackendUnreadableError, checkReadable, reportIfDamage } from './source.ts';
 

@@ -3,12 +3,12 @@
  * records.
  */
 
+import { decodeMembership } from '../../raft/confchange/membership.ts';
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { RecordChecker } from '../../state/schema/record-checker.ts';
-import { decodeRecord } from '../../state/schema/records.ts';
-import { BackendCorruption, UnsupportedBackend } from '../../state/schema/verifier.ts';
-import type { BackendRecord } from '../format/backend.ts';
-import { decodeMembership } from '../format/membership.ts';
+import type { BackendRecord } from '../../store/backend.ts';
+import { RecordChecker } from '../../store/schema/record-checker.ts';
+import { decodeRecord } from '../../store/schema/records.ts';
+import { BackendCorruption, UnsupportedBackend } from '../../store/schema/verifier.ts';
 
 /** Decodes a backend's first record, which is the meta record because its key sorts first. */
 export function decodeSnapshotMeta(first: BackendRecord): SnapshotMeta | BackendCorruption {

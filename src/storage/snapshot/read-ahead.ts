@@ -2,7 +2,7 @@
  * Adapts the asynchronous read of a snapshot, received from a peer and staged on disk, to a synchronous iterator for the node, which cannot
  * wait for the disk. The iterator yields undefined while the next chunk is still being read. Only a few chunks are buffered.
  */
-import type { RecordOrPack, RecordStream } from '../format/backend.ts';
+import type { RecordOrPack, RecordStream } from '../../store/backend.ts';
 
 const bufferedChunksMax = 2;
 

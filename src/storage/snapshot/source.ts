@@ -5,11 +5,11 @@
  */
 
 import type { SnapshotMeta } from '../../raft/types.ts';
-import { BackendCorruption, BackendVerifier } from '../../state/schema/verifier.ts';
-import { unpackRecords } from '../../state/schema/version-pack.ts';
+import type { RecordOrPack } from '../../store/backend.ts';
+import { BackendCorruption, BackendVerifier } from '../../store/schema/verifier.ts';
+import { unpackRecords } from '../../store/schema/version-pack.ts';
 import { DiskBackend } from '../backend/backend.ts';
 import { classifyBackendError } from '../backend/errors.ts';
-import type { RecordOrPack } from '../format/backend.ts';
 import type { ReadFile } from '../fs/durable.ts';
 import { TimeSlice } from '../time-slice.ts';
 import { decodeSnapshotMeta } from './meta.ts';

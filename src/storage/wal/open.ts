@@ -8,16 +8,16 @@ import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { allocStateMemory } from '../../base/bytes.ts';
 import { unknownFormatMessage } from '../../base/data-format.ts';
-import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
-import { type RecoveredLog, type WalExpectation, WalRecovery } from '../format/wal-recovery.ts';
-import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../format/wal-repair.ts';
+import { type RecoveredLog, type WalExpectation, WalRecovery } from '../../format/wal-recovery.ts';
+import { decodeRepairJournal, findMissingSegment, repairJournalName } from '../../format/wal-repair.ts';
 import {
   decodeSegmentFormat,
   parseSegmentName,
   SECTOR_BYTES,
   WAL_FORMAT,
   type WalDamage,
-} from '../format/wal-segment.ts';
+} from '../../format/wal-segment.ts';
+import { DataDirError, rejoinRemedy } from '../datadir/error.ts';
 import { FileReader } from '../fs/file-reader.ts';
 import { runInSlices } from '../time-slice.ts';
 import type { SegmentFiles } from './segment-files.ts';

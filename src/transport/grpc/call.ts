@@ -6,22 +6,23 @@
  * (`src/base/upload-budget.ts`) that of incomplete requests.
  */
 
-import { callEnded, codes, RpcError, rpcError, TryAnotherMember, toRpcError } from '../../api/wire/errors.ts';
-import { deliver, totalLength } from '../../api/wire/framed-messages.ts';
+import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
+import { errorCodes } from '../../http2/protocol.ts';
+import type { RequestHeaders } from '../../http2/request-headers.ts';
+import type { Stream, StreamHandler } from '../../http2/stream.ts';
+import { deliver, totalLength } from '../rpc/framed-messages.ts';
 import type {
-  CallContext,
   ConnectionLiveness,
   Incoming,
   Method,
   Outgoing,
   Reply,
+  RpcContext,
   Sink,
   UnaryResponse,
-} from '../../api/wire/transport.ts';
-import { Upload, type UploadAccount, type UploadListener } from '../../base/upload-budget.ts';
-import { errorCodes } from '../http2/protocol.ts';
-import type { RequestHeaders } from '../http2/request-headers.ts';
-import type { Stream, StreamHandler } from '../http2/stream.ts';
+} from '../rpc/service.ts';
+import type { TransportErrors, TransportFailure } from '../rpc/status.ts';
+import { callEnded, codes, RpcError, TryAnotherMember } from '../rpc/status.ts';
 import { canCompressSync, compressSync, isIdentityEncoding } from './compression.ts';
 import type { DeadlineListener, Deadlines } from './deadlines.ts';
 import { MessageReader, type MessageSink, parseTimeoutMs } from './framing.ts';
@@ -32,8 +33,7 @@ export interface CallOptions {
   readonly receiveBytesMax: number;
   /** `bufferedBytes` of one stream at which `write` returns false. */
   readonly streamBufferBytesMax: number;
-  /** Called with unexpected errors, which indicate a server bug. */
-  readonly onBug: (error: unknown) => void;
+  readonly errors: TransportErrors;
   /** Called with the client's host when an incomplete request is rejected for lack of memory. */
   readonly onUploadEvicted?: (host: string) => void;
   /** Whether the common name of a client certificate authenticates a user. */
@@ -78,7 +78,7 @@ const deadlineMsMax = 2 ** 31 - 1;
 /** Created when the request headers arrive. Call `begin` or `fail` next. */
 export class Call
   implements
-    CallContext,
+    RpcContext,
     Reply,
     Outgoing,
     Incoming,
@@ -160,7 +160,7 @@ export class Call
     if (this.#finished || method === undefined || request === undefined) return;
     this.#request = undefined;
     if (this.timeoutMs !== undefined && performance.now() - this.#arrivedMs >= this.timeoutMs)
-      this.fail(rpcError('deadlineExceeded'));
+      this.failWith('deadlineExceeded');
     else if (method.kind !== 'bidi') this.#runGuarded(() => method.call(request, this, this));
     this.#stream.upload?.release();
   }
@@ -179,8 +179,12 @@ export class Call
     } else this.writeLarge(response).then(() => this.#finished || this.end(), this.failed.bind(this));
   }
 
+  failWith(name: TransportFailure): void {
+    this.fail(this.connection.options.errors.named(name));
+  }
+
   failed(error: unknown): void {
-    this.fail(toRpcError(error, this.connection.options.onBug));
+    this.fail(this.connection.options.errors.fromThrown(error));
   }
 
   get hasEnded(): boolean {
@@ -220,7 +224,7 @@ export class Call
 
   /** Fails the RPC if the send budget is exceeded. Returns whether the RPC is still open. */
   #reserveOrFail(bytes: number, pieces = 1): boolean {
-    if (!this.#finished && !this.connection.tryReserve(bytes, pieces)) this.fail(rpcError('tooManyRequests'));
+    if (!this.#finished && !this.connection.tryReserve(bytes, pieces)) this.failWith('tooManyRequests');
     return !this.#finished;
   }
 
@@ -289,7 +293,7 @@ export class Call
 
   onDeadline(): void {
     this.#deadlineSlot = noSlot;
-    this.fail(rpcError('deadlineExceeded'));
+    this.failWith('deadlineExceeded');
   }
 
   onReserved(): void {
@@ -298,7 +302,7 @@ export class Call
 
   onEvicted(): void {
     this.connection.options.onUploadEvicted?.(this.peer.replace(/:[^:]*$/, ''));
-    this.fail(rpcError('tooManyRequests'));
+    this.failWith('tooManyRequests');
   }
 
   message(chunk: Uint8Array, from: number, to: number): boolean {

@@ -5,8 +5,8 @@
 
 import { promisify } from 'node:util';
 import { constants, gunzipSync, gzip, gzipSync } from 'node:zlib';
-import { RpcError } from '../../api/wire/errors.ts';
-import { grpcPrefixBytes } from '../../api/wire/transport.ts';
+import { grpcPrefixBytes } from '../rpc/service.ts';
+import { RpcError } from '../rpc/status.ts';
 
 /** Value of `grpc-accept-encoding`. */
 export const acceptedEncodings = 'gzip,identity';

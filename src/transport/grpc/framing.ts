@@ -3,9 +3,9 @@
  * headers.
  */
 
-import { RpcError } from '../../api/wire/errors.ts';
 import { statusTextBytesMax } from '../../base/limits.ts';
-import { readUint32 } from '../http2/frame-reader.ts';
+import { readUint32 } from '../../http2/frame-reader.ts';
+import { RpcError } from '../rpc/status.ts';
 import { decompress } from './compression.ts';
 
 const prefixBytes = 5;

@@ -4,12 +4,11 @@
  * uncompressed, which gRPC allows.
  */
 
-import { recycleChunk } from '../../api/wire/encode/chunk-writer.ts';
-import { rpcError } from '../../api/wire/errors.ts';
-import { readScheduler } from '../../api/wire/read-scheduler.ts';
-import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../../api/wire/transport.ts';
 import { responsePartBytes, responseStallMsMax } from '../../base/limits.ts';
-import type { Stream } from '../http2/stream.ts';
+import type { Stream } from '../../http2/stream.ts';
+import { readScheduler } from '../rpc/read-scheduler.ts';
+import { grpcPrefixBytes, type Outgoing, type UnaryResponse } from '../rpc/service.ts';
+import type { TransportFailure } from '../rpc/status.ts';
 import { canCompressSync, compress } from './compression.ts';
 
 /** No further chunk is encoded while more than this is buffered. */
@@ -27,6 +26,7 @@ export interface ResponseTarget extends Outgoing {
   isMidMessage: boolean;
   /** `tryReserve` charges `bytes` to the send budget (`listener/send-budget.ts`), and returns false if they do not fit. */
   readonly connection: { tryReserve(bytes: number): boolean };
+  failWith(name: TransportFailure): void;
   /** Resolves when at most `bytes` are buffered. */
   whenWritable(bytes?: number): Promise<void>;
 }
@@ -61,7 +61,8 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
     if (stream.bufferedBytes > bytesMax) await waitForDrain(call, stream, bytesMax / 2);
     await readScheduler.acquireLowPriority(call.peer);
     // The stream copies chunks into frames in order, after which they can be reused.
-    while (queued.length > stream.unsentMessages) recycleChunk(queued.shift() as Uint8Array);
+    if (response instanceof Uint8Array) continue;
+    while (queued.length > stream.unsentMessages) response.recycle(queued.shift() as Uint8Array);
   }
   // If the RPC has ended, the message may be incomplete.
   call.isMidMessage = call.hasEnded;
@@ -71,7 +72,7 @@ async function sendChunks(response: UnaryResponse, call: ResponseTarget, stream:
 async function waitForDrain(call: ResponseTarget, stream: Stream, bytesMax: number): Promise<void> {
   let before = stream.bufferedBytes;
   const checkProgress = (): void => {
-    if (stream.bufferedBytes === before) call.fail(rpcError('responseStalled'));
+    if (stream.bufferedBytes === before) call.failWith('responseStalled');
     before = stream.bufferedBytes;
   };
   const timer = setInterval(checkProgress, responseStallMsMax);

@@ -3,7 +3,7 @@
  * it releases the connection on close.
  */
 import type { Socket } from 'node:net';
-import type { ConnectionLiveness } from '../../api/wire/transport.ts';
+import type { ConnectionLiveness } from '../rpc/service.ts';
 
 interface OpenConnection {
   /** When input was last read, by `performance.now()`. */

@@ -3,15 +3,15 @@
  * HTTP/2 implementation (docs/decisions/0022). It routes requests, batches writes, and handles keepalive, idle timeouts and shutdown.
  */
 
-import { RpcError } from '../../api/wire/errors.ts';
-import { type CallContext, type Method, type ServiceTable, splitMethodName } from '../../api/wire/transport.ts';
 import { grpcIdleMsMax, grpcPingAckMsMax, grpcPingMs, streamsMax } from '../../base/limits.ts';
 import { SharedLimit } from '../../base/shared-limit.ts';
 import { stepsMsMax } from '../../base/steps.ts';
-import { writerBytes } from '../http2/connection.ts';
-import { FrameWriter } from '../http2/frame-writer.ts';
-import type { RequestHeaders } from '../http2/request-headers.ts';
-import type { Stream } from '../http2/stream.ts';
+import { writerBytes } from '../../http2/connection.ts';
+import { FrameWriter } from '../../http2/frame-writer.ts';
+import type { RequestHeaders } from '../../http2/request-headers.ts';
+import type { Stream } from '../../http2/stream.ts';
+import { type Method, type RpcContext, type ServiceTable, splitMethodName } from '../rpc/service.ts';
+import { RpcError } from '../rpc/status.ts';
 import { readBytesPerIterationMax } from '../socket/direct-socket.ts';
 import { wasLastTurnSlow } from '../socket/long-turn.ts';
 import { Call, type CallOptions } from './call.ts';
@@ -137,7 +137,7 @@ export class GrpcServer implements ProtocolServer, GrpcHost {
     const call = new Call(stream, headers, connection);
     stream.handler = call;
     const { certificateName } = connection;
-    if (certificateName !== undefined) Object.assign(call, { certificateName } satisfies Partial<CallContext>);
+    if (certificateName !== undefined) Object.assign(call, { certificateName } satisfies Partial<RpcContext>);
     const method = this.#methods.get(headers.path);
     const error = encodingError(headers.grpcEncoding);
     if (method === undefined) call.fail(this.#unknownMethodError(headers.path));

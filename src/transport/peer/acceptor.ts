@@ -14,7 +14,7 @@ import { createServer, type ListenOptions, type Server, type Socket } from 'node
 import { TLSSocket } from 'node:tls';
 import { peerConnectionsMax, unauthenticatedPeersPerAddressMax } from '../../base/limits.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import { isPeerUrl, peerUrlHost } from './address.ts';
 import { writeProbeResponse } from './bootstrap-probe.ts';
 import { Channel } from './channel.ts';

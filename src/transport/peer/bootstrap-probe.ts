@@ -5,7 +5,7 @@
  *
  * A boot is one start of a member, counted from 1. Peers remember the highest that they have seen. On the wire a probe is called `ask`.
  */
-import type { MemberId } from '../../storage/format/entry.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import { sleep } from './abort.ts';
 import { dial, type PeerContext } from './dial.ts';
 import type { PeerEndpoints } from './endpoints.ts';

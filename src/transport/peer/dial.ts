@@ -7,7 +7,7 @@
  * secrets with which members authenticate each other.
  */
 import { randomBytes } from 'node:crypto';
-import type { MemberId } from '../../storage/format/entry.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { connectToPeer, type DialOptions } from './connect.ts';

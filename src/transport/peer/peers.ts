@@ -10,10 +10,10 @@
 import { assert } from '../../base/assert.ts';
 import type { PeerMessage } from '../../node/peer-message.ts';
 import type { PeersPort } from '../../node/ports.ts';
+import type { MemberDescriptor } from '../../raft/confchange/membership.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import type { SnapshotHeader } from '../../raft/message.ts';
-import type { RecordOrPack } from '../../storage/format/backend.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
-import type { MemberDescriptor } from '../../storage/format/membership.ts';
+import type { RecordOrPack } from '../../store/backend.ts';
 import type { TlsAcceptor } from '../tls/acceptor.ts';
 import { Acceptor, type AcceptorOptions, type IncomingCounters, type MessageEvents } from './acceptor.ts';
 import { isPeerUrl, listUrls, type PeerAddress, parsePeerUrl } from './address.ts';

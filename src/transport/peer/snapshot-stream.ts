@@ -9,12 +9,12 @@
 
 import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
 import { peerFrameBytesMax, snapshotFrameBytesMax } from '../../base/limits.ts';
+import type { MemberId } from '../../raft/entry.ts';
 import type { SnapshotHeader } from '../../raft/message.ts';
-import { unpackRecords } from '../../state/schema/version-pack.ts';
-import type { RecordOrPack } from '../../storage/format/backend.ts';
-import { countRecords } from '../../storage/format/contiguous-record.ts';
-import type { MemberId } from '../../storage/format/entry.ts';
-import { RecordPack } from '../../storage/format/record-pack.ts';
+import type { RecordOrPack } from '../../store/backend.ts';
+import { countRecords } from '../../store/schema/contiguous-record.ts';
+import { RecordPack } from '../../store/schema/record-pack.ts';
+import { unpackRecords } from '../../store/schema/version-pack.ts';
 import { onAbort } from './abort.ts';
 import type { Channel } from './channel.ts';
 import { dial, type PeerContext } from './dial.ts';

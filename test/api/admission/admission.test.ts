@@ -6,9 +6,9 @@ import { hostClock } from '../../../src/api/host-clock.ts';
 import { createServices } from '../../../src/api/services.ts';
 import { methodTypes, wireType } from '../../../src/api/wire/codec.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
-import { callUnary } from '../../../src/api/wire/transport.ts';
 import { Metrics } from '../../../src/ops/metrics/metrics.ts';
-import { defaultRange } from '../../../src/state/mvcc/range.ts';
+import { defaultRange } from '../../../src/store/mvcc/range.ts';
+import { callUnary } from '../../../src/transport/rpc/service.ts';
 import { FakeMember } from '../fake-member.ts';
 import { until } from '../wire-client.ts';
 

@@ -1,14 +1,14 @@
 /** Tests logins and the effect of auth changes on open streams. `permissions.test.ts` covers every method. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Logins } from '../../../src/api/auth/logins.ts';
+import type { CallContext } from '../../../src/api/call-context.ts';
 import { encodeLocalReport } from '../../../src/api/cluster/look.ts';
 import { wireType } from '../../../src/api/wire/codec.ts';
 import { UnavailableError } from '../../../src/api/wire/errors.ts';
 import { type Int, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
-import type { CallContext } from '../../../src/api/wire/transport.ts';
-import { internalCaller } from '../../../src/state/auth/caller.ts';
-import { authChange } from '../../../src/state/auth/change.ts';
+import { authChange } from '../../../src/store/commands/auth-change.ts';
+import { internalCaller } from '../../../src/store/commands/caller.ts';
 import { put as putCommand } from '../../state/support/commands.ts';
 import { Probe, probeOnce } from '../../support/rpc-probe.ts';
 import { FakeMember, otherMember } from '../fake-member.ts';

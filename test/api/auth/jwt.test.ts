@@ -6,9 +6,9 @@ import { Logins } from '../../../src/api/auth/logins.ts';
 import { Tokens } from '../../../src/api/auth/tokens.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import type { SignMethod } from '../../../src/ops/config/auth-token.ts';
-import { internalCaller } from '../../../src/state/auth/caller.ts';
-import { authChange } from '../../../src/state/auth/change.ts';
-import type { User } from '../../../src/state/auth/codec.ts';
+import { authChange } from '../../../src/store/commands/auth-change.ts';
+import { internalCaller } from '../../../src/store/commands/caller.ts';
+import type { User } from '../../../src/store/schema/auth-record.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture } from '../wire-client.ts';
 

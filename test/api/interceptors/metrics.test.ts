@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
+import type { CallContext } from '../../../src/api/call-context.ts';
 import { instrument } from '../../../src/api/interceptors/metrics.ts';
-import type { BidiStream, CallContext, Incoming, Outgoing } from '../../../src/api/wire/transport.ts';
+import type { BidiStream, Incoming, Outgoing } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 
 const name = '/etcdserverpb.Lease/LeaseKeepAlive';

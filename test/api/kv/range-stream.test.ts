@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { type Sparse, wireType } from '../../../src/api/wire/codec.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type RangeRequest, type RangeResponse, wire } from '../../../src/api/wire/messages.ts';
-import { KeyVersion } from '../../../src/state/mvcc/memory/key-version.ts';
+import { KeyVersion } from '../../../src/store/mvcc/memory/key-version.ts';
 import { bytes, Fixture, type WireClient } from '../wire-client.ts';
 
 let fixture: Fixture;

@@ -7,8 +7,8 @@ import { renewalDelayMs } from '../../../src/api/lease/renewal-delay.ts';
 import { leaseService } from '../../../src/api/lease/service.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
-import type { BidiStream, Sink } from '../../../src/api/wire/transport.ts';
 import type { LeaseQueryBatch } from '../../../src/node/requests/lease-query.ts';
+import type { BidiStream, Sink } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 

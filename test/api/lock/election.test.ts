@@ -3,8 +3,8 @@
  * @module-tag slow
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { readScheduler } from '../../../src/api/wire/read-scheduler.ts';
-import type { Outcome } from '../../../src/state/commands/outcome.ts';
+import type { Outcome } from '../../../src/store/commands/outcome.ts';
+import { readScheduler } from '../../../src/transport/rpc/read-scheduler.ts';
 import { FakeMember } from '../fake-member.ts';
 import { type Fields, observe, plainCall } from '../plain-call.ts';
 import { bytes, Fixture, until, type WireClient } from '../wire-client.ts';

@@ -1,12 +1,13 @@
 /** Tests Maintenance.Snapshot: sizes, the hash, and the release of resources for slow or disconnected clients. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { CallContext } from '../../../src/api/call-context.ts';
 import { snapshotMethod } from '../../../src/api/maintenance/snapshot.ts';
 import { rpcError } from '../../../src/api/wire/errors.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
-import type { CallContext, Outgoing, ServerStream } from '../../../src/api/wire/transport.ts';
 import { snapshotStreamsMax } from '../../../src/base/limits.ts';
+import type { Outgoing, ServerStream } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, Fixture, until } from '../wire-client.ts';

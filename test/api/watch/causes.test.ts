@@ -4,7 +4,7 @@ import { wireType } from '../../../src/api/wire/codec.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { extrasDataFormat } from '../../../src/base/data-format.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { del, put } from '../../state/support/commands.ts';
 import { bytes, Fixture, TypedStream, text, type WireClient } from '../wire-client.ts';
 

@@ -1,13 +1,14 @@
 /** Tests watch streams without a socket: shared encoding, backpressure and scheduling (W6, W12). */
 import { afterEach, expect, test } from 'vitest';
+import type { CallContext } from '../../../src/api/call-context.ts';
 import { watchTasksPerIterationMax } from '../../../src/api/watch/scheduler.ts';
 import { watchService } from '../../../src/api/watch/service.ts';
 import { EventCache } from '../../../src/api/wire/encode/watch-responses.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type WatchCreateRequest, type WatchResponse, wire } from '../../../src/api/wire/messages.ts';
-import type { CallContext, Incoming, Outgoing } from '../../../src/api/wire/transport.ts';
 import { watchPullBytesMax, watchPullsPerIterationMax } from '../../../src/base/limits.ts';
 import { scansPerStep } from '../../../src/state/watch/large-revision.ts';
+import type { Incoming, Outgoing } from '../../../src/transport/rpc/service.ts';
 import { fakeApi } from '../fake-api.ts';
 import { FakeMember } from '../fake-member.ts';
 import { bytes, text } from '../wire-client.ts';

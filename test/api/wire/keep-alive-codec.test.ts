@@ -18,7 +18,7 @@ import {
   trySendKeepAlive,
 } from '../../../src/api/wire/keep-alive-codec.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
-import type { Outgoing } from '../../../src/api/wire/transport.ts';
+import type { Outgoing } from '../../../src/transport/rpc/service.ts';
 import { FakeMember } from '../fake-member.ts';
 import { sentMessages } from './sent-messages.ts';
 

@@ -1,8 +1,8 @@
 /** Tests that reads run immediately within the budget, and round-robin beyond it. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReadScheduler } from '../../../src/api/wire/read-scheduler.ts';
 import { readsPerIterationMax } from '../../../src/base/limits.ts';
 import { type Steps, stepsMsMax } from '../../../src/base/steps.ts';
+import { ReadScheduler } from '../../../src/transport/rpc/read-scheduler.ts';
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

@@ -1,7 +1,7 @@
 /** Tests that large responses pause for small requests, but keep half of the time. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { ReadScheduler } from '../../../src/api/wire/read-scheduler.ts';
-import { RequestPriority } from '../../../src/api/wire/request-priority.ts';
+import { ReadScheduler } from '../../../src/transport/rpc/read-scheduler.ts';
+import { RequestPriority } from '../../../src/transport/rpc/request-priority.ts';
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'performance'] });

@@ -8,7 +8,7 @@ import { rpcError } from '../../../src/api/wire/errors.ts';
 import { toNumber } from '../../../src/api/wire/int64.ts';
 import { type TxnRequest, wire } from '../../../src/api/wire/messages.ts';
 import { readBytesMax, responseBytesMax } from '../../../src/base/limits.ts';
-import { chargedVersionBytes } from '../../../src/state/quota.ts';
+import { chargedVersionBytes } from '../../../src/store/quota.ts';
 import { bytes, Fixture, type WireClient } from '../wire-client.ts';
 
 const tooLarge = { code: 8, text: rpcError('responseTooLarge').message };

@@ -1,7 +1,7 @@
 /** Test helper for `FramedMessages`. */
 import { expect } from 'vitest';
-import type { FramedMessages } from '../../../src/api/wire/framed-messages.ts';
-import type { Outgoing } from '../../../src/api/wire/transport.ts';
+import type { FramedMessages } from '../../../src/transport/rpc/framed-messages.ts';
+import type { Outgoing } from '../../../src/transport/rpc/service.ts';
 
 /** Returns the individual messages, and checks that transports with and without `writeFramed` receive the same bytes. */
 export function sentMessages(messages: FramedMessages): Uint8Array[] {

@@ -4,13 +4,13 @@ import { describe, expect, test } from 'vitest';
 import { crc32 } from '../../../src/base/binary/crc.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { type FormattedEntry, formatEntry } from '../../../src/cli/log/format.ts';
-import { authChange } from '../../../src/state/auth/change.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
+import { recoverWal } from '../../../src/format/wal-recovery.ts';
+import { segmentName, WAL_FORMAT } from '../../../src/format/wal-segment.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { lockDataDir } from '../../../src/storage/datadir/lock.ts';
 import type { DataPaths } from '../../../src/storage/datadir/paths.ts';
-import { recoverWal } from '../../../src/storage/format/wal-recovery.ts';
-import { segmentName, WAL_FORMAT } from '../../../src/storage/format/wal-segment.ts';
+import { authChange } from '../../../src/store/commands/auth-change.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { bytes, compare, del, makeEntry, put, randomCommand, range, txn } from '../../state/support/commands.ts';
 import { scratchDirectory } from '../../storage/scratch.ts';
 import {

@@ -13,11 +13,11 @@ import type { MemberProcess } from '../../../cluster/launcher/member-process.ts'
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
-import { EtcdFile } from '../../../src/storage/bbolt/reader.ts';
-import { EtcdState } from '../../../src/storage/bbolt/state.ts';
+import { EtcdFile } from '../../../src/format/bbolt/reader.ts';
+import { EtcdState } from '../../../src/format/bbolt/state.ts';
 import { bytes } from '../../api/wire-client.ts';
 import { runLeasectl } from '../../cli/run-leasectl.ts';
-import { fileBytes } from '../../storage/bbolt/build-file.ts';
+import { fileBytes } from '../../format/bbolt/build-file.ts';
 import { etcdInstalled, RealEtcd } from '../../support/real-etcd.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';

@@ -6,10 +6,10 @@ import type { Prng } from '../../../src/base/prng.ts';
 import { Node } from '../../../src/node/node.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
-import { encodeCommand, packCommands } from '../../../src/state/commands/codec.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
+import type { Entry } from '../../../src/raft/entry.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
+import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { anyBytes, anyMessageOfType, messageTypes } from '../../transport/peer/messages.ts';
 
 const ids = [1n, 2n, 3n];

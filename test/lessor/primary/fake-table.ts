@@ -1,8 +1,8 @@
 /** A minimal lease table for tests of the primary. */
 
 import type { LeaseTable } from '../../../src/lessor/primary/lease-table.ts';
-import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
-import type { Term } from '../../../src/storage/format/entry.ts';
+import type { Term } from '../../../src/raft/entry.ts';
+import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
 
 interface FakeLease {
   readonly id: LeaseId;

@@ -2,7 +2,7 @@
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from '../../../src/lessor/primary/limits.ts';
 import { type AddressedResponse, Primary } from '../../../src/lessor/primary/primary.ts';
-import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
+import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
 import { FakeLeaseTable } from './fake-table.ts';
 
 export class PrimaryHarness {

@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { checkpointEveryMs, promotionSliceLeasesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { checkpointIntervalMs, firstCheckpointDelayMs } from '../../../src/lessor/primary/checkpoints.ts';
-import type { Command, Expire } from '../../../src/state/commands/command.ts';
+import type { Command, Expire } from '../../../src/store/commands/command.ts';
 import { PrimaryHarness } from './harness.ts';
 
 const expiredIds = (commands: readonly Command[]): bigint[] =>

@@ -7,7 +7,7 @@
 import { Prng } from '../../../src/base/prng.ts';
 import { LessorClock } from '../../../src/lessor/primary/clock.ts';
 import { Primary } from '../../../src/lessor/primary/primary.ts';
-import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
+import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
 import { FakeLeaseTable } from './fake-table.ts';
 
 interface SimEntry {

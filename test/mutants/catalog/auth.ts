@@ -53,7 +53,9 @@ export const authMutants: readonly Mutant[] = [
   {
     id: 'U5',
     what: 'only the first key of a range is authorized',
-    edits: [edit('src/state/auth/ranges.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;')],
+    edits: [
+      edit('src/store/mvcc/intervals.ts', 'return to !== undefined && to <= range.to;', 'return from < range.to;'),
+    ],
     caughtBy: ['A1'],
     searches: ['scenario:auth-model', 'sim:users'],
   },

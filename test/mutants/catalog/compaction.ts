@@ -2,8 +2,8 @@
 import { edit, type Mutant } from '../mutant.ts';
 
 const hub = 'src/state/watch/hub.ts';
-const reads = 'src/state/mvcc/reads.ts';
-const compaction = 'src/state/mvcc/compaction.ts';
+const reads = 'src/store/mvcc/reads.ts';
+const compaction = 'src/store/mvcc/compaction.ts';
 
 /** Removes the check that a watcher's next revision has not been compacted. */
 const noCompactionCheck = edit(
@@ -53,7 +53,7 @@ export const compactionMutants: readonly Mutant[] = [
     what: 'a nested txn is not validated before the outer one is executed',
     edits: [
       edit(
-        'src/state/mvcc/txn.ts',
+        'src/store/mvcc/txn.ts',
         "op.type === 'chosen'\n          ? yield* this.#validate(op, deleted, rangeOps)\n          : ",
         "op.type === 'chosen' ? undefined : ",
       ),

@@ -53,7 +53,7 @@ export const corruptionMutants: readonly Mutant[] = [
   {
     id: 'Q6',
     what: 'the memory check is not notified of swept versions',
-    edits: [edit('src/state/mvcc/kv-store.ts', '      this.memoryCheck?.onSwept(version);\n', '')],
+    edits: [edit('src/store/mvcc/kv-store.ts', '      this.memoryCheck?.onSwept(version);\n', '')],
     caughtBy: ['D6'],
     searches: ['sim:states', 'sim:usual'],
   },

@@ -55,7 +55,7 @@ export const leaseStateMutants: readonly Mutant[] = [
     what: 'a put that names another lease does not detach the key from the first',
     edits: [
       edit(
-        'src/state/mvcc/kv-store.ts',
+        'src/store/mvcc/kv-store.ts',
         '    if (leaseSlot === NO_SLOT) this.#lessor.detach(version.slot);\n    else this.#lessor.attach(version.slot, leaseSlot);',
         '    if (leaseSlot !== NO_SLOT && previous?.hasLease !== true) this.#lessor.attach(version.slot, leaseSlot);',
       ),

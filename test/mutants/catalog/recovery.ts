@@ -9,7 +9,7 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'N1',
     what: 'the create revision of a rewritten key is kept in 32 bits',
-    edits: [edit('src/state/mvcc/memory/version-writer.ts', 'Math.floor(fields.createRevision / TWO_POW_32)', '0')],
+    edits: [edit('src/store/mvcc/memory/version-writer.ts', 'Math.floor(fields.createRevision / TWO_POW_32)', '0')],
     caughtBy: ['K2', 'K6', 'L9'],
     searches: ['sim:restored'],
   },
@@ -17,7 +17,7 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'N2',
     what: 'the backend records the compacted revision in 32 bits',
     edits: [
-      edit('src/state/schema/meta-record.ts', 'BigInt(meta.compactRevision)', 'BigInt(meta.compactRevision % 2 ** 32)'),
+      edit('src/store/schema/meta-record.ts', 'BigInt(meta.compactRevision)', 'BigInt(meta.compactRevision % 2 ** 32)'),
     ],
     caughtBy: ['D3', 'K6', 'R11', 'V1', 'V2'],
     searches: ['sim:restored'],

@@ -7,7 +7,7 @@ export const stepMutants: readonly Mutant[] = [
     what: 'a read between two steps of a command sees part of its effects',
     edits: [
       edit(
-        'src/state/mvcc/reads.ts',
+        'src/store/mvcc/reads.ts',
         'const result = yield* readKeys(kv, range, kv.revisions.current);',
         'const result = yield* readKeys(kv, range, 0);',
       ),

@@ -64,7 +64,7 @@ export const watchMutants: readonly Mutant[] = [
     what: 'the delete event of the etcd API includes the lease id',
     edits: [
       edit(
-        'src/state/mvcc/memory/key-version.ts',
+        'src/store/mvcc/memory/key-version.ts',
         'return (this.#flags() & (FLAG.lease | FLAG.deletion)) === FLAG.lease;',
         'return (this.#flags() & FLAG.lease) !== 0;',
       ),

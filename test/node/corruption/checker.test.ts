@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import { digestCompareEveryMs } from '../../../src/base/limits.ts';
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
+import type { Entry } from '../../../src/raft/entry.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { Watcher } from '../../../src/state/watch/watcher.ts';
-import type { BackendBatch } from '../../../src/storage/format/backend.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
+import type { BackendBatch } from '../../../src/store/backend.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { initialState, voters } from '../../raft/support/harness.ts';
 import { FakeBackend } from '../../state/support/fake-backend.ts';
 import { commandEntry, NodeHarness } from '../harness.ts';

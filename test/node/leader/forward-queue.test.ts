@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { forwardBatchesRememberedMax, forwardedBytesMax, forwardedCommandsMax } from '../../../src/base/limits.ts';
 import { ForwardQueue } from '../../../src/node/leader/forward-queue.ts';
 import type { ForwardCommands } from '../../../src/node/peer-message.ts';
-import { encodeCommand } from '../../../src/state/commands/codec.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
+import { encodeCommand } from '../../../src/store/commands/codec.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 
 const self = 1n;
 const from = 2n;

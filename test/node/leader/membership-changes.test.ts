@@ -1,13 +1,13 @@
 /** Tests membership change requests on the leader and on a follower. */
 import { describe, expect, test } from 'vitest';
 import type { ProposalResponse } from '../../../src/node/requests/response.ts';
-import type { Caller } from '../../../src/state/auth/caller.ts';
-import { type AuthChange, authChange } from '../../../src/state/auth/change.ts';
-import { encodeCommand } from '../../../src/state/commands/codec.ts';
-import type { ChangeMember } from '../../../src/state/commands/command.ts';
-import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
-import type { MemberChange } from '../../../src/storage/format/member-change.ts';
-import { decodeMembership, encodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
+import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
+import { decodeMembership, encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, MemberId } from '../../../src/raft/entry.ts';
+import { type AuthChange, authChange } from '../../../src/store/commands/auth-change.ts';
+import type { Caller } from '../../../src/store/commands/caller.ts';
+import { encodeCommand } from '../../../src/store/commands/codec.ts';
+import type { ChangeMember } from '../../../src/store/commands/command.ts';
 import { membership } from '../../raft/support/harness.ts';
 import { NodeHarness } from '../harness.ts';
 

@@ -3,8 +3,8 @@ import { AssertionFailure } from '../../../src/base/assert.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../../../src/base/limits.ts';
 import { Proposals } from '../../../src/node/requests/proposals.ts';
 import type { ProposalResponse } from '../../../src/node/requests/response.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
-import type { Outcome } from '../../../src/state/commands/outcome.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
+import type { Outcome } from '../../../src/store/commands/outcome.ts';
 
 const member = 7n;
 const boot = 3;

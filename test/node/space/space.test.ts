@@ -1,7 +1,7 @@
 /** Tests the quota and shortages (S5), the limit on history (S12), and the suspension of expiry during a CORRUPT alarm (C50). */
 import { describe, expect, test } from 'vitest';
 import type { ClientLeaseResponse, ProposalResponse } from '../../../src/node/requests/response.ts';
-import type { AlarmKind, Command } from '../../../src/state/commands/command.ts';
+import type { AlarmKind, Command } from '../../../src/store/commands/command.ts';
 import type { SimMember } from '../../sim/cluster/member.ts';
 import { allChecks, runSchedule } from '../../sim/run.ts';
 import { emptySchedule } from '../../sim/scenarios/fault-free.ts';

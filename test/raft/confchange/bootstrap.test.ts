@@ -6,7 +6,7 @@ import {
   initialMembership,
   validateInitialMembers,
 } from '../../../src/raft/confchange/bootstrap.ts';
-import { decodeMembership, encodeMembership } from '../../../src/storage/format/membership.ts';
+import { decodeMembership, encodeMembership } from '../../../src/raft/confchange/membership.ts';
 
 const three = ['n1', 'n2', 'n3'].map((name) => {
   const peerUrls = [`http://${name}:2380`];

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../../src/raft/confchange/changer.ts';
-import type { MemberChange } from '../../../src/storage/format/member-change.ts';
-import { decodeMembership, encodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
+import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
+import { decodeMembership, encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
 import { parsePeerUrl } from '../../../src/transport/peer/address.ts';
 import { membership } from '../support/harness.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { Configurations } from '../../../src/raft/confchange/configurations.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
+import type { Entry } from '../../../src/raft/entry.ts';
 import { entry, membership, voters } from '../support/harness.ts';
 
 const change = (index: number, count: number): Entry => ({

@@ -1,7 +1,7 @@
 /** Tests when a new configuration takes effect and how it affects replication, rounds and truncation. */
 import { describe, expect, test } from 'vitest';
-import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
-import { encodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
+import { encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, MemberId } from '../../../src/raft/entry.ts';
 import { entry, initialState, RaftHarness } from '../support/harness.ts';
 
 const url = (id: MemberId) => [`http://n${id}:1`];

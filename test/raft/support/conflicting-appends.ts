@@ -1,6 +1,7 @@
 /** A member with a committed history, and appends that contradict it (R17). */
+
+import type { Entry } from '../../../src/raft/entry.ts';
 import type { Message } from '../../../src/raft/message.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
 import { Violation } from '../../sim/violation.ts';
 import { entry, initialState, RaftHarness } from './harness.ts';
 

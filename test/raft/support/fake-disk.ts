@@ -3,9 +3,9 @@
  * backend.
  */
 
+import type { Configuration, Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, HardState, Index, LogBase, Term, WriteGroup } from '../../../src/raft/entry.ts';
 import type { RaftInitialState, SnapshotMeta } from '../../../src/raft/types.ts';
-import type { Entry, HardState, Index, LogBase, Term, WriteGroup } from '../../../src/storage/format/entry.ts';
-import type { Configuration, Membership } from '../../../src/storage/format/membership.ts';
 
 export interface FakeBackend {
   readonly meta: SnapshotMeta;

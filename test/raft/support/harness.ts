@@ -3,11 +3,11 @@
  */
 
 import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
+import type { Configuration } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
 import type { Message } from '../../../src/raft/message.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import type { RaftInitialState, ReadState, Ready } from '../../../src/raft/types.ts';
-import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
-import type { Configuration } from '../../../src/storage/format/membership.ts';
 
 export const membership = (count: number) =>
   initialMembership(

@@ -5,11 +5,11 @@
 
 import { appendBytesMax } from '../../../src/base/limits.ts';
 import { initialLog, initialMembership } from '../../../src/raft/confchange/bootstrap.ts';
+import type { Configuration } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, MemberId } from '../../../src/raft/entry.ts';
 import type { Message, SnapshotHeader } from '../../../src/raft/message.ts';
 import { Raft } from '../../../src/raft/raft.ts';
 import type { Ready } from '../../../src/raft/types.ts';
-import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
-import type { Configuration } from '../../../src/storage/format/membership.ts';
 import { type FakeBackend, FakeDisk } from './fake-disk.ts';
 
 interface Member {

@@ -9,7 +9,7 @@ import { memoryReserve } from '../../../src/ops/memory.ts';
 import { checkFitsInMemory, estimateMemory, loaderThreadCount } from '../../../src/server/bootstrap/memory-estimate.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
-import type { BackendRecord } from '../../../src/storage/format/backend.ts';
+import type { BackendRecord } from '../../../src/store/backend.ts';
 import { commandEntry } from '../../node/harness.ts';
 import { put } from '../../state/support/commands.ts';
 import { scratchDirectory } from '../../storage/scratch.ts';

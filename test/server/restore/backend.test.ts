@@ -6,10 +6,10 @@ import { Prng } from '../../../src/base/prng.ts';
 import { allLeases } from '../../../src/lessor/list.ts';
 import { buildRestoredBackend, type RestoredState } from '../../../src/server/restore/backend.ts';
 import { MachineContents } from '../../../src/server/restore/contents.ts';
-import type { KeyValue } from '../../../src/state/commands/outcome.ts';
-import { loadState } from '../../../src/state/load/state-loader.ts';
-import { BackendCorruption } from '../../../src/state/schema/verifier.ts';
+import { loadState } from '../../../src/state/state-loader.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import type { KeyValue } from '../../../src/store/commands/outcome.ts';
+import { BackendCorruption } from '../../../src/store/schema/verifier.ts';
 import { MachineDriver, put, randomLog, range } from '../../state/support/commands.ts';
 import { FakeBackend } from '../../state/support/fake-backend.ts';
 

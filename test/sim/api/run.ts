@@ -3,10 +3,10 @@
  * client must finish its work, and the history of what the clients saw is checked. The seed determines everything.
  */
 import { setImmediate } from 'node:timers/promises';
-import { readScheduler } from '../../../src/api/wire/read-scheduler.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { TestMember } from '../../../src/testing/member.ts';
+import { readScheduler } from '../../../src/transport/rpc/read-scheduler.ts';
 import { Violation } from '../violation.ts';
 import { checkHistory, commitMsMax } from './checks.ts';
 import { Cluster } from './cluster.ts';

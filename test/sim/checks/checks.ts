@@ -4,11 +4,11 @@
  */
 import type { PeerMessage } from '../../../src/node/peer-message.ts';
 import type { Diagnostic } from '../../../src/node/ports.ts';
-import { decodeCommand } from '../../../src/state/commands/codec.ts';
-import type { AppliedCommand, Outcome } from '../../../src/state/commands/outcome.ts';
-import type { EventView } from '../../../src/state/mvcc/events.ts';
+import type { Entry, MemberId, WriteGroup } from '../../../src/raft/entry.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry, MemberId, WriteGroup } from '../../../src/storage/format/entry.ts';
+import { decodeCommand } from '../../../src/store/commands/codec.ts';
+import type { AppliedCommand, Outcome } from '../../../src/store/commands/outcome.ts';
+import type { EventView } from '../../../src/store/mvcc/events.ts';
 import { type CallRecord, type LockRecord, offeredIds, type WatchRecord } from '../history.ts';
 import type { ObservedMember, Observer, RunContext } from '../observer.ts';
 import { CallChecks } from './call-checks.ts';

@@ -4,11 +4,11 @@
  * any member and after any restart or snapshot, must have the same result (R5, D1, D3, R11). At the end, nothing may be missing (S1).
  */
 import type { Diagnostic } from '../../../src/node/ports.ts';
-import type { Caller } from '../../../src/state/auth/caller.ts';
-import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
-import type { AppliedCommand } from '../../../src/state/commands/outcome.ts';
+import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
+import type { Caller } from '../../../src/store/commands/caller.ts';
+import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
+import type { AppliedCommand } from '../../../src/store/commands/outcome.ts';
 import { isDenial } from '../../state/auth/auth-model.ts';
 import { unpackCommands } from '../../state/support/at-once.ts';
 import { Model, type ModelEvent, type TxnLeaseChanges } from '../../state/support/model.ts';

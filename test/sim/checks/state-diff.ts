@@ -1,8 +1,8 @@
 /** Compares the state machine with the model. Each `diff` function describes the first difference, or returns undefined. */
 import { byteString } from '../../../src/base/bytes.ts';
-import type { LeaseId } from '../../../src/state/commands/command.ts';
-import type { KeyValue } from '../../../src/state/commands/outcome.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
+import type { LeaseId } from '../../../src/store/commands/command.ts';
+import type { KeyValue } from '../../../src/store/commands/outcome.ts';
 import { range, text } from '../../state/support/commands.ts';
 import type { Model, ModelEvent, ModelValue } from '../../state/support/model.ts';
 import { toModelResult } from '../../state/support/model-format.ts';

@@ -6,7 +6,7 @@
  * Only applied events from the start revision on are delivered (W10), promptly (W11) and in bounded batches (W12).
  */
 import { byteString } from '../../../src/base/bytes.ts';
-import type { EventView } from '../../../src/state/mvcc/events.ts';
+import type { EventView } from '../../../src/store/mvcc/events.ts';
 import type { Model, ModelEvent } from '../../state/support/model.ts';
 import type { WatchRecord } from '../history.ts';
 import { show } from './equal.ts';

@@ -4,7 +4,6 @@
  * checks the time, so a faulty holder keeps writing after it has lost the lock.
  */
 import { Prng } from '../../../src/base/prng.ts';
-import type { Command, LeaseId, Txn } from '../../../src/state/commands/command.ts';
 import {
   joinCommand,
   leaveCommand,
@@ -12,6 +11,7 @@ import {
   proclaimCommand,
   queuePrefix,
 } from '../../../src/state/lock/queue.ts';
+import type { Command, LeaseId, Txn } from '../../../src/store/commands/command.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, LockRecord } from '../history.ts';
 import type { ClientOp } from '../schedule/schedule.ts';

@@ -6,19 +6,19 @@
 import { byteString } from '../../../src/base/bytes.ts';
 import { oldestDataFormat } from '../../../src/base/data-format.ts';
 import { Prng } from '../../../src/base/prng.ts';
+import { MemoryBackend, type MemoryBackendCopy } from '../../../src/format/memory-backend.ts';
+import { MemoryFiles } from '../../../src/format/memory-files.ts';
+import { MemoryWal } from '../../../src/format/memory-wal.ts';
+import { dataFormatOfEntries, decodeMembership } from '../../../src/raft/confchange/membership.ts';
+import type { Index, WriteGroup } from '../../../src/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/raft/message.ts';
 import type { RaftInitialState, SnapshotMeta } from '../../../src/raft/types.ts';
-import { loadState } from '../../../src/state/load/state-loader.ts';
-import { BackendCorruption } from '../../../src/state/schema/verifier.ts';
+import type { LoadedLog, WriteCallback } from '../../../src/raft/wal.ts';
+import { loadState } from '../../../src/state/state-loader.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { BackendBatch, BackendRecord } from '../../../src/storage/format/backend.ts';
-import type { Index, WriteGroup } from '../../../src/storage/format/entry.ts';
-import { dataFormatOfEntries, decodeMembership } from '../../../src/storage/format/membership.ts';
-import { MemoryBackend, type MemoryBackendCopy } from '../../../src/storage/format/memory-backend.ts';
-import { MemoryFiles } from '../../../src/storage/format/memory-files.ts';
-import { MemoryWal } from '../../../src/storage/format/memory-wal.ts';
-import type { LoadedLog, WriteCallback } from '../../../src/storage/format/wal.ts';
 import { decodeSnapshotMeta } from '../../../src/storage/snapshot/meta.ts';
+import type { BackendBatch, BackendRecord } from '../../../src/store/backend.ts';
+import { BackendCorruption } from '../../../src/store/schema/verifier.ts';
 import { crashDuringRepair } from '../faults/corruption.ts';
 import { DurableLogTracker } from './durable-log.ts';
 

@@ -3,10 +3,10 @@
  * removed member stops when it contacts a member that knows of the removal (V12).
  */
 
-import { internalCaller } from '../../../src/state/auth/caller.ts';
-import { type Entry, type MemberId, NO_MEMBER } from '../../../src/storage/format/entry.ts';
-import type { MemberChange } from '../../../src/storage/format/member-change.ts';
-import { decodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
+import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
+import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import { type Entry, type MemberId, NO_MEMBER } from '../../../src/raft/entry.ts';
+import { internalCaller } from '../../../src/store/commands/caller.ts';
 import type { Simulation } from '../simulation.ts';
 import { Violation } from '../violation.ts';
 import { join } from './join.ts';

@@ -4,9 +4,9 @@
  */
 import { newestDataFormat, oldestDataFormat } from '../../../src/base/data-format.ts';
 import type { Ports } from '../../../src/node/ports.ts';
+import type { Index, WriteGroup } from '../../../src/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import { BackendCorruption } from '../../../src/state/schema/verifier.ts';
-import type { Index, WriteGroup } from '../../../src/storage/format/entry.ts';
+import { BackendCorruption } from '../../../src/store/schema/verifier.ts';
 import { verifyRecords } from '../../state/support/at-once.ts';
 import { Violation } from '../violation.ts';
 import type { SimMember } from './member.ts';

@@ -4,9 +4,9 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import type { Node } from '../../../src/node/node.ts';
-import type { Caller } from '../../../src/state/auth/caller.ts';
-import { type AuthChange, accessTypes, authChange } from '../../../src/state/auth/change.ts';
 import { type AuthStore, root } from '../../../src/state/auth/store.ts';
+import { type AuthChange, accessTypes, authChange } from '../../../src/store/commands/auth-change.ts';
+import type { Caller } from '../../../src/store/commands/caller.ts';
 import { keyBytes, keyCount, rangeEndBytes } from '../clients/workload.ts';
 import type { FaultHandlers } from './injector.ts';
 import type { FaultKind } from './kinds.ts';

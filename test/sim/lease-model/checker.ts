@@ -2,9 +2,10 @@
  * Tracks the chosen log of `LeaseModel`, and checks L1, L2, L2-mirror, L8 and R4 against it. An entry counts as applied once it is chosen,
  * which is the earliest time at which any member could apply it.
  */
-import type { Command } from '../../../src/state/commands/command.ts';
+
+import type { Entry } from '../../../src/raft/entry.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { unpackCommands } from '../../state/support/at-once.ts';
 import { Violation } from '../violation.ts';
 

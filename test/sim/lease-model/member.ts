@@ -14,9 +14,9 @@ import type { ClientRequests } from '../../../src/node/requests/client-requests.
 import { LeaseQueries } from '../../../src/node/requests/lease-queries.ts';
 import { Proposals } from '../../../src/node/requests/proposals.ts';
 import { HistoryLimit } from '../../../src/node/space/history-limit.ts';
+import type { Entry, MemberId } from '../../../src/raft/entry.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
 
 /** The part of Raft that `LeaderTasks` and `Proposer` use. */
 interface StubRaft {

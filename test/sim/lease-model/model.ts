@@ -6,10 +6,10 @@
 
 import type { LeaderTasks } from '../../../src/node/leader/leader-tasks.ts';
 import { Proposals } from '../../../src/node/requests/proposals.ts';
+import type { Configuration } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, MemberId } from '../../../src/raft/entry.ts';
 import { committedIndex, hasQuorum } from '../../../src/raft/quorum.ts';
-import type { Command } from '../../../src/state/commands/command.ts';
-import type { Entry, MemberId } from '../../../src/storage/format/entry.ts';
-import type { Configuration } from '../../../src/storage/format/membership.ts';
+import type { Command } from '../../../src/store/commands/command.ts';
 import { LeaseModelChecker, type ModelKeepAlive } from './checker.ts';
 import { ModelMember } from './member.ts';
 

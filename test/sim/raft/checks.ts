@@ -2,8 +2,9 @@
  * Additional checks for the Raft simulation: round tickets (R12), the digest of applied entries (R5), and the survival of acknowledged
  * entries (S1).
  */
+
+import type { Entry, Index, MemberId, Term } from '../../../src/raft/entry.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import type { Entry, Index, MemberId, Term } from '../../../src/storage/format/entry.ts';
 import { type ObservedRaftMember, RaftChecks } from '../checks/raft/raft-checks.ts';
 import { Violation } from '../violation.ts';
 

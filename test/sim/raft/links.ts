@@ -1,7 +1,8 @@
 /** The network of the Raft simulation. It loses, duplicates, reorders and delays messages, cuts links, and streams snapshots. */
+
+import type { MemberId } from '../../../src/raft/entry.ts';
 import type { Message } from '../../../src/raft/message.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import type { MemberId } from '../../../src/storage/format/entry.ts';
 import type { RaftSimMember } from './member.ts';
 import type { RaftSimulation } from './simulation.ts';
 

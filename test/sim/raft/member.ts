@@ -3,10 +3,10 @@
  * unsynced writes.
  */
 
+import { decodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Entry, Index, MemberId, WriteGroup } from '../../../src/raft/entry.ts';
 import type { SnapshotHeader } from '../../../src/raft/message.ts';
 import { Raft } from '../../../src/raft/raft.ts';
-import type { Entry, Index, MemberId, WriteGroup } from '../../../src/storage/format/entry.ts';
-import { decodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
 import { type FakeBackend, FakeDisk } from '../../raft/support/fake-disk.ts';
 import type { ObservedRaftMember } from '../checks/raft/raft-checks.ts';
 import { Violation } from '../violation.ts';

@@ -4,10 +4,10 @@
  */
 import type { Prng } from '../../../src/base/prng.ts';
 import { applyConfChange, type ChangeContext, nextAutoPromotion } from '../../../src/raft/confchange/changer.ts';
+import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
+import { encodeMembership, type Membership } from '../../../src/raft/confchange/membership.ts';
+import type { MemberId } from '../../../src/raft/entry.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
-import type { MemberId } from '../../../src/storage/format/entry.ts';
-import type { MemberChange } from '../../../src/storage/format/member-change.ts';
-import { encodeMembership, type Membership } from '../../../src/storage/format/membership.ts';
 import { RaftSimMember } from './member.ts';
 import type { RaftSimulation } from './simulation.ts';
 

@@ -2,8 +2,9 @@
  * Scenarios in which members lose their data directory around a membership change (R16). A member that returns with an empty log must never
  * count as a voter. `seed` varies delays.
  */
-import { type MemberId, NO_MEMBER } from '../../../src/storage/format/entry.ts';
-import type { MemberChange } from '../../../src/storage/format/member-change.ts';
+
+import type { MemberChange } from '../../../src/raft/confchange/member-change.ts';
+import { type MemberId, NO_MEMBER } from '../../../src/raft/entry.ts';
 import type { SimMember } from '../cluster/member.ts';
 import { allChecks } from '../run.ts';
 import { Simulation } from '../simulation.ts';

@@ -2,7 +2,6 @@
  * Scenarios that need several rare events to coincide, involving snapshots, compaction sweeps, watches, lock queues and memory corruption.
  */
 
-import type { Command, LeaseId } from '../../../src/state/commands/command.ts';
 import {
   type Candidate,
   joinCommand,
@@ -10,6 +9,7 @@ import {
   parseJoinResult,
   queuePrefix,
 } from '../../../src/state/lock/queue.ts';
+import type { Command, LeaseId } from '../../../src/store/commands/command.ts';
 import { queueName } from '../clients/lock-client.ts';
 import { LockWait, type LockWaitResult } from '../clients/lock-wait.ts';
 import { openWatch } from '../clients/watch-client.ts';

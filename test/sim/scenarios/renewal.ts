@@ -1,6 +1,6 @@
 /** Scripted runs in which members apply slowly while clients renew or abandon leases: L4, L12 and L19, without a breach of L1 or L2. */
 import { NO_SLOT } from '../../../src/base/collections/id-table.ts';
-import { withLeases } from '../../../src/state/commands/command.ts';
+import { withLeases } from '../../../src/store/commands/command.ts';
 import { del, put, txn } from '../../state/support/commands.ts';
 import type { SimMember } from '../cluster/member.ts';
 import type { CallRecord, ClientCall } from '../history.ts';

@@ -1,7 +1,8 @@
 /** A naive reference model of users, roles and permissions. It shares only types with the implementation. */
-import type { Caller, Denial } from '../../../src/state/auth/caller.ts';
-import type { Access, AuthChange } from '../../../src/state/auth/change.ts';
-import type { Command, TxnOp } from '../../../src/state/commands/command.ts';
+
+import type { Access, AuthChange } from '../../../src/store/commands/auth-change.ts';
+import type { Caller, Denial } from '../../../src/store/commands/caller.ts';
+import type { Command, TxnOp } from '../../../src/store/commands/command.ts';
 import { text } from '../support/commands.ts';
 
 type KeyRange = readonly [key: string, end: string];

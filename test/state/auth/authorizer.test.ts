@@ -1,8 +1,8 @@
 /** Tests authorization against the model and in specific cases (A1, A2). The COUNT variable sets the number of random checks. */
 import { describe, expect, it } from 'vitest';
-import { type Caller, internalCaller } from '../../../src/state/auth/caller.ts';
-import { authChange } from '../../../src/state/auth/change.ts';
-import type { Command, Range, TxnOp } from '../../../src/state/commands/command.ts';
+import { authChange } from '../../../src/store/commands/auth-change.ts';
+import { type Caller, internalCaller } from '../../../src/store/commands/caller.ts';
+import type { Command, Range, TxnOp } from '../../../src/store/commands/command.ts';
 import { bytes, compare, del, put, range, txn } from '../support/commands.ts';
 import { AuthFixture, checkLeaseCacheInvalidation, runAuthModel, setUp } from './fixture.ts';
 

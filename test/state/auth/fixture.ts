@@ -1,12 +1,12 @@
 /** A state machine with authenticated commands, and randomized comparisons with the model (A1, A2). */
 import { Prng } from '../../../src/base/prng.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
-import { type Caller, internalCaller } from '../../../src/state/auth/caller.ts';
-import { type AuthChange, accessTypes, authChange } from '../../../src/state/auth/change.ts';
-import { encodeCommand, packCommands } from '../../../src/state/commands/codec.ts';
-import type { Command, Range } from '../../../src/state/commands/command.ts';
-import type { Outcome } from '../../../src/state/commands/outcome.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import { type AuthChange, accessTypes, authChange } from '../../../src/store/commands/auth-change.ts';
+import { type Caller, internalCaller } from '../../../src/store/commands/caller.ts';
+import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
+import type { Command, Range } from '../../../src/store/commands/command.ts';
+import type { Outcome } from '../../../src/store/commands/outcome.ts';
 import { isEqual, show } from '../../sim/checks/equal.ts';
 import { fail } from '../../sim/checks/fail.ts';
 import { bytes, del, ENDS, KEYS, put, randomCommand, range, txn } from '../support/commands.ts';

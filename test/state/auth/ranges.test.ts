@@ -6,8 +6,8 @@ import {
   isValidPermissionRange,
   mergeIntervals,
   permittedRanges,
-} from '../../../src/state/auth/ranges.ts';
-import { toInterval } from '../../../src/state/mvcc/key-index.ts';
+} from '../../../src/store/mvcc/intervals.ts';
+import { toInterval } from '../../../src/store/mvcc/key-index.ts';
 import { bytes } from '../support/commands.ts';
 import { isWithin } from './auth-model.ts';
 import { PlainKeys } from './plain-keys.ts';

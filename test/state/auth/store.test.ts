@@ -1,11 +1,11 @@
 /** Changes to users and roles: etcd-compatible errors, backend records and log encoding. */
 import { describe, expect, it } from 'vitest';
 import { entryFormats } from '../../../src/base/data-format.ts';
-import { type AuthChange, authChange } from '../../../src/state/auth/change.ts';
 import { authLimits } from '../../../src/state/auth/store.ts';
-import { decodeCommand, encodeCommand, packCommands } from '../../../src/state/commands/codec.ts';
-import { loadState } from '../../../src/state/load/state-loader.ts';
+import { loadState } from '../../../src/state/state-loader.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import { type AuthChange, authChange } from '../../../src/store/commands/auth-change.ts';
+import { decodeCommand, encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
 import { bytes, MachineDriver, put } from '../support/commands.ts';
 
 const origin = { member: 0xfedcba9876543210n, boot: 3, seq: 70_000 };

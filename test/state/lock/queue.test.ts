@@ -1,8 +1,5 @@
 /** Tests the lock queue and the election observer directly on a state machine (F1–F5; C56, C71). */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { encodeCommand, packCommands } from '../../../src/state/commands/codec.ts';
-import type { Command, Txn } from '../../../src/state/commands/command.ts';
-import type { Outcome } from '../../../src/state/commands/outcome.ts';
 import { ElectionObserver } from '../../../src/state/lock/election-observer.ts';
 import {
   abandonCommand,
@@ -19,6 +16,9 @@ import {
 } from '../../../src/state/lock/queue.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
 import { WatchHub } from '../../../src/state/watch/hub.ts';
+import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
+import type { Command, Txn } from '../../../src/store/commands/command.ts';
+import type { Outcome } from '../../../src/store/commands/outcome.ts';
 import { put } from '../support/commands.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');

@@ -1,13 +1,13 @@
 /** Runs to completion what the server does in steps. */
 import { runToCompletion } from '../../../src/base/steps.ts';
-import { unpackCommandsInSteps } from '../../../src/state/commands/codec.ts';
-import type { OriginatedCommand, Txn } from '../../../src/state/commands/command.ts';
-import type { TxnResult } from '../../../src/state/commands/outcome.ts';
-import type { Rejection } from '../../../src/state/mvcc/kv-store.ts';
-import type { BackendMeta } from '../../../src/state/schema/meta-record.ts';
-import { BackendCorruption, BackendVerifier } from '../../../src/state/schema/verifier.ts';
 import type { StateMachine } from '../../../src/state/state-machine.ts';
-import type { BackendRecord } from '../../../src/storage/format/backend.ts';
+import type { BackendRecord } from '../../../src/store/backend.ts';
+import { unpackCommandsInSteps } from '../../../src/store/commands/codec.ts';
+import type { OriginatedCommand, Txn } from '../../../src/store/commands/command.ts';
+import type { TxnResult } from '../../../src/store/commands/outcome.ts';
+import type { Rejection } from '../../../src/store/mvcc/kv-store.ts';
+import type { BackendMeta } from '../../../src/store/schema/meta-record.ts';
+import { BackendCorruption, BackendVerifier } from '../../../src/store/schema/verifier.ts';
 
 export function unpackCommands(payload: Uint8Array): OriginatedCommand[] {
   return runToCompletion(unpackCommandsInSteps(payload));

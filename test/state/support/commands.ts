@@ -4,7 +4,10 @@
  */
 import { byteString } from '../../../src/base/bytes.ts';
 import type { Prng } from '../../../src/base/prng.ts';
-import { encodeCommand, packCommands } from '../../../src/state/commands/codec.ts';
+import { encodeMembership } from '../../../src/raft/confchange/membership.ts';
+import type { Entry } from '../../../src/raft/entry.ts';
+import type { LeaseObserver, StateMachine } from '../../../src/state/state-machine.ts';
+import { encodeCommand, packCommands } from '../../../src/store/commands/codec.ts';
 import type {
   Command,
   Compare,
@@ -14,13 +17,10 @@ import type {
   StampedLease,
   Txn,
   TxnOp,
-} from '../../../src/state/commands/command.ts';
-import type { AppliedCommand, Outcome } from '../../../src/state/commands/outcome.ts';
-import { defaultRange } from '../../../src/state/mvcc/range.ts';
-import type { Position } from '../../../src/state/mvcc/revision.ts';
-import type { LeaseObserver, StateMachine } from '../../../src/state/state-machine.ts';
-import type { Entry } from '../../../src/storage/format/entry.ts';
-import { encodeMembership } from '../../../src/storage/format/membership.ts';
+} from '../../../src/store/commands/command.ts';
+import type { AppliedCommand, Outcome } from '../../../src/store/commands/outcome.ts';
+import { defaultRange } from '../../../src/store/mvcc/range.ts';
+import type { Position } from '../../../src/store/mvcc/revision.ts';
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 export const text = (value: Uint8Array): string => byteString(value);

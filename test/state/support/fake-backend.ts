@@ -1,8 +1,8 @@
 /** An in-memory backend that applies batches and returns its records in key order. */
 import { compareBytes } from '../../../src/base/bytes.ts';
-import { loadState } from '../../../src/state/load/state-loader.ts';
+import { loadState } from '../../../src/state/state-loader.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { BackendBatch, BackendRecord } from '../../../src/storage/format/backend.ts';
+import type { BackendBatch, BackendRecord } from '../../../src/store/backend.ts';
 
 export class FakeBackend {
   readonly #records = new Map<string, BackendRecord>();

@@ -1,7 +1,7 @@
 /** Compares txns that grant leases with the model (L18). The mutation tests use this; the model test covers more. */
 import { Prng } from '../../../src/base/prng.ts';
+import { decodeMembership } from '../../../src/raft/confchange/membership.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import { decodeMembership } from '../../../src/storage/format/membership.ts';
 import { isEqual, show } from '../../sim/checks/equal.ts';
 import { fail } from '../../sim/checks/fail.ts';
 import { del, MachineDriver, put, randomLog, txn } from './commands.ts';

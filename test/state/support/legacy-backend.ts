@@ -1,7 +1,8 @@
 /** Converts backend records to format 2, which was written before release 0.1.0. Only the meta record's layout and digest differ. */
-import { RecordSum } from '../../../src/state/schema/record-sum.ts';
-import { sealRecord } from '../../../src/state/schema/records.ts';
-import type { BackendRecord } from '../../../src/storage/format/backend.ts';
+
+import type { BackendRecord } from '../../../src/store/backend.ts';
+import { RecordSum } from '../../../src/store/schema/record-sum.ts';
+import { sealRecord } from '../../../src/store/schema/records.ts';
 
 /** The meta record of a state that was never compacted and has no alarm, in format 2. */
 export function toLegacyMeta(meta: BackendRecord): BackendRecord {

@@ -1,8 +1,8 @@
 /** Checks paginated lease listing under concurrent grants and revokes (L15). */
 import { Prng } from '../../../src/base/prng.ts';
 import type { LeaseSearch } from '../../../src/lessor/search.ts';
-import { toInterval } from '../../../src/state/mvcc/key-index.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
+import { toInterval } from '../../../src/store/mvcc/key-index.ts';
 import { fail } from '../../sim/checks/fail.ts';
 import { MachineDriver, put } from './commands.ts';
 

@@ -1,5 +1,5 @@
 /** Converts the state machine's results to the model's format, which uses strings and short field names. */
-import type { KeyValue, Outcome } from '../../../src/state/commands/outcome.ts';
+import type { KeyValue, Outcome } from '../../../src/store/commands/outcome.ts';
 import { text } from './commands.ts';
 import type { ModelValue } from './model.ts';
 

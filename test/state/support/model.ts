@@ -2,7 +2,9 @@
  * A naive reference model of the state machine. It copies a Map at every revision and finds a lease's keys by scanning. It shares only
  * types with the implementation.
  */
-import type { Caller } from '../../../src/state/auth/caller.ts';
+
+import type { Membership } from '../../../src/raft/confchange/membership.ts';
+import type { Caller } from '../../../src/store/commands/caller.ts';
 import type {
   Command,
   Compare,
@@ -11,9 +13,8 @@ import type {
   Range,
   StampedLease,
   Txn,
-} from '../../../src/state/commands/command.ts';
-import { type DeleteCause, type DeleteInfo, deleteCauses } from '../../../src/state/mvcc/delete-cause.ts';
-import type { Membership } from '../../../src/storage/format/membership.ts';
+} from '../../../src/store/commands/command.ts';
+import { type DeleteCause, type DeleteInfo, deleteCauses } from '../../../src/store/mvcc/delete-cause.ts';
 import { AuthModel } from '../auth/auth-model.ts';
 import { text } from './commands.ts';
 

@@ -1,10 +1,10 @@
 /** Builds backend records and version packs for tests. */
 import { BufferView } from '../../../src/base/binary/buffer-view.ts';
-import { readPack } from '../../../src/state/schema/version-pack.ts';
-import { VERSION_FAMILY } from '../../../src/state/schema/version-record.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
-import type { BackendRecord, RecordOrPack } from '../../../src/storage/format/backend.ts';
-import type { RecordPack } from '../../../src/storage/format/record-pack.ts';
+import type { BackendRecord, RecordOrPack } from '../../../src/store/backend.ts';
+import type { RecordPack } from '../../../src/store/schema/record-pack.ts';
+import { readPack } from '../../../src/store/schema/version-pack.ts';
+import { VERSION_FAMILY } from '../../../src/store/schema/version-record.ts';
 import { MachineDriver, put } from './commands.ts';
 import { FakeBackend } from './fake-backend.ts';
 

@@ -2,9 +2,9 @@ import { expect, test, vi } from 'vitest';
 import { watchCachedBatchBytesMax, watchRevisionsPerPullMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import { runToCompletion, type Steps } from '../../../src/base/steps.ts';
-import { type EventView, type LargeRevisionEvents, toEventViews } from '../../../src/state/mvcc/events.ts';
 import { eventsPerPullMax, type PullResult, WatchHub, type WatchRejection } from '../../../src/state/watch/hub.ts';
 import { Watcher, type WatchSpec } from '../../../src/state/watch/watcher.ts';
+import { type EventView, type LargeRevisionEvents, toEventViews } from '../../../src/store/mvcc/events.ts';
 import { spec, TestHistory } from './test-history.ts';
 
 function expectWatcher(result: Watcher | WatchRejection): Watcher {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.ts';
-import type { Interval } from '../../../src/state/mvcc/key-index.ts';
 import { RangeIndex } from '../../../src/state/watch/range-index.ts';
+import type { Interval } from '../../../src/store/mvcc/key-index.ts';
 
 const hits = <T>(ranges: RangeIndex<T>, key: string): T[] => {
   const found: T[] = [];

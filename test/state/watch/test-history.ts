@@ -1,10 +1,10 @@
 /** A `History` that the watch tests write to directly. */
 
-import { NO_LEASE } from '../../../src/state/commands/command.ts';
-import { History } from '../../../src/state/mvcc/history.ts';
-import { KeyTable } from '../../../src/state/mvcc/memory/key-table.ts';
-import { Revisions } from '../../../src/state/mvcc/revision.ts';
 import type { WatchSpec } from '../../../src/state/watch/watcher.ts';
+import { NO_LEASE } from '../../../src/store/commands/command.ts';
+import { History } from '../../../src/store/mvcc/history.ts';
+import { KeyTable } from '../../../src/store/mvcc/memory/key-table.ts';
+import { Revisions } from '../../../src/store/mvcc/revision.ts';
 
 const latin1 = (text: string): Uint8Array => Buffer.from(text, 'latin1');
 

@@ -6,8 +6,8 @@ import { backendOpsPerStepMax } from '../../../src/base/limits.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { writeAtomically } from '../../../src/storage/backend/leveldb/batch.ts';
 import { mergeTables } from '../../../src/storage/backend/leveldb/table-merge.ts';
-import type { BackendOp, BackendOps, BackendRecord } from '../../../src/storage/format/backend.ts';
-import { type BackendHarness, backendContract } from '../format/backend-contract.ts';
+import type { BackendOp, BackendOps, BackendRecord } from '../../../src/store/backend.ts';
+import { type BackendHarness, backendContract } from '../../format/backend-contract.ts';
 import { scratchDirectory } from '../scratch.ts';
 
 vi.mock('../../../src/storage/backend/leveldb/batch.ts', { spy: true });

@@ -11,7 +11,7 @@ import { StateMachine } from '../../../src/state/state-machine.ts';
 import { DiskBackend } from '../../../src/storage/backend/backend.ts';
 import { LoadThreads, workersOnlyBytesMin } from '../../../src/storage/backend/load-threads.ts';
 import { createBackend, readBackend } from '../../../src/storage/backend/open.ts';
-import type { BackendOp } from '../../../src/storage/format/backend.ts';
+import type { BackendOp } from '../../../src/store/backend.ts';
 import { del, MachineDriver, put } from '../../state/support/commands.ts';
 import { scratchDirectory } from '../scratch.ts';
 

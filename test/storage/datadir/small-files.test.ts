@@ -2,6 +2,7 @@
 import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import type { Membership } from '../../../src/raft/confchange/membership.ts';
 import {
   formatChecksummed,
   parseChecksummed,
@@ -20,7 +21,6 @@ import {
 import { formatKnownBoots, KnownBoots, parseKnownBoots } from '../../../src/storage/datadir/known-boots.ts';
 import { formatMembers, parseMembers, readMembers, refreshMembers } from '../../../src/storage/datadir/members-file.ts';
 import { PeerSecretsFile } from '../../../src/storage/datadir/peer-secrets.ts';
-import type { Membership } from '../../../src/storage/format/membership.ts';
 import { pathExists } from '../../../src/storage/fs/durable.ts';
 import { scratchDirectory } from '../scratch.ts';
 

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { diskReserveBytes } from '../../../src/base/limits.ts';
-import { segmentName } from '../../../src/storage/format/wal-segment.ts';
+import { segmentName } from '../../../src/format/wal-segment.ts';
 import { computeFreeBytes, measureSpace } from '../../../src/storage/fs/space.ts';
 import { fsWalProvider } from '../../../src/storage/wal/fs-wal.ts';
 import { realWalSyscalls } from '../../../src/storage/wal/segment-files.ts';

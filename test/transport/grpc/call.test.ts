@@ -2,9 +2,9 @@
 import { connect } from 'node:http2';
 import { expect, test, vi } from 'vitest';
 import { wire } from '../../../src/api/wire/messages.ts';
+import type { RequestHeaders } from '../../../src/http2/request-headers.ts';
+import type { Stream } from '../../../src/http2/stream.ts';
 import { Call, type CallConnection } from '../../../src/transport/grpc/call.ts';
-import type { RequestHeaders } from '../../../src/transport/http2/request-headers.ts';
-import type { Stream } from '../../../src/transport/http2/stream.ts';
 import { bytes, Fixture, framed, until } from '../../api/wire-client.ts';
 
 const methods = ['KV/Put', 'Lease/LeaseKeepAlive', 'Watch/Watch', 'Maintenance/Snapshot', 'No/Such'];

@@ -5,11 +5,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { LargeResponse } from '../../../src/api/wire/encode/large-response.ts';
-import { grpcPrefixBytes } from '../../../src/api/wire/transport.ts';
 import { responsePartBytes } from '../../../src/base/limits.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
+import type { Stream } from '../../../src/http2/stream.ts';
 import { type ResponseTarget, sendLargeResponse } from '../../../src/transport/grpc/large-response.ts';
-import type { Stream } from '../../../src/transport/http2/stream.ts';
+import { grpcPrefixBytes } from '../../../src/transport/rpc/service.ts';
 
 const parts = 40;
 

@@ -8,8 +8,7 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node
 import { connect as connectSocket, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { RpcError } from '../../../src/api/wire/errors.ts';
-import type { ConnectionLiveness, ServiceTable } from '../../../src/api/wire/transport.ts';
+import { transportErrors } from '../../../src/api/wire/errors.ts';
 import {
   clientSocketBytesMax,
   grpcGoawayMsMax,
@@ -20,13 +19,15 @@ import {
 import { Prng } from '../../../src/base/prng.ts';
 import { ClientListener, type ListenerOptions } from '../../../src/transport/grpc/listener/client-listener.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../../src/transport/grpc/server.ts';
+import type { ConnectionLiveness, ServiceTable } from '../../../src/transport/rpc/service.ts';
+import { RpcError } from '../../../src/transport/rpc/status.ts';
 import { readBytesPerIterationMax } from '../../../src/transport/socket/direct-socket.ts';
 import { longTurnMsMin, recordTurn } from '../../../src/transport/socket/long-turn.ts';
 import { bytes, framed, text, until } from '../../api/wire-client.ts';
 import { http2Preface } from '../../cluster/support/helpers.ts';
+import { data, headers, literals, ping, requestFields, reset } from '../../http2/client.ts';
 import { collectGarbage } from '../../support/collect-garbage.ts';
 import { createUploadAccount } from '../../support/upload-account.ts';
-import { data, headers, literals, ping, requestFields, reset } from '../http2/client.ts';
 
 /** What the stub services observed. */
 interface Observations {
@@ -133,7 +134,11 @@ const serve = async (
   seen.aborted = 0;
   seen.metadata = [];
   const limits = { receiveBytesMax: 4_000_000, streamBufferBytesMax: 256 * 1024, streamsPerConnectionMax: 100 };
-  const http2 = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error), ...options });
+  const http2 = new GrpcServer(table, {
+    ...limits,
+    errors: transportErrors((error) => void bugs.push(error)),
+    ...options,
+  });
   const http1 = { serve: () => {}, drain: () => {}, close: () => {} };
   const listener = new ClientListener({ ...accept, servers: { http1, http2 } });
   const { port } = await listener.listen('127.0.0.1', 0);
@@ -374,7 +379,7 @@ function requestMuch(pieces: number): Buffer {
 /** Serves a socket without a listener or a send budget. */
 function serveSocket(socket: Socket, receiveBytesMax = 1_000, streamsPerConnectionMax = 1): void {
   const limits = { receiveBytesMax, streamBufferBytesMax: 1_000, streamsPerConnectionMax };
-  const server = new GrpcServer(table, { ...limits, onBug: (error) => void bugs.push(error) });
+  const server = new GrpcServer(table, { ...limits, errors: transportErrors((error) => void bugs.push(error)) });
   open.push(server);
   server.serve({
     socket,

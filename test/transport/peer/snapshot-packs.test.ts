@@ -3,8 +3,8 @@
  * @module-tag slow
  */
 import { expect, test, vi } from 'vitest';
-import type { RecordOrPack } from '../../../src/storage/format/backend.ts';
-import { RecordPack } from '../../../src/storage/format/record-pack.ts';
+import type { RecordOrPack } from '../../../src/store/backend.ts';
+import { RecordPack } from '../../../src/store/schema/record-pack.ts';
 import {
   readSnapshotEnd,
   readSnapshotPacks,

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { snapshotFrameBytesMax } from '../../../src/base/limits.ts';
 import { Prng } from '../../../src/base/prng.ts';
 import type { SnapshotHeader } from '../../../src/raft/message.ts';
-import type { BackendRecord } from '../../../src/storage/format/backend.ts';
+import type { BackendRecord } from '../../../src/store/backend.ts';
 import {
   readSnapshotEnd,
   readSnapshotHeader,

@@ -7,7 +7,7 @@
 import protobuf from 'protobufjs';
 import { asBuffer } from '../../../base/bytes.ts';
 import { responsePartBytes } from '../../../base/limits.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import type { LargeResponse, Piece } from '../../wire/encode/large-response.ts';
 import { protobufToJson } from './encode.ts';
 import type { JsonField, JsonMessage } from './schema.ts';

@@ -3,8 +3,8 @@
  * KeyValue.
  */
 import { responsePartBytes } from '../../../base/limits.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
-import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
+import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
 import { putCopy, putInt64Field, putLength } from './fields.ts';
 import { putBytesPrefix, putRevisionFields, putVersion, versionSize } from './version.ts';
 import { putVersionFast } from './version-fast-path.ts';

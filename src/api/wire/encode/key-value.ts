@@ -1,7 +1,7 @@
 /** Encodes mvccpb.KeyValue and mvccpb.Event by hand, for ranges and watches. */
 
-import type { KeyValue } from '../../../state/commands/outcome.ts';
-import type { EventView } from '../../../state/mvcc/events.ts';
+import type { KeyValue } from '../../../store/commands/outcome.ts';
+import type { EventView } from '../../../store/mvcc/events.ts';
 import {
   bigIntFieldSize,
   bytesFieldSize,

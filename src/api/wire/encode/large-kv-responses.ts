@@ -3,7 +3,7 @@
  * protobuf fields. The literal numbers are the field numbers of etcd's rpc.proto.
  */
 import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.ts';
-import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../state/commands/outcome.ts';
+import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../store/commands/outcome.ts';
 import { lengthFieldSize, numberField, putCopy, putLength } from './fields.ts';
 import { LargeResponse, type NestedMessage, type Piece } from './large-response.ts';
 import { encodeOpResponse, encodeRevisionHeader, InnerHeaders, type OpResult, opFields } from './responses.ts';

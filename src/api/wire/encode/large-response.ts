@@ -6,10 +6,11 @@
 import { assert } from '../../../base/assert.ts';
 import { responsePartBytes } from '../../../base/limits.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { VersionRefs } from '../../../state/commands/outcome.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
-import { readScheduler } from '../read-scheduler.ts';
-import { ChunkWriter, piecesPerChunkMax, versionOverheadBytesMax } from './chunk-writer.ts';
+import type { VersionRefs } from '../../../store/commands/outcome.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
+import { readScheduler } from '../../../transport/rpc/read-scheduler.ts';
+import type { ChunkedMessage } from '../../../transport/rpc/service.ts';
+import { ChunkWriter, piecesPerChunkMax, recycleChunk, versionOverheadBytesMax } from './chunk-writer.ts';
 import { lengthFieldSize, putCopy, putLength } from './fields.ts';
 import { versionFieldSize } from './version.ts';
 
@@ -43,7 +44,7 @@ const piecesPerStep = 256;
 
 const sizeInvariant = 'the encoded size of a response must equal its measured size';
 
-export class LargeResponse {
+export class LargeResponse implements ChunkedMessage {
   #pieces: readonly Piece[] = [];
   readonly #builder: Steps<readonly Piece[]> | undefined;
   #length = 0;
@@ -77,7 +78,10 @@ export class LargeResponse {
     if (writer.offset > 0) yield writer.take();
   }
 
-  /** Encodes the response into a single buffer. */
+  recycle(chunk: Uint8Array): void {
+    recycleChunk(chunk);
+  }
+
   toBytes(): Uint8Array {
     const writer = new ChunkWriter(this.#length);
     this.#put(this.pieces, writer);

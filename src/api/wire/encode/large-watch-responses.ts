@@ -3,12 +3,12 @@
  * with that of `WatchResponses`, which encodes all other revisions.
  */
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
-import type { LargeRevisionEvents } from '../../../state/mvcc/events.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
-import { sendLarge } from '../framed-messages.ts';
-import { readScheduler } from '../read-scheduler.ts';
-import type { Outgoing } from '../transport.ts';
+import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
+import type { LargeRevisionEvents } from '../../../store/mvcc/events.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
+import { sendLarge } from '../../../transport/rpc/framed-messages.ts';
+import { readScheduler } from '../../../transport/rpc/read-scheduler.ts';
+import type { Outgoing } from '../../../transport/rpc/service.ts';
 import { lengthFieldSize, numberField } from './fields.ts';
 import { LargeResponse, type Piece, piecesSize } from './large-response.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';

@@ -3,7 +3,7 @@
 import type { Sequence } from '../../../base/collections/paged-list.ts';
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
 import type { FoundLease } from '../../../lessor/search.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import {
   bigIntFieldSize,
   lengthFieldSize,

@@ -4,8 +4,8 @@
  * on every access, so each is read only once.
  */
 
-import { isPlainPut, type KeyValue, type TxnOpResult, type TxnResult } from '../../../state/commands/outcome.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
+import { isPlainPut, type KeyValue, type TxnOpResult, type TxnResult } from '../../../store/commands/outcome.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
 import {
   bigIntFieldSize,
   lengthFieldSize,

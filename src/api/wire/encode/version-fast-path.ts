@@ -1,7 +1,7 @@
 /**
  * A fast path for measuring and encoding the most common key versions: a key of up to 511 bytes, a value below 64 KiB, and revisions and
  * version from 1 to 2^31 - 1. It directly reads the 32-bit words of the `Block`, the buffer into which the store packs versions
- * (state/mvcc/memory/block.ts), and calls only functions that V8 inlines.
+ * (store/mvcc/memory/block.ts), and calls only functions that V8 inlines.
  *
  * Word 1 of a version is its mod revision, word 2 has its flags, and word 3 the lengths of its key and value. After the header come the
  * lease and the counters (create revision and version), each only if its flag is set. These two flags equal their fields' sizes in words.
@@ -13,7 +13,7 @@ import {
   HEADER_WORDS,
   narrowKeyLength,
   narrowValueLength,
-} from '../../../state/mvcc/memory/block.ts';
+} from '../../../store/mvcc/memory/block.ts';
 import { bytesType, int64Size, putInt64, varintType } from './fields.ts';
 
 /** The bits of word 2 that rule out the fast path: the flags of uncommon layouts, and the high part of the revision. */

@@ -1,10 +1,10 @@
 /**
  * Encodes key versions as KeyValue fields, directly from their blocks: the buffers into which the store packs them
- * (state/mvcc/memory/block.ts).
+ * (store/mvcc/memory/block.ts).
  */
 import { copyWords, wordCopyBytesMax } from '../../../base/binary/buffer-view.ts';
-import type { KeyVersion } from '../../../state/mvcc/memory/key-version.ts';
-import { VersionFields } from '../../../state/mvcc/memory/version-fields.ts';
+import type { KeyVersion } from '../../../store/mvcc/memory/key-version.ts';
+import { VersionFields } from '../../../store/mvcc/memory/version-fields.ts';
 import {
   bytesFieldSize,
   int64FieldSize,

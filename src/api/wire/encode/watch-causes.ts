@@ -3,7 +3,7 @@
  * expired or was revoked. They are omitted if no event of the response has a cause.
  */
 import { PauseCounter, type Steps } from '../../../base/steps.ts';
-import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
+import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
 import { bytesType, int64Size, putInt64, putVarint, splitInt64, varintSizeMax } from './fields.ts';
 
 const [causesFieldNumber, endedLeasesFieldNumber] = [100, 101];

@@ -5,10 +5,10 @@
  */
 import { watchCachedBatchBytesMax, watchEventCacheBytesMax } from '../../../base/limits.ts';
 import { runToCompletion } from '../../../base/steps.ts';
-import type { DeleteInfo } from '../../../state/mvcc/delete-cause.ts';
-import type { EventView } from '../../../state/mvcc/events.ts';
-import { FramedMessages, totalLength } from '../framed-messages.ts';
-import { grpcPrefixBytes } from '../transport.ts';
+import type { DeleteInfo } from '../../../store/mvcc/delete-cause.ts';
+import type { EventView } from '../../../store/mvcc/events.ts';
+import { FramedMessages, totalLength } from '../../../transport/rpc/framed-messages.ts';
+import { grpcPrefixBytes } from '../../../transport/rpc/service.ts';
 import { bigIntFieldSize, numberField, putBigIntField, putCopy } from './fields.ts';
 import { encodeEventField, sharedBytesMin } from './key-value.ts';
 import { causeBytesMax, encodeCauses, noCauses } from './watch-causes.ts';

@@ -10,8 +10,8 @@
 import type { Level } from 'level';
 import { backendOpsPerStepMax } from '../../../base/limits.ts';
 import type { DirectoryHandle } from '../../../platform/files.ts';
-import { decodePartialWrite, encodePartialWrite, partialWriteKey } from '../../../state/schema/partial-write-record.ts';
-import type { BackendOps } from '../../format/backend.ts';
+import type { BackendOps } from '../../../store/backend.ts';
+import { decodePartialWrite, encodePartialWrite, partialWriteKey } from '../../../store/schema/partial-write-record.ts';
 
 export type Database = Level<Uint8Array, Uint8Array>;
 type Batch = ReturnType<Database['batch']>;

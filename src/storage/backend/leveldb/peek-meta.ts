@@ -5,9 +5,9 @@
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { valueCost } from '../../../base/steps.ts';
-import type { MetaRecord, UnknownRecord } from '../../../state/schema/meta-record.ts';
-import { RecordChecker } from '../../../state/schema/record-checker.ts';
-import { decodeRecord } from '../../../state/schema/records.ts';
+import type { MetaRecord, UnknownRecord } from '../../../store/schema/meta-record.ts';
+import { RecordChecker } from '../../../store/schema/record-checker.ts';
+import { decodeRecord } from '../../../store/schema/records.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { readLogRecords } from './log-records.ts';
 import { keyTagBytes, tablesInUse } from './manifest.ts';

@@ -1,6 +1,6 @@
 /**
  * The LevelDB part of the backend: one synced batch at a time, and consistent reads for snapshots. `BackendVerifier`
- * (`state/schema/verifier.ts`) verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is
+ * (`store/schema/verifier.ts`) verifies the records. LevelDB's repair is never used, because its checks are too weak; a damaged backend is
  * rebuilt instead. Invariants (docs/internals/invariants.md): S1 (a write is synced before it resolves), D3 (a batch is atomic).
  */
 
@@ -8,7 +8,7 @@ import { Level } from 'level';
 import { assert } from '../../../base/assert.ts';
 import { backendScanRecordsMax } from '../../../base/limits.ts';
 import { type DirectoryHandle, openDirectory } from '../../../platform/files.ts';
-import type { BackendBatch, BackendRecord } from '../../format/backend.ts';
+import type { BackendBatch, BackendRecord } from '../../../store/backend.ts';
 import { withDescriptorRetry } from '../../fs/descriptors.ts';
 import type { ExpectedFiles } from '../../scrub/level-metadata.ts';
 import { type Database, dropPartialBatch, writeAtomically, writeInParts } from './batch.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import { LastKey } from '../../../base/binary/key-order.ts';
 import { asBuffer, compareBytes, emptyBytes } from '../../../base/bytes.ts';
-import type { ContiguousRecord } from '../../format/contiguous-record.ts';
+import type { ContiguousRecord } from '../../../store/schema/contiguous-record.ts';
 import { isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
 import { TimeSlice } from '../../time-slice.ts';

@@ -2,7 +2,7 @@
 
 import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
 import { compareViews } from '../../../base/binary/key-order.ts';
-import { ContiguousRecord } from '../../format/contiguous-record.ts';
+import { ContiguousRecord } from '../../../store/schema/contiguous-record.ts';
 import { keyTagBytes } from './manifest.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
 

@@ -1,7 +1,7 @@
 /**
  * The catalog is a set of LevelDB records that list the backend's version files, and the versions that compaction has swept (deleted) from
  * each. The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
- * layouts. Each ends in a CRC-32, like those of `state/schema/records.ts`.
+ * layouts. Each ends in a CRC-32, like those of `store/schema/records.ts`.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
  *
  *     record  key                        | value
@@ -10,11 +10,12 @@
  *
  * `first` is a revision and sub-revision. A file holds the versions from its own `first` up to that of the next file.
  */
-import { CRC_BYTES, readUint64, writeUint64 } from '../../../state/schema/fields.ts';
-import { RecordChecker } from '../../../state/schema/record-checker.ts';
-import { sealRecord } from '../../../state/schema/records.ts';
-import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
-import type { BackendOp, BackendRecord } from '../../format/backend.ts';
+
+import type { BackendOp, BackendRecord } from '../../../store/backend.ts';
+import { CRC_BYTES, readUint64, writeUint64 } from '../../../store/schema/fields.ts';
+import { RecordChecker } from '../../../store/schema/record-checker.ts';
+import { sealRecord } from '../../../store/schema/records.ts';
+import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../store/schema/version-record.ts';
 import { VersionFileError } from '../errors.ts';
 
 /** The catalog's keys are in [from, to). */

@@ -10,13 +10,13 @@
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import { crc32 } from '../../../base/binary/crc.ts';
-import { CRC_BYTES } from '../../../state/schema/fields.ts';
-import { readPack, versionEnd } from '../../../state/schema/version-pack.ts';
-import { VERSION_KEY_BYTES } from '../../../state/schema/version-record.ts';
-import type { RecordOrPack } from '../../format/backend.ts';
-import { recordsByteLength } from '../../format/contiguous-record.ts';
-import { RecordPack, SIZE_BYTES } from '../../format/record-pack.ts';
-import { PAGE_BYTES, roundUpToPage } from '../../format/wal-segment.ts';
+import { PAGE_BYTES, roundUpToPage } from '../../../format/wal-segment.ts';
+import type { RecordOrPack } from '../../../store/backend.ts';
+import { recordsByteLength } from '../../../store/schema/contiguous-record.ts';
+import { CRC_BYTES } from '../../../store/schema/fields.ts';
+import { RecordPack, SIZE_BYTES } from '../../../store/schema/record-pack.ts';
+import { readPack, versionEnd } from '../../../store/schema/version-pack.ts';
+import { VERSION_KEY_BYTES } from '../../../store/schema/version-record.ts';
 import { VersionFileError } from '../errors.ts';
 import type { FileBytes } from './file-bytes.ts';
 

@@ -18,7 +18,7 @@ import {
 } from '../../../base/limits.ts';
 import { SharedLimit } from '../../../base/shared-limit.ts';
 import { type UploadAccount, UploadBudget, type UploadLimits } from '../../../base/upload-budget.ts';
-import { clientConnectionLimit } from '../../../ops/open-files.ts';
+import { clientConnectionLimit } from '../../socket/open-files.ts';
 import { peek } from '../../socket/peek.ts';
 import { remoteHost } from '../../socket/remote-host.ts';
 import type { TlsAcceptor } from '../../tls/acceptor.ts';

@@ -8,7 +8,7 @@
  * Stored and wire names call a secret a "mark". A boot is one start of a member, identified by a counter and a random boot token.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import type { MemberId } from '../../../storage/format/entry.ts';
+import type { MemberId } from '../../../raft/entry.ts';
 import type { ByteReader } from '../wire/byte-reader.ts';
 import type { ByteWriter } from '../wire/byte-writer.ts';
 import type { Hello } from './hello.ts';

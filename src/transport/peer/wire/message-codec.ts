@@ -18,8 +18,8 @@ import type {
   SpaceStatus,
   TtlTransfer,
 } from '../../../node/peer-message.ts';
-import type { Entry, EntryKind } from '../../../storage/format/entry.ts';
-import { changeRejections } from '../../../storage/format/member-change.ts';
+import { changeRejections } from '../../../raft/confchange/member-change.ts';
+import type { Entry, EntryKind } from '../../../raft/entry.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { messageTypes } from './message-types.ts';

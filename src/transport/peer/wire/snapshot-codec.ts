@@ -8,10 +8,10 @@
 
 import { BufferView } from '../../../base/binary/buffer-view.ts';
 import type { SnapshotHeader } from '../../../raft/message.ts';
-import { readPack } from '../../../state/schema/version-pack.ts';
-import type { BackendRecord, RecordOrPack } from '../../../storage/format/backend.ts';
-import { recordsByteLength } from '../../../storage/format/contiguous-record.ts';
-import type { RecordPack } from '../../../storage/format/record-pack.ts';
+import type { BackendRecord, RecordOrPack } from '../../../store/backend.ts';
+import { recordsByteLength } from '../../../store/schema/contiguous-record.ts';
+import type { RecordPack } from '../../../store/schema/record-pack.ts';
+import { readPack } from '../../../store/schema/version-pack.ts';
 import { ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 

@@ -9,8 +9,8 @@ import { jsonString, quoteGoByte } from '../../../../src/api/gateway/json/go-quo
 import { JsonScanner } from '../../../../src/api/gateway/json/scanner.ts';
 import { JsonTypes } from '../../../../src/api/gateway/json/schema.ts';
 import { declaredMethods, lookupType, methodTypes } from '../../../../src/api/wire/codec.ts';
-import { RpcError } from '../../../../src/api/wire/errors.ts';
 import { Prng } from '../../../../src/base/prng.ts';
+import { RpcError } from '../../../../src/transport/rpc/status.ts';
 import { randomRequest } from '../../random-requests.ts';
 import { mutateText, randomJson } from '../random-json.ts';
 

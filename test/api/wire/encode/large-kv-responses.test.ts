@@ -13,10 +13,10 @@ import type { LargeResponse } from '../../../../src/api/wire/encode/large-respon
 import { encodeSingleKeyResponse } from '../../../../src/api/wire/encode/version.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { responsePartBytes } from '../../../../src/base/limits.ts';
-import type { TxnOpResult, VersionRefs } from '../../../../src/state/commands/outcome.ts';
-import type { KeyVersion } from '../../../../src/state/mvcc/memory/key-version.ts';
-import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
-import { toKeyValues } from '../../../../src/state/mvcc/results.ts';
+import type { TxnOpResult, VersionRefs } from '../../../../src/store/commands/outcome.ts';
+import type { KeyVersion } from '../../../../src/store/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../../../src/store/mvcc/memory/version-writer.ts';
+import { toKeyValues } from '../../../../src/store/mvcc/results.ts';
 import { FakeMember } from '../../fake-member.ts';
 import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './reference-responses.ts';
 

@@ -12,8 +12,8 @@ import { buildLargeWatchResponses } from '../../../../src/api/wire/encode/large-
 import { EventCache, WatchResponses, watchIdField } from '../../../../src/api/wire/encode/watch-responses.ts';
 import { emptyBytes } from '../../../../src/base/bytes.ts';
 import { runToCompletion, type Steps } from '../../../../src/base/steps.ts';
-import { type LargeRevisionEvents, toEventViews } from '../../../../src/state/mvcc/events.ts';
-import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
+import { type LargeRevisionEvents, toEventViews } from '../../../../src/store/mvcc/events.ts';
+import { createDetachedVersion } from '../../../../src/store/mvcc/memory/version-writer.ts';
 import { FakeMember } from '../../fake-member.ts';
 import { sentMessages } from '../sent-messages.ts';
 

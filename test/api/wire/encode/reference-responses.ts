@@ -9,7 +9,7 @@ import type {
   RangeResult,
   TxnOpResult,
   TxnResult,
-} from '../../../../src/state/commands/outcome.ts';
+} from '../../../../src/store/commands/outcome.ts';
 
 type Header = Sparse<HeaderMessage>;
 

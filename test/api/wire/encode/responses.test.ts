@@ -11,8 +11,8 @@ import {
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';
-import type { KeyValue, TxnOpResult, TxnResult } from '../../../../src/state/commands/outcome.ts';
-import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
+import type { KeyValue, TxnOpResult, TxnResult } from '../../../../src/store/commands/outcome.ts';
+import { createDetachedVersion } from '../../../../src/store/mvcc/memory/version-writer.ts';
 import { FakeMember } from '../../fake-member.ts';
 import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './reference-responses.ts';
 

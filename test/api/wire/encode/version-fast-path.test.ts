@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { fastVersionSize, putVersionFast, smallFieldSize } from '../../../../src/api/wire/encode/version-fast-path.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
-import type { KeyVersion, VersionContent } from '../../../../src/state/mvcc/memory/key-version.ts';
-import { createDetachedVersion } from '../../../../src/state/mvcc/memory/version-writer.ts';
-import { toKeyValue } from '../../../../src/state/mvcc/results.ts';
+import type { KeyVersion, VersionContent } from '../../../../src/store/mvcc/memory/key-version.ts';
+import { createDetachedVersion } from '../../../../src/store/mvcc/memory/version-writer.ts';
+import { toKeyValue } from '../../../../src/store/mvcc/results.ts';
 import { rangeResponse } from './reference-responses.ts';
 
 const int32Max = 2 ** 31 - 1;

@@ -11,11 +11,11 @@ import {
 } from '../../../../src/api/wire/encode/watch-responses.ts';
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
-import { grpcPrefixBytes } from '../../../../src/api/wire/transport.ts';
 import { watchCachedBatchBytesMax } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import type { KeyValue } from '../../../../src/state/commands/outcome.ts';
-import type { EventView } from '../../../../src/state/mvcc/events.ts';
+import type { KeyValue } from '../../../../src/store/commands/outcome.ts';
+import type { EventView } from '../../../../src/store/mvcc/events.ts';
+import { grpcPrefixBytes } from '../../../../src/transport/rpc/service.ts';
 import { sentMessages } from '../sent-messages.ts';
 
 interface TestCase {

@@ -1,7 +1,8 @@
 /** Fake Raft members whose state is set by the test, so that they can violate invariants in ways that the real core never does. */
+
+import { type Configuration, encodeMembership } from '../../../../src/raft/confchange/membership.ts';
+import type { Entry, HardState, Index, MemberId, Term } from '../../../../src/raft/entry.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
-import type { Entry, HardState, Index, MemberId, Term } from '../../../../src/storage/format/entry.ts';
-import { type Configuration, encodeMembership } from '../../../../src/storage/format/membership.ts';
 import { MessageChecks } from '../raft/message-checks.ts';
 import { type ObservedRaftMember, RaftChecks } from '../raft/raft-checks.ts';
 

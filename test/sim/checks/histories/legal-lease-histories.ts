@@ -1,5 +1,5 @@
 /** Lease histories that look suspicious but are legal. */
-import type { Command } from '../../../../src/state/commands/command.ts';
+import type { Command } from '../../../../src/store/commands/command.ts';
 import { put } from '../../../state/support/commands.ts';
 import { type HistoryCase, Scenario } from './scenario.ts';
 

@@ -1,5 +1,5 @@
 /** Legal and illegal histories of locks and elections: F1 to F4. */
-import type { Outcome } from '../../../../src/state/commands/outcome.ts';
+import type { Outcome } from '../../../../src/store/commands/outcome.ts';
 import { bytes, compare, del, put, txn } from '../../../state/support/commands.ts';
 import type { LockRecord } from '../../history.ts';
 import { LockChecks } from '../lock-checks.ts';

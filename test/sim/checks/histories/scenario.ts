@@ -2,12 +2,13 @@
  * Builds handwritten histories to test the checkers themselves. Requests, responses and log entries are fed to the checks in time order, as
  * in a simulation run. The state machine is the real one unless a case overrides parts of it.
  */
-import { encodeCommand, packCommands } from '../../../../src/state/commands/codec.ts';
-import type { Command, LeaseId } from '../../../../src/state/commands/command.ts';
-import type { AppliedCommand, Outcome } from '../../../../src/state/commands/outcome.ts';
-import type { EventView } from '../../../../src/state/mvcc/events.ts';
+
+import type { Entry } from '../../../../src/raft/entry.ts';
 import { StateMachine } from '../../../../src/state/state-machine.ts';
-import type { Entry } from '../../../../src/storage/format/entry.ts';
+import { encodeCommand, packCommands } from '../../../../src/store/commands/codec.ts';
+import type { Command, LeaseId } from '../../../../src/store/commands/command.ts';
+import type { AppliedCommand, Outcome } from '../../../../src/store/commands/outcome.ts';
+import type { EventView } from '../../../../src/store/mvcc/events.ts';
 import { bytes, range } from '../../../state/support/commands.ts';
 import type { CallRecord, CallResult, ClientCall, WatchRecord } from '../../history.ts';
 import type { RunContext } from '../../observer.ts';

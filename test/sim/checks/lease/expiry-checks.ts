@@ -7,8 +7,9 @@
  * L7: a leader change extends a lease by a bounded time, and a lease has one decision in flight at a time.
  * L14: commands are bounded in size and in deadline order.
  */
-import type { LeaseId } from '../../../../src/state/commands/command.ts';
-import type { Index, Term } from '../../../../src/storage/format/entry.ts';
+
+import type { Index, Term } from '../../../../src/raft/entry.ts';
+import type { LeaseId } from '../../../../src/store/commands/command.ts';
 import { fail } from '../fail.ts';
 import { type EntryRecord, isPrimaryCommand } from '../state-checks.ts';
 import type { Incarnation, IncarnationEvents, Incarnations } from './incarnations.ts';

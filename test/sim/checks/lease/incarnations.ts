@@ -2,8 +2,9 @@
  * Tracks lease incarnations for the other checks. An incarnation lasts from a grant until its expiry or revocation. An id can be granted
  * again, so guarantees are tracked per incarnation.
  */
-import type { LeaseId } from '../../../../src/state/commands/command.ts';
-import type { Index, Term } from '../../../../src/storage/format/entry.ts';
+
+import type { Index, Term } from '../../../../src/raft/entry.ts';
+import type { LeaseId } from '../../../../src/store/commands/command.ts';
 import type { EntryRecord } from '../state-checks.ts';
 
 export type EndCause = 'expire' | 'revoke' | 'emptied';

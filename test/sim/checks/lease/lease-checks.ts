@@ -10,7 +10,7 @@
  * If a response could refer to several incarnations of an id, it must be valid for at least one.
  */
 import type { ClientLeaseResponse } from '../../../../src/node/requests/response.ts';
-import type { LeaseId } from '../../../../src/state/commands/command.ts';
+import type { LeaseId } from '../../../../src/store/commands/command.ts';
 import type { CallRecord } from '../../history.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation, IncarnationEvents, Incarnations } from './incarnations.ts';

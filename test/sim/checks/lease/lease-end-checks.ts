@@ -3,7 +3,7 @@
  * entry removed, in order, with the right cause and revision.
  */
 import type { LeaseHistory } from '../../../../src/node/lease-history.ts';
-import type { Entry, Index } from '../../../../src/storage/format/entry.ts';
+import type { Entry, Index } from '../../../../src/raft/entry.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation } from './incarnations.ts';
 

@@ -3,7 +3,7 @@
  * renewals are timed by `nowMs`, and deadlines are compared with `dueMs`. Of a longer gap between two turns, `dueMs` counts 250 ms at once.
  * It counts the rest when the member has run for a quarter of the gap, or for 1 s if that is less. Load has no effect on it (L4).
  */
-import type { MemberId } from '../../../../src/storage/format/entry.ts';
+import type { MemberId } from '../../../../src/raft/entry.ts';
 
 export interface LessorTime {
   readonly nowMs: number;

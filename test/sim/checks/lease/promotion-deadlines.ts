@@ -3,8 +3,8 @@
  * and on the remaining TTLs it received in a leadership transfer.
  */
 import type { TtlTransfer } from '../../../../src/node/peer-message.ts';
-import type { LeaseId } from '../../../../src/state/commands/command.ts';
-import type { Index, MemberId, Term } from '../../../../src/storage/format/entry.ts';
+import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
+import type { LeaseId } from '../../../../src/store/commands/command.ts';
 import type { Incarnation } from './incarnations.ts';
 import { type LessorTimes, withDriftMargin } from './lessor-time.ts';
 

@@ -2,8 +2,9 @@
  * Tracks tenures: the period in each term during which the leader is the primary lessor. It checks that only a leader is primary, and only
  * after applying an entry of its term (L3). For `ExpiryChecks`, it records the deadlines at promotion and when each entry was proposed.
  */
+
+import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
-import type { Index, MemberId, Term } from '../../../../src/storage/format/entry.ts';
 import { fail } from '../fail.ts';
 import type { Incarnation } from './incarnations.ts';
 import type { LessorTime, LessorTimes } from './lessor-time.ts';

@@ -2,8 +2,8 @@
  * The sequential specification for the linearizability search: keys with a value, version and lease, and the set of live leases. It has no
  * revisions, so it accepts any response to historical reads and to compares of create or mod revisions.
  */
-import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../../src/state/commands/command.ts';
-import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../../src/state/commands/outcome.ts';
+import type { Command, Compare, LeaseId, Put, Range, Txn, TxnOp } from '../../../../src/store/commands/command.ts';
+import type { KeyValue, Outcome, RangeResult, TxnResult } from '../../../../src/store/commands/outcome.ts';
 import { isDenial } from '../../../state/auth/auth-model.ts';
 import { text } from '../../../state/support/commands.ts';
 import { type ClientCall, offeredIds } from '../../history.ts';

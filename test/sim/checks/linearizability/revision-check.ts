@@ -7,10 +7,11 @@
  * K5: a serializable read reflects a prefix of the log.
  * K6: revision errors are exact.
  */
-import { encodeCommand } from '../../../../src/state/commands/codec.ts';
-import type { Command } from '../../../../src/state/commands/command.ts';
-import type { AppliedCommand } from '../../../../src/state/commands/outcome.ts';
-import type { MemberId } from '../../../../src/storage/format/entry.ts';
+
+import type { MemberId } from '../../../../src/raft/entry.ts';
+import { encodeCommand } from '../../../../src/store/commands/codec.ts';
+import type { Command } from '../../../../src/store/commands/command.ts';
+import type { AppliedCommand } from '../../../../src/store/commands/outcome.ts';
 import type { Model } from '../../../state/support/model.ts';
 import { toModelResult } from '../../../state/support/model-format.ts';
 import { type CallRecord, type CallResult, type CommittedEntry, hasEffect } from '../../history.ts';

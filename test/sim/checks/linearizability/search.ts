@@ -2,8 +2,8 @@
  * Checks linearizability (K1) with the Wing and Gong algorithm and Lowe's memoization, as Porcupine does. It relies on neither revisions
  * nor the log order. Independent components are searched separately. Exceeding the step limit counts as a failure.
  */
-import type { LeaseId } from '../../../../src/state/commands/command.ts';
-import type { Outcome } from '../../../../src/state/commands/outcome.ts';
+import type { LeaseId } from '../../../../src/store/commands/command.ts';
+import type { Outcome } from '../../../../src/store/commands/outcome.ts';
 import type { CallRecord } from '../../history.ts';
 import { show } from '../equal.ts';
 import { fail } from '../fail.ts';

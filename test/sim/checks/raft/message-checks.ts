@@ -8,9 +8,9 @@
  * R12 is delegated to `RoundChecks`.
  */
 import type { HealthReport } from '../../../../src/node/peer-message.ts';
+import { type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/raft/entry.ts';
 import type { Message } from '../../../../src/raft/message.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
-import { type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/storage/format/entry.ts';
 import { fail } from '../fail.ts';
 import type { ObservedRaftMember, RaftChecks } from './raft-checks.ts';
 import { RoundChecks } from './round-checks.ts';

@@ -9,11 +9,12 @@
  * R15: voters change one at a time, after the previous change has committed.
  * R16: every new voter was a learner first.
  */
+
+import { type Configuration, decodeMembership } from '../../../../src/raft/confchange/membership.ts';
+import { type Entry, type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/raft/entry.ts';
 import type { DurableIndex } from '../../../../src/raft/message.ts';
 import { countVoterChanges, hasQuorum, isVoter } from '../../../../src/raft/quorum.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
-import { type Entry, type Index, type MemberId, NO_MEMBER, type Term } from '../../../../src/storage/format/entry.ts';
-import { type Configuration, decodeMembership } from '../../../../src/storage/format/membership.ts';
 import type { DurableLog } from '../../observer.ts';
 import { fail } from '../fail.ts';
 

@@ -4,11 +4,11 @@
  * term. A request from a follower that is a quorum with the leader needs no round.
  */
 import type { ForwardQueries, ForwardReplies } from '../../../../src/node/peer-message.ts';
+import type { Configuration } from '../../../../src/raft/confchange/membership.ts';
+import type { Index, MemberId, Term } from '../../../../src/raft/entry.ts';
 import type { Message, RoundReply } from '../../../../src/raft/message.ts';
 import { hasQuorum } from '../../../../src/raft/quorum.ts';
 import type { Raft } from '../../../../src/raft/raft.ts';
-import type { Index, MemberId, Term } from '../../../../src/storage/format/entry.ts';
-import type { Configuration } from '../../../../src/storage/format/membership.ts';
 import { Violation } from '../../violation.ts';
 import type { ObservedRaftMember, RaftChecks } from './raft-checks.ts';
 

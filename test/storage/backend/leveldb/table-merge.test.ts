@@ -10,8 +10,8 @@ import { DiskBackend } from '../../../../src/storage/backend/backend.ts';
 import * as manifest from '../../../../src/storage/backend/leveldb/manifest.ts';
 import { MalformedTableError, TableCursor } from '../../../../src/storage/backend/leveldb/table.ts';
 import { mergeTables, type TableRange } from '../../../../src/storage/backend/leveldb/table-merge.ts';
-import type { BackendOp, BackendRecord } from '../../../../src/storage/format/backend.ts';
 import { TimeSlice } from '../../../../src/storage/time-slice.ts';
+import type { BackendOp, BackendRecord } from '../../../../src/store/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 
 const formatRecord = ({ key, value }: BackendRecord): string =>

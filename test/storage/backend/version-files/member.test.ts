@@ -11,7 +11,7 @@ import { sharedDataFormat } from '../../../../src/base/data-format.ts';
 import { nextBoot, writeIdentity } from '../../../../src/storage/datadir/identity.ts';
 import { createMember } from '../../../../src/storage/datadir/member.ts';
 import { type DataPaths, dataPaths, memberPaths } from '../../../../src/storage/datadir/paths.ts';
-import type { BackendBatch } from '../../../../src/storage/format/backend.ts';
+import type { BackendBatch } from '../../../../src/store/backend.ts';
 import { scratchDirectory } from '../../scratch.ts';
 import {
   boot,

@@ -8,7 +8,7 @@ import { expect, test, vi } from 'vitest';
 import { Prng } from '../../../../src/base/prng.ts';
 import type { BackendSnapshot } from '../../../../src/storage/backend/leveldb/store.ts';
 import { VersionFiles } from '../../../../src/storage/backend/version-files/version-files.ts';
-import type { RecordOrPack } from '../../../../src/storage/format/backend.ts';
+import type { RecordOrPack } from '../../../../src/store/backend.ts';
 import { del, put } from '../../../state/support/commands.ts';
 import { BackendFixture, dumpRecords, fileBytes } from './fixture.ts';
 

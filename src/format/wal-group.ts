@@ -1,0 +1,263 @@
+/**
+ * The format of a WAL write group, the data of one synced write: a header, entry records, and a second copy of a changed vote.
+ * Invariants (docs/internals/invariants.md): R6 (term and vote are one record, stored twice), S2 (corrupt data is never used).
+ *
+ * A group starts at a sector boundary, so its header lies within one sector. The header records the end of the log before the group (the
+ * base) and the hard state after it, so any group can start a segment. CRCs are chained: each record's CRC is seeded with the previous one,
+ * and the header holds the chain's value before and after the group. If the term or vote changed, a separate sector after the records holds
+ * the *vote copy*, which preserves the vote if the rest of the last group is damaged.
+ *
+ * *Fillers* are empty groups that pad a write to the end of its last page. Each records where its write begins, so a filler after an
+ * invalid group shows whether that group was torn or was followed by later writes.
+ */
+
+import { assert } from '../base/assert.ts';
+import { crc32Range } from '../base/binary/crc.ts';
+import { write64LE } from '../base/binary/int64.ts';
+import type { ScratchBuffer } from '../base/binary/scratch-buffer.ts';
+import { asBuffer } from '../base/bytes.ts';
+import type { Entry, HardState, LogBase, MemberId, Term } from '../raft/entry.ts';
+import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 } from './wal-segment.ts';
+
+const GROUP_MAGIC = 0x70_75_72_47;
+const VOTE_MAGIC = 0x65_74_6f_56;
+const GROUP_HEADER_BYTES = 88;
+const CHAINED_HEADER_BYTES = 80;
+const RECORD_HEADER_BYTES = 28;
+const VOTE_COPY_BYTES = 48;
+const FLAG_SEAL = 1;
+const FLAG_VOTE_COPY = 2;
+const FLAG_FILLED = 4;
+/** The bits above the flags hold a filler's distance in sectors from the start of its write. They are 0 in other groups. */
+const FILLER_DISTANCE_SHIFT = 8;
+/** A record stores its entry's kind as the position in this list, from 1. Only append to it. */
+const ENTRY_KINDS = ['empty', 'commands', 'configuration'] as const;
+
+/** The fields of a group's header, apart from sizes and checksums. */
+export interface GroupFields {
+  /** The CRC of the segment's header, which seeds this header's CRC; see `segmentKey` in `wal-segment.ts`. */
+  readonly key: number;
+  readonly segment: number;
+  /** The offset in the segment. It detects misdirected writes. */
+  readonly offset: number;
+  /** The oldest segment needed when the group was written: if one from there on is missing, the log is damaged. */
+  readonly firstSegment: number;
+  /** Groups have consecutive numbers across all segments. */
+  readonly number: number;
+  /** The running CRC at the end of the previous group. It seeds the CRCs of this group's records. */
+  readonly chainBefore: number;
+  /** The log's last entry before this group. */
+  readonly base: LogBase;
+  /** In force once this group is on disk; `commit` is at most the log's last index after it. */
+  readonly hardState: HardState;
+  /** The segment ends here: the next segment exists and continues the log. */
+  readonly seal: boolean;
+  /** Term or vote changed: write them a second time. */
+  readonly voteCopy: boolean;
+  /** Fillers follow, up to the end of the page. */
+  readonly filled: boolean;
+}
+
+/** A group header as found on disk. */
+export interface GroupHeader extends GroupFields {
+  /** Start of the write that contains the group: before the group itself if that is a filler. */
+  readonly writeOffset: number;
+  /** The running CRC after this group's last record, and so the next group's `chainBefore`. */
+  readonly chainAfter: number;
+  readonly entryCount: number;
+  readonly recordBytes: number;
+  /** The whole group in full sectors, the vote copy included. */
+  readonly sizeBytes: number;
+}
+
+/** `number` and `chainBefore` repeat the fields of the group that this copy belongs to. */
+export interface VoteCopy {
+  readonly number: number;
+  readonly chainBefore: number;
+  readonly term: Term;
+  readonly vote: MemberId;
+}
+
+/** Bytes that a group of these entries takes in a segment. */
+export function groupSizeBytes(entries: readonly Entry[], voteCopy: boolean): number {
+  let size = GROUP_HEADER_BYTES;
+  for (const entry of entries) size += RECORD_HEADER_BYTES + entry.payload.length;
+  return roundUpToSector(size) + (voteCopy ? SECTOR_BYTES : 0);
+}
+
+/** Bytes of one write, and the values that the next group continues from. */
+export interface EncodedWrite {
+  readonly bytes: Buffer;
+  readonly chainAfter: number;
+  /** The group's own number plus one, plus one for each filler. */
+  readonly nextNumber: number;
+}
+
+/** Encodes a group, zero-padded to whole sectors. If `fields.filled` is set, fillers follow up to the end of the page. */
+export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buffer?: ScratchBuffer): EncodedWrite {
+  const sizeBytes = groupSizeBytes(entries, fields.voteCopy);
+  assert(sizeBytes < 0x1_0000_0000, 'a group must be below 4 GiB');
+  const writeBytes = fields.filled ? roundUpToPage(fields.offset + sizeBytes) - fields.offset : sizeBytes;
+  const bytes = buffer?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
+  encodeHeader(bytes, 0, fields);
+  bytes.writeUInt32LE(entries.length, 32);
+
+  let end = GROUP_HEADER_BYTES;
+  for (const entry of entries) {
+    bytes.writeUInt32LE(entry.payload.length, end + 4);
+    writeUint53(bytes, entry.index, end + 8);
+    writeUint53(bytes, entry.term, end + 16);
+    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + 24);
+    bytes.set(entry.payload, end + RECORD_HEADER_BYTES);
+    end += RECORD_HEADER_BYTES + entry.payload.length;
+  }
+  bytes.fill(0, end);
+  bytes.writeUInt32LE(end - GROUP_HEADER_BYTES, 8);
+
+  let chain = crc32Range(bytes, 8, CHAINED_HEADER_BYTES, fields.chainBefore);
+  let start = GROUP_HEADER_BYTES;
+  for (const entry of entries) {
+    const next = start + RECORD_HEADER_BYTES + entry.payload.length;
+    chain = crc32Range(bytes, start + 4, next, chain);
+    bytes.writeUInt32LE(chain, start);
+    start = next;
+  }
+  writeHeaderChecksums(bytes, 0, chain, fields.key);
+  if (fields.voteCopy) encodeVoteCopy(bytes, sizeBytes - SECTOR_BYTES, fields);
+  const base = entries.at(-1) ?? fields.base;
+  const fillerFields = { ...fields, number: fields.number + 1, chainBefore: chain, base };
+  return encodeFillers(bytes, sizeBytes, fillerFields, fields.offset);
+}
+
+/**
+ * Writes fillers into the zeroed part of `bytes` that begins at `start`. `fields` describes the first filler, except for its offset.
+ * `offset` is the position of `bytes` in the segment. Where possible a filler takes two sectors, like a group with a vote copy, so that
+ * fewer are needed.
+ */
+export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields, offset: number): EncodedWrite {
+  let { number, chainBefore: chain } = fields;
+  for (let next = start; start < bytes.length; start = next) {
+    next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
+    if (number === fields.number) encodeHeader(bytes, start, fields);
+    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + GROUP_HEADER_BYTES);
+    const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
+    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + 12);
+    writeUint53(bytes, number, start + 16);
+    bytes.writeUInt32LE(chain, start + 36);
+    bytes.writeUInt32LE(offset + start, start + 84);
+    chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, chain);
+    writeHeaderChecksums(bytes, start, chain, fields.key);
+    number += 1;
+  }
+  return { bytes, chainAfter: chain, nextNumber: number };
+}
+
+/** Writes the header of a group without records, except for its checksums. */
+function encodeHeader(bytes: Buffer, start: number, fields: GroupFields): void {
+  const { seal, voteCopy, filled, hardState, base } = fields;
+  bytes.writeUInt32LE(GROUP_MAGIC, start);
+  bytes.writeUInt32LE(0, start + 8);
+  const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
+  bytes.writeUInt32LE(flags, start + 12);
+  writeUint53(bytes, fields.number, start + 16);
+  bytes.writeUInt32LE(fields.segment, start + 24);
+  bytes.writeUInt32LE(fields.firstSegment, start + 28);
+  bytes.writeUInt32LE(0, start + 32);
+  bytes.writeUInt32LE(fields.chainBefore, start + 36);
+  writeUint53(bytes, hardState.term, start + 40);
+  write64LE(bytes, hardState.vote, start + 48);
+  writeUint53(bytes, hardState.commit, start + 56);
+  writeUint53(bytes, base.index, start + 64);
+  writeUint53(bytes, base.term, start + 72);
+  bytes.writeUInt32LE(fields.offset, start + 84);
+}
+
+/** Writes the two checksums of a header, after the rest of the group. */
+function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, key: number): void {
+  bytes.writeUInt32LE(chainAfter, start + 80);
+  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key), start + 4);
+}
+
+/** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits in the file. */
+export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
+  const bytes = asBuffer(file);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== GROUP_MAGIC) return undefined;
+  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key)) return undefined;
+  const recordBytes = bytes.readUInt32LE(start + 8);
+  const flags = bytes.readUInt32LE(start + 12);
+  const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
+  const sizeBytes = roundUpToSector(GROUP_HEADER_BYTES + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
+  if (start + sizeBytes > bytes.length) return undefined;
+  const offset = bytes.readUInt32LE(start + 84);
+  return {
+    key,
+    segment: bytes.readUInt32LE(start + 24),
+    offset,
+    writeOffset: offset - (flags >>> FILLER_DISTANCE_SHIFT) * SECTOR_BYTES,
+    firstSegment: bytes.readUInt32LE(start + 28),
+    number: readUint53(bytes, start + 16),
+    chainBefore: bytes.readUInt32LE(start + 36),
+    base: { index: readUint53(bytes, start + 64), term: readUint53(bytes, start + 72) },
+    hardState: {
+      term: readUint53(bytes, start + 40),
+      vote: bytes.readBigUInt64LE(start + 48),
+      commit: readUint53(bytes, start + 56),
+    },
+    seal: (flags & FLAG_SEAL) !== 0,
+    voteCopy,
+    filled: (flags & FLAG_FILLED) !== 0,
+    chainAfter: bytes.readUInt32LE(start + 80),
+    entryCount: bytes.readUInt32LE(start + 32),
+    recordBytes,
+    sizeBytes,
+  };
+}
+
+/** Decodes the entries of the group at `start`. Returns undefined if any record is damaged. Payloads are views of `file`. */
+export function decodeEntries(file: Uint8Array, start: number, header: GroupHeader): Entry[] | undefined {
+  const bytes = asBuffer(file);
+  let chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, header.chainBefore);
+  const records = bytes.subarray(start + GROUP_HEADER_BYTES, start + GROUP_HEADER_BYTES + header.recordBytes);
+  const entries: Entry[] = [];
+  let recordStart = 0;
+  while (recordStart < records.length) {
+    if (recordStart + RECORD_HEADER_BYTES > records.length) return undefined;
+    const end = recordStart + RECORD_HEADER_BYTES + records.readUInt32LE(recordStart + 4);
+    if (end > records.length) return undefined;
+    chain = crc32Range(records, recordStart + 4, end, chain);
+    if (records.readUInt32LE(recordStart) !== chain) return undefined;
+    const kind = ENTRY_KINDS[records.readUInt32LE(recordStart + 24) - 1];
+    if (kind === undefined) return undefined;
+    entries.push({
+      index: readUint53(records, recordStart + 8),
+      term: readUint53(records, recordStart + 16),
+      kind,
+      payload: records.subarray(recordStart + RECORD_HEADER_BYTES, end),
+    });
+    recordStart = end;
+  }
+  return chain === header.chainAfter && entries.length === header.entryCount ? entries : undefined;
+}
+
+/** Decodes the vote copy in the sector at `start`, if its magic and CRC are valid for this segment. */
+export function decodeVoteCopy(file: Uint8Array, start: number, key: number): VoteCopy | undefined {
+  const bytes = asBuffer(file);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== VOTE_MAGIC) return undefined;
+  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, key)) return undefined;
+  return {
+    number: readUint53(bytes, start + 8),
+    chainBefore: bytes.readUInt32LE(start + 16),
+    term: readUint53(bytes, start + 24),
+    vote: bytes.readBigUInt64LE(start + 32),
+  };
+}
+
+/** Writes the vote copy of a group into the otherwise empty sector at `start`. */
+export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields): void {
+  bytes.writeUInt32LE(VOTE_MAGIC, start);
+  writeUint53(bytes, fields.number, start + 8);
+  bytes.writeUInt32LE(fields.chainBefore, start + 16);
+  writeUint53(bytes, fields.hardState.term, start + 24);
+  bytes.writeBigUInt64LE(fields.hardState.vote, start + 32);
+  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, fields.key), start + 4);
+}

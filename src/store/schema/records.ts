@@ -1,0 +1,239 @@
+/**
+ * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort, and have 64 bits
+ * unless noted. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
+ * contain golden copies. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D1 (replicas have identical state),
+ * D3 (replay is idempotent).
+ *
+ *     meta     00                     | see `meta-record.ts`
+ *     leases   01 page u32            | slot bitmap u32 · (id · stamp · granted ms · remaining ms) per lease, in slot order
+ *     version  02 revision · sub u32  | create · version · lease · key length u32 · key · value
+ *                                     |   (a tombstone has version 0, and its `DeleteCause` (`store/mvcc/delete-cause.ts`) in `create`)
+ *     member   03 id                  | msgpack of [name, client urls]
+ *     alarms   04                     | (member · etcd's AlarmType u8) per active alarm, ascending
+ *     auth     05 …                   | see `store/schema/auth-record.ts`
+ *     partial  06                     | see `partial-write-record.ts`
+ *     scalar   07 id u8               | the value, see `Scalars` (`store/scalars.ts`)
+ *
+ * `granted ms` is a lease's TTL, and `remaining ms` is the time that it had left at its last checkpoint, or 0 without one. `create` is the
+ * create revision. A slot is a lease's row in the lessor's table. A stamp is a serial number that detects stale lease commands (see
+ * `StampedLease` in `store/commands/command.ts`). The digest is the hash of the whole state, which members compare (see `RecordSum` in
+ * `record-sum.ts`).
+ */
+
+import { type BufferView, copyWords, wordCopyBytesMax } from '../../base/binary/buffer-view.ts';
+import { crc32Range } from '../../base/binary/crc.ts';
+import { unknownFormatMessage } from '../../base/data-format.ts';
+import { leasesMax } from '../../base/limits.ts';
+import type { MemberId } from '../../raft/entry.ts';
+import type { BackendRecord } from '../backend.ts';
+import { decodeAttributes, encodeAttributes } from '../commands/codec.ts';
+import { keyStartAt } from '../mvcc/memory/block.ts';
+import type { KeyVersion } from '../mvcc/memory/key-version.ts';
+import { decodeAlarms, encodeAlarms, type RaisedAlarm } from './alarm-record.ts';
+import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth-record.ts';
+import { CRC_BYTES, type RawRecord, rawRecord, readUint64, setUint64, writeUint64, writeWord } from './fields.ts';
+import { decodeMeta, type MetaRecord, type UnknownRecord } from './meta-record.ts';
+import type { VerifiedRecord } from './record-checker.ts';
+import {
+  readVersion,
+  VERSION_FAMILY,
+  VERSION_HEADER_BYTES,
+  VERSION_KEY_BYTES,
+  type VersionRecord,
+} from './version-record.ts';
+
+const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4, scalar: 7 } as const;
+/** Present only while a batch is partly written. */
+export const PARTIAL_WRITE_FAMILY = 6;
+/** Size of a scalar record without its checksum. */
+const SCALAR_BYTES = 10;
+/**
+ * Leases are stored in pages because, with one record each, loading a million takes 8 to 10 CPU seconds. A larger page would make changing
+ * a single lease more expensive.
+ */
+export const LEASES_PER_PAGE = 32;
+/** Sizes of a page's key, of its key plus slot bitmap, and of one lease. */
+export const LEASE_PAGE_KEY_BYTES = 5;
+export const LEASE_PAGE_HEADER_BYTES = LEASE_PAGE_KEY_BYTES + 4;
+export const LEASE_BYTES = 32;
+/**
+ * A flag added to the granted TTL of a key-bound lease, one that is removed with its last key. It exceeds every TTL, and the sum is a safe
+ * integer.
+ */
+export const KEY_BOUND_FLAG = 2 ** 52;
+
+/** Returns the granted TTL without `KEY_BOUND_FLAG`. */
+export function decodeGrantedMs(recorded: number): number {
+  return recorded < KEY_BOUND_FLAG ? recorded : recorded - KEY_BOUND_FLAG;
+}
+
+/**
+ * The leases in `LEASES_PER_PAGE` consecutive slots. Slots are local to the member that wrote the page, so the digest covers leases rather
+ * than pages. `bytes` is valid only until the next record is read.
+ */
+export interface LeasePage {
+  readonly type: 'lease';
+  readonly firstSlot: number;
+  /** Bit i is set if slot `firstSlot + i` holds a lease. Never 0. */
+  readonly slots: number;
+  /** The leases take `LEASE_BYTES` each, starting at `LEASE_PAGE_HEADER_BYTES`. */
+  readonly bytes: Buffer;
+}
+
+/** A member's published attributes. */
+export interface MemberRecord {
+  readonly id: MemberId;
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+}
+
+/** The content of a record in a known format. */
+export type DecodedRecord =
+  | MetaRecord
+  | LeasePage
+  | VersionRecord
+  | ({ readonly type: 'member' } & MemberRecord)
+  | { readonly type: 'alarms'; readonly raised: readonly RaisedAlarm[] }
+  | AuthRecord
+  | { readonly type: 'scalar'; readonly id: number; readonly value: number };
+
+/** Writes the checksum and separates key from value. The record may not change afterwards. */
+export function sealRecord({ bytes, keyLength }: RawRecord): BackendRecord {
+  writeChecksum(bytes, 0, bytes.length);
+  return { key: bytes.subarray(0, keyLength), value: bytes.subarray(keyLength) };
+}
+
+/** Writes the checksum of the record in `bytes[start, end)` into its last bytes. */
+export function writeChecksum(bytes: Buffer, start: number, end: number): void {
+  const at = end - CRC_BYTES;
+  bytes.writeUInt32BE(crc32Range(bytes, start, at, 0), at);
+}
+
+/** Number of a record's hashed bytes: all but the checksum. */
+export function hashedLength(record: RawRecord): number {
+  return record.bytes.length - CRC_BYTES;
+}
+
+/** Writes the key and slot bitmap of a lease page at `at`. */
+export function writeLeasePageHeader(bytes: Buffer, at: number, page: number, slots: number): void {
+  bytes[at] = FAMILY.lease;
+  bytes.writeUInt32BE(page, at + 1);
+  bytes.writeUInt32BE(slots >>> 0, at + LEASE_PAGE_KEY_BYTES);
+}
+
+export function leasePageKey(page: number): Uint8Array {
+  const key = Buffer.allocUnsafe(LEASE_PAGE_KEY_BYTES);
+  key[0] = FAMILY.lease;
+  key.writeUInt32BE(page, 1);
+  return key;
+}
+
+/** Writes one lease at `at`. The digest hashes the same bytes. `hi` and `lo` are the halves of the id. */
+export function writeLease(
+  bytes: Buffer,
+  at: number,
+  hi: number,
+  lo: number,
+  stamp: number,
+  grantedMs: number,
+  remainingMs: number,
+): void {
+  writeWord(bytes, hi, at);
+  writeWord(bytes, lo, at + 4);
+  writeUint64(bytes, stamp, at + 8);
+  writeUint64(bytes, grantedMs, at + 16);
+  writeUint64(bytes, remainingMs, at + 24);
+}
+
+export function countLeases({ slots }: LeasePage): number {
+  let count = 0;
+  for (let rest = slots; rest !== 0; rest &= rest - 1) count++;
+  return count;
+}
+
+/** Returns the backend key of the first change of `revision`. */
+export function revisionStartKey(revision: number): Uint8Array {
+  const key = Buffer.alloc(VERSION_KEY_BYTES);
+  key[0] = FAMILY.version;
+  writeUint64(key, revision, 1);
+  return key;
+}
+
+export function versionRecordBytes({ keyLength, valueLength }: KeyVersion): number {
+  return VERSION_HEADER_BYTES + keyLength + valueLength + CRC_BYTES;
+}
+
+export function writeVersionRecord({ bytes, view }: BufferView, at: number, version: KeyVersion): void {
+  const { block, keyLength, valueLength } = version;
+  view.setUint8(at, FAMILY.version);
+  setUint64(view, at + 1, version.modRevision);
+  view.setUint32(at + 9, version.sub);
+  setUint64(view, at + 13, version.createRevision || version.cause);
+  setUint64(view, at + 21, version.version);
+  view.setInt32(at + 29, version.leaseHigh);
+  view.setInt32(at + 33, version.leaseLow);
+  view.setUint32(at + 37, keyLength);
+  const to = at + VERSION_HEADER_BYTES;
+  // A short value follows its key in the block.
+  if (keyLength + valueLength > wordCopyBytesMax) version.copyValue(bytes, version.copyKey(bytes, to));
+  else copyWords(block.view, keyStartAt(block, version.at), keyLength + valueLength, view, to);
+}
+
+export function memberRecord(member: MemberRecord): RawRecord {
+  const key = Buffer.alloc(9);
+  key[0] = FAMILY.member;
+  key.writeBigUInt64BE(member.id, 1);
+  return rawRecord(key, encodeAttributes(member.name, member.clientUrls));
+}
+
+export function alarmsRecord(raised: readonly RaisedAlarm[]): RawRecord {
+  return rawRecord(Uint8Array.of(FAMILY.alarms), encodeAlarms(raised));
+}
+
+export function scalarRecord(id: number, value: number): RawRecord {
+  const bytes = Buffer.alloc(SCALAR_BYTES + CRC_BYTES);
+  bytes[0] = FAMILY.scalar;
+  bytes[1] = id;
+  writeUint64(bytes, value, 2);
+  return { bytes, keyLength: 2 };
+}
+
+/** Decodes a record, or returns an error message if it is invalid. Versions and lease pages refer to the input's memory. */
+export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRecord | string {
+  if (record.buffer.bytes[record.start] === FAMILY.version)
+    return readVersion(record) ?? 'a key record of the wrong size';
+  const { bytes, keyLength } = record;
+  const end = bytes.length - CRC_BYTES;
+  switch (bytes[0]) {
+    case FAMILY.meta:
+      return keyLength === 1 ? decodeMeta(bytes, end) : 'a meta record of the wrong size';
+    case FAMILY.lease: {
+      if (keyLength !== LEASE_PAGE_KEY_BYTES || end <= LEASE_PAGE_HEADER_BYTES) return 'a lease page of the wrong size';
+      const firstSlot = bytes.readUInt32BE(1) * LEASES_PER_PAGE;
+      const page: LeasePage = { type: 'lease', firstSlot, slots: bytes.readInt32BE(LEASE_PAGE_KEY_BYTES), bytes };
+      if (end !== LEASE_PAGE_HEADER_BYTES + countLeases(page) * LEASE_BYTES) return 'a lease page of the wrong size';
+      return firstSlot < leasesMax ? page : 'a lease page beyond all slots';
+    }
+    case FAMILY.member: {
+      const attributes = keyLength === 9 ? decodeAttributes(bytes.subarray(9, end)) : undefined;
+      if (attributes === undefined) return 'a member record that cannot be read';
+      return { type: 'member', id: bytes.readBigUInt64BE(1), ...attributes };
+    }
+    case FAMILY.alarms: {
+      const raised = keyLength === 1 ? decodeAlarms(bytes.subarray(1, end)) : undefined;
+      return raised === undefined ? 'an alarm record that cannot be read' : { type: 'alarms', raised };
+    }
+    case AUTH_FAMILY:
+      return decodeAuthRecord(bytes, keyLength, end) ?? 'a record of users that cannot be read';
+    case PARTIAL_WRITE_FAMILY:
+      return 'a write that did not end';
+    case FAMILY.scalar:
+      if (keyLength !== 2 || end !== SCALAR_BYTES) return 'a number of the wrong size';
+      return { type: 'scalar', id: bytes[1] as number, value: readUint64(bytes, 2) };
+    default:
+      return {
+        type: 'unknown',
+        message: unknownFormatMessage('records of unknown family', bytes[0] as number, FAMILY.scalar),
+      };
+  }
+}
