@@ -1,8 +1,11 @@
 /** Counts the socket writes and bytes that the server needs for responses that become ready in the same turn. */
+
+import { once } from 'node:events';
+import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
-import { callUnary, StreamCall } from '../../scripts/bench/load/calls.ts';
-import { Connection } from '../../scripts/bench/load/connection.ts';
+import { until } from '../../cluster/launcher/poll.ts';
 import { transportErrors } from '../../src/api/wire/errors.ts';
 import { GrpcServer } from '../../src/transport/grpc/server.ts';
 import type { Outgoing, ServiceTable, Unary } from '../../src/transport/rpc/service.ts';
@@ -30,7 +33,9 @@ interface WriteCounts {
   bytes: number;
 }
 
-async function serve(table: ServiceTable): Promise<{ readonly connection: Connection; readonly counts: WriteCounts }> {
+async function serve(
+  table: ServiceTable,
+): Promise<{ readonly connection: ClientHttp2Session; readonly counts: WriteCounts }> {
   const counts: WriteCounts = { writes: 0, bytes: 0 };
   const grpc = new GrpcServer(table, {
     receiveBytesMax: 1_000_000,
@@ -54,14 +59,25 @@ async function serve(table: ServiceTable): Promise<{ readonly connection: Connec
     });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const connection = new Connection(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const connection = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   closers.push(() => {
-    connection.close();
+    connection.destroy();
     grpc.close();
     server.close();
   });
-  await connection.ready;
+  await once(connection, 'localSettings');
   return { connection, counts };
+}
+
+function openStream(connection: ClientHttp2Session, path: string): ClientHttp2Stream {
+  return connection.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' });
+}
+
+/** Returns the gRPC status and the body of the response. */
+async function callUnary(connection: ClientHttp2Session, path: string): Promise<[string, Buffer]> {
+  const stream = openStream(connection, path).end(framed);
+  const [[trailers], body] = await Promise.all([once(stream, 'trailers'), buffer(stream)]);
+  return [trailers['grpc-status'], body];
 }
 
 /** Intercepts both paths by which the server writes to a socket. */
@@ -114,11 +130,11 @@ describe('responses of one turn', () => {
     const call: Unary = (_request, _ctx, reply) => gate.hold(() => reply.done(response));
     const { connection, counts } = await serve({ '/a.B/C': { kind: 'unary', call } });
     for (const calls of [1, 100, 1]) {
-      const responses = Array.from({ length: calls }, () => callUnary(connection, '/a.B/C', framed));
+      const responses = Array.from({ length: calls }, () => callUnary(connection, '/a.B/C'));
       await gate.waitFor(calls);
       Object.assign(counts, { writes: 0, bytes: 0 });
       gate.release();
-      for (const { code, message } of await Promise.all(responses)) expect([code, message]).toEqual([0, response]);
+      for (const result of await Promise.all(responses)) expect(result).toEqual(['0', framed]);
       expect(counts.writes, `${calls} calls`).toBe(1);
       // The first response on a connection has literal headers, so it is larger.
       if (calls === 100) expect(counts.bytes / calls).toBeLessThanOrEqual(unaryBytesMax);
@@ -136,32 +152,19 @@ describe('responses of one turn', () => {
       });
     };
     const { connection, counts } = await serve({ '/a.B/S': { kind: 'bidi', call } });
-    let received = 0;
-    const all: { readonly count: number; readonly done: () => void }[] = [];
-    const streams = Array.from({ length: 100 }, () => {
-      const stream = new StreamCall(
-        connection,
-        () => {
-          received++;
-          if (all.at(-1)?.count === received) all.at(-1)?.done();
-        },
-        () => undefined,
-      );
-      connection.open('/a.B/S', stream);
-      return stream;
-    });
-    for (const from of [streams, streams, Array.from({ length: 100 }, () => streams[0] as StreamCall)]) {
-      received = 0;
-      for (const stream of from) connection.send(stream, framed);
-      connection.flush();
+    let receivedBytes = 0;
+    const streams = Array.from({ length: 100 }, () => openStream(connection, '/a.B/S'));
+    for (const stream of streams) stream.on('data', (chunk) => (receivedBytes += chunk.length));
+    for (const [round, from] of [streams, streams, streams.map(() => streams[0])].entries()) {
+      receivedBytes = 0;
+      for (const stream of from) stream.write(framed);
       await gate.waitFor(100);
       Object.assign(counts, { writes: 0, bytes: 0 });
-      const done = new Promise<void>((resolve) => all.push({ count: 100, done: resolve }));
-      const isFirst = all.length === 1;
       gate.release();
-      await done;
+      await until(() => receivedBytes === 100 * framed.length);
       expect(counts.writes).toBe(1);
-      if (!isFirst) expect(counts.bytes / 100).toBeLessThanOrEqual(streamedBytesMax);
+      // The first response on a stream includes its headers.
+      if (round > 0) expect(counts.bytes / 100).toBeLessThanOrEqual(streamedBytesMax);
     }
     expect(outgoings).toHaveLength(100);
   });
