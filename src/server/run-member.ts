@@ -4,6 +4,7 @@
  * docs/internals/invariants.md.
  */
 import { setImmediate as nextIteration } from 'node:timers/promises';
+import { loadTypes } from '../api/wire/codec.ts';
 import type { MemberConfig } from '../ops/config/config.ts';
 import { exitImmediately } from '../ops/exit.ts';
 import type { Logger } from '../ops/log/logger.ts';
@@ -38,7 +39,6 @@ import { checkAllPorts, checkClientPorts } from './network/listen.ts';
 import { openPeerPort } from './network/peer-port.ts';
 import { RunningMember, type RunningMemberDeps } from './running-member.ts';
 import { StartupError } from './startup-error.ts';
-import { loadTypes, warmUpCodecs, warmUpDuringStartup } from './warm-up.ts';
 
 /** Time that the current startup step may still take after a shutdown request. */
 const startGraceMs = 4_000;
@@ -128,7 +128,6 @@ async function loadMember(
   let member: RunningMember | undefined;
   const walProvider = fsWalProvider({ onSpaceLow: () => void member?.space.measure() });
   const notice = (line: string, urgent = false): void => log[urgent ? 'error' : 'warn'](line);
-  void warmUpDuringStartup(stop);
   const booted = await bootMember(paths, {
     initial: self.membership,
     walProvider,
@@ -136,7 +135,7 @@ async function loadMember(
     workerCount: loaderThreadCount,
     notice,
   });
-  await loadTypes(stop);
+  loadTypes();
   // Yield first, because constructing the member is slow.
   await nextIteration();
   if (stop.aborted) {
@@ -146,12 +145,8 @@ async function loadMember(
   setMemoryFlags();
   checkCanParticipate(paths.root, booted);
   if (!self.fresh || self.joins !== true) for (const line of flagConflictWarnings(config, booted)) log.warn(line);
-  const ready = (): void => {
-    options.ready();
-    void warmUpCodecs(stop);
-  };
   const { machine, entries, ...rest } = booted;
-  member = new RunningMember({ ...options, booted: rest, ready }, { machine, entries });
+  member = new RunningMember({ ...options, booted: rest }, { machine, entries });
   return member;
 }
 

@@ -3,13 +3,10 @@
  * TypeScript message types with the proto files.
  */
 import protobuf from 'protobufjs';
-import { assert } from '../../base/assert.ts';
 import { asBuffer, emptyBytes } from '../../base/bytes.ts';
 import { messageDepthMax } from '../../base/limits.ts';
-import type { Steps } from '../../base/steps.ts';
 import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
-import { buildTypes } from './schema/build-types.ts';
 import type { CallKind, ProtoMethod } from './schema/proto-files.ts';
 import { loadProtos } from './schema/protos.ts';
 
@@ -33,42 +30,22 @@ export interface WireType<T> {
 /** protobufjs's error for messages nested too deeply. Its limit is global to the process. */
 const depthError = 'max depth exceeded';
 
-/** The codecs of these types are generated during loading. Otherwise the first txn would generate them all without yielding. */
-const txnTypes = ['RangeRequest', 'PutRequest', 'DeleteRangeRequest', 'FlatCompare', 'FlatRequestOp', 'FlatTxnRequest'];
-
 let loadedRoot: protobuf.Root | undefined;
 
-const loading = loadTypes();
-
-/** Returns all types, first finishing their loading if necessary. */
-function root(): protobuf.Root {
-  for (let hasMore = true; hasMore && loadedRoot === undefined; ) hasMore = stepTypeLoading();
-  assert(loadedRoot !== undefined, 'the protobuf types must be loaded');
-  return loadedRoot;
-}
-
-function* loadTypes(): Steps<void> {
+/** Returns all types. The first call blocks while it builds them, so a member makes it before it joins Raft. */
+export function loadTypes(): protobuf.Root {
+  if (loadedRoot !== undefined) return loadedRoot;
   protobuf.Reader.recursionLimit = messageDepthMax;
   protobuf.util.recursionLimit = messageDepthMax;
   // protobufjs defaults to a plain array instead of a `Uint8Array`, so an omitted bytes field would crash the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
-  yield;
-  const types = yield* buildTypes(loadProtos('types'));
-  yield;
+  const types = protobuf.Root.fromJSON(loadProtos('types'));
   defineFlatTxn(types);
   types.resolveAll();
   cacheOneofCase(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
   cacheOneofCase(types.lookupType('etcdserverpb.FlatCompare'), 'targetUnion');
   loadedRoot = types;
-  for (const name of txnTypes) {
-    yield;
-    types.lookupType(`etcdserverpb.${name}`).setup();
-  }
-}
-
-/** Runs one step of loading the types, which takes 20 to 40 ms in total. Returns whether more steps remain. */
-export function stepTypeLoading(): boolean {
-  return loading.next().done !== true;
+  return types;
 }
 
 /** Defines `FlatTxnRequest`, a `TxnRequest` whose nested txns stay encoded, for `decodeNestedTxns` (api/wire/txn-decode.ts). */
@@ -110,16 +87,6 @@ function cacheOneofCase(type: protobuf.Type, oneof: string): void {
   Object.assign(type.ctor, { prototype: Object.create(type.ctor.prototype, { [oneof]: choice }) });
 }
 
-/** Generates the codecs of all messages, one type per step. Otherwise the first use of each takes a few milliseconds. */
-export function* precompileCodecs(): Steps<void> {
-  const namespaces: protobuf.Namespace[] = [root()];
-  for (const namespace of namespaces) {
-    yield;
-    if (namespace instanceof protobuf.Type) namespace.setup();
-    for (const each of namespace.nestedArray) if (each instanceof protobuf.Namespace) namespaces.push(each);
-  }
-}
-
 /** Returns the codec for a full type name, such as `etcdserverpb.PutRequest`. */
 export function wireType<T>(name: string): WireType<T> {
   let cached: protobuf.Type | undefined;
@@ -155,7 +122,7 @@ export function declaredMethods(): ReadonlyMap<string, CallKind> {
 
 /** Declaration of a message type, for the JSON gateway, which uses the declared names of fields. */
 export function lookupType(typeName: string): protobuf.Type {
-  return root().lookupType(typeName);
+  return loadTypes().lookupType(typeName);
 }
 
 /** Paths of a method's `google.api.http` option, main binding first; empty if HTTP cannot reach it. */
