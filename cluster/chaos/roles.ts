@@ -1,6 +1,7 @@
 /** Tracks the role that each member reports. It polls the status endpoint, which is much cheaper than /metrics. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { MemberProcess } from '../launcher/member-process.ts';
+import { until } from '../launcher/poll.ts';
 import type { Role, Span, Timeline } from './timeline.ts';
 import { nowMs } from './workload.ts';
 
@@ -39,12 +40,9 @@ export class RoleTracker {
 
 /** Resolves with the leader as soon as there is one. */
 export async function waitForLeader(members: readonly MemberProcess[], timeoutMs = 30_000): Promise<MemberProcess> {
-  for (const endMs = nowMs() + timeoutMs; nowMs() < endMs; await pause(20)) {
-    const roles = await Promise.all(members.map(fetchRole));
-    const leader = members[roles.indexOf('leads')];
-    if (leader !== undefined) return leader;
-  }
-  throw new Error(`no leader after ${timeoutMs} ms`);
+  const findLeader = async (): Promise<MemberProcess | undefined> =>
+    members[(await Promise.all(members.map(fetchRole))).indexOf('leads')];
+  return await until(findLeader, 'a leader', timeoutMs, 20);
 }
 
 async function fetchRole({ endpoint }: MemberProcess): Promise<Role> {

@@ -9,8 +9,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { removePath } from '../../src/platform/files.ts';
 import { allCertificateFlags, type ClientCertificate, certificateFlags, ensureCertificates } from './certificates.ts';
 import { buildMemberFlags, freeLayout } from './layout.ts';
-import { isReady, MemberProcess, metric } from './member-process.ts';
+import { isReady, MemberProcess, metric, type ProcessSettings } from './member-process.ts';
 import { PeerLinks } from './peer-links.ts';
+import { until } from './poll.ts';
 
 export type StartupResult =
   | { readonly type: 'serving'; readonly leader: MemberProcess }
@@ -45,12 +46,8 @@ export class Cluster {
   }
 
   /** Resolves with the leader as soon as there is one. */
-  async leader(timeoutMs = 15_000): Promise<MemberProcess> {
-    for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; await pause(pollMs / 2)) {
-      const leader = await this.#findLeader();
-      if (leader !== undefined) return leader;
-    }
-    throw new Error(`no leader after ${timeoutMs} ms`);
+  leader(timeoutMs = 15_000): Promise<MemberProcess> {
+    return until(() => this.#findLeader(), 'a leader', timeoutMs, pollMs / 2);
   }
 
   async #findLeader(): Promise<MemberProcess | undefined> {
@@ -90,7 +87,7 @@ export class Cluster {
   }
 }
 
-export interface ClusterSettings {
+export interface ClusterSettings extends Pick<ProcessSettings, 'program' | 'command' | 'env'> {
   readonly members?: number;
   readonly flags?: readonly string[];
   /** Whether links run through proxies, which can cut them but cost time. */
@@ -103,8 +100,12 @@ export interface ClusterSettings {
   readonly rootPassword?: string;
   /** Faults to inject into every member on its first start. See `MemberProcess.start`. */
   readonly faultEnv?: Readonly<Record<string, string>>;
-  /** The `leasehold.js` of the first start; by default that of this tree. */
-  readonly program?: string;
+}
+
+interface ClusterResources {
+  readonly directory: string;
+  readonly certificate?: ClientCertificate | undefined;
+  readonly links?: PeerLinks;
 }
 
 /** A cluster for one test or measurement, in its own directory. */
@@ -114,13 +115,10 @@ export class ProcessCluster extends Cluster {
   readonly certificate: ClientCertificate | undefined;
   readonly #links: PeerLinks;
 
-  private constructor(
+  /** Starts members whose flags the caller has chosen. `stop` releases the resources. */
+  constructor(
     members: readonly MemberProcess[],
-    {
-      directory,
-      certificate,
-      links,
-    }: Pick<ProcessCluster, 'directory' | 'certificate'> & { readonly links: PeerLinks },
+    { directory, certificate, links = new PeerLinks() }: ClusterResources,
     faultEnv?: Readonly<Record<string, string>>,
   ) {
     super(members, faultEnv);
@@ -136,7 +134,7 @@ export class ProcessCluster extends Cluster {
     const links = await PeerLinks.between(settings.proxied === false ? [] : specs);
     const certs = join(directory, 'certs');
     const names = specs.map(({ name }) => name);
-    const { rootPassword, program, flags = [] } = settings;
+    const { rootPassword, flags = [] } = settings;
     const certificate =
       settings.tls === true || rootPassword !== undefined ? ensureCertificates(certs, names) : undefined;
     const members = specs.map((spec) => {
@@ -144,17 +142,13 @@ export class ProcessCluster extends Cluster {
       if (rootPassword !== undefined) {
         const urlFlags = buildMemberFlags(spec, specs, { ...options, scheme: 'https', peerScheme: 'https' });
         const tlsFlags = allCertificateFlags(certs, spec.name);
-        return new MemberProcess(spec, [...urlFlags, ...tlsFlags, ...flags], {
-          program,
-          tls: certificate?.pem,
-          rootPassword,
-        });
+        return new MemberProcess(spec, [...urlFlags, ...tlsFlags, ...flags], { ...settings, tls: certificate?.pem });
       }
       const baseFlags =
         certificate === undefined
           ? buildMemberFlags(spec, specs, options)
           : [...buildMemberFlags(spec, specs, { ...options, scheme: 'both' }), ...certificateFlags(certs, spec.name)];
-      return new MemberProcess(spec, [...baseFlags, ...flags], { program });
+      return new MemberProcess(spec, [...baseFlags, ...flags], { ...settings, tls: undefined });
     });
     return new ProcessCluster(members, { directory, certificate, links }, settings.faultEnv);
   }
@@ -187,6 +181,17 @@ export class ProcessCluster extends Cluster {
     await waitUntilAllReady(this.members, timeoutMs);
   }
 
+  /** Waits until /health returns 200 on every member, of leasehold or etcd. Stops the cluster if that fails. */
+  async healthyOrStop(timeoutMs: number): Promise<this> {
+    try {
+      for (const member of this.members) await member.ready(timeoutMs, 'health');
+      return this;
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
+  }
+
   /** Kills the members and removes the directory. */
   async stop(): Promise<void> {
     this.kill();
@@ -199,12 +204,5 @@ export class ProcessCluster extends Cluster {
 /** Waits until /readyz returns 200 on every member. Throws if a member has exited. */
 export async function waitUntilAllReady(members: readonly MemberProcess[], timeoutMs: number): Promise<void> {
   const endMs = performance.now() + timeoutMs;
-  for (const member of members) {
-    while (member.running && !(await isReady(member))) {
-      if (performance.now() > endMs)
-        throw new Error(`${member.name} is not ready after ${timeoutMs} ms:\n${member.logTail()}`);
-      await pause(pollMs);
-    }
-    if (!member.running) throw new Error(`${member.name} ended (${member.exits.join(', ')}):\n${member.logTail()}`);
-  }
+  for (const member of members) await member.ready(Math.ceil(endMs - performance.now()));
 }

@@ -190,9 +190,8 @@ export async function findMemberId(via: MemberProcess, { name }: Pick<MemberProc
   return found.id;
 }
 
-export async function waitForExit(member: MemberProcess, timeoutMs = 30_000): Promise<void> {
-  for (const endMs = performance.now() + timeoutMs; performance.now() < endMs && member.running; ) await pause(20);
-  if (member.running) throw new Error(`${member.name} still runs:\n${member.logTail()}`);
+export function waitForExit(member: MemberProcess, timeoutMs = 30_000): Promise<void> {
+  return member.until(() => !member.running, 'its exit', timeoutMs, 20);
 }
 
 /** Like `retry`, with a default timeout that is long enough for membership changes. */

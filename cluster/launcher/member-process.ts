@@ -10,6 +10,7 @@ import { sendSignal, shutdownStdio } from '../../src/platform/shutdown.ts';
 import { type HttpTarget, type PemFiles, sendAsRoot, sendRequest } from './http.ts';
 import { clientTarget, type MemberSpec } from './layout.ts';
 import { inNamespace } from './namespaces.ts';
+import { until } from './poll.ts';
 
 /** The built program of this tree. */
 export const defaultProgram = fileURLToPath(new URL('../../dist/bin/leasehold.js', import.meta.url));
@@ -19,6 +20,10 @@ const faultInjectionUrl = new URL('fault-injection.mjs', import.meta.url).href;
 export interface ProcessSettings {
   /** The `leasehold.js` to run; by default that of this tree. */
   readonly program?: string | undefined;
+  /** Replaces `node PROGRAM`, for example with etcd. */
+  readonly command?: readonly string[] | undefined;
+  /** Overrides variables of this process. An undefined value removes one. */
+  readonly env?: NodeJS.ProcessEnv | undefined;
   /** Runs in its own process group, so that Ctrl-C in a terminal does not reach it directly. */
   readonly ownGroup?: boolean;
   /** The credentials for HTTP requests to the member, if its client port uses TLS. */
@@ -43,25 +48,21 @@ export class MemberProcess {
   exited: Promise<string> = Promise.resolve('not started');
   readonly tls: PemFiles | undefined;
   readonly rootPassword: string | undefined;
-  readonly #ownGroup: boolean;
+  readonly #settings: ProcessSettings;
   #child: ChildProcess | undefined;
   #running = false;
 
-  constructor(
-    spec: MemberSpec,
-    flags: readonly string[],
-    { program = defaultProgram, ownGroup = false, tls, rootPassword }: ProcessSettings = {},
-  ) {
+  constructor(spec: MemberSpec, flags: readonly string[], settings: ProcessSettings = {}) {
     this.name = spec.name;
     this.clientPort = spec.clientPort;
     this.peerPort = spec.peerPort;
     this.dataDir = spec.dataDir;
     this.logFile = spec.logFile;
     this.flags = flags;
-    this.program = program;
-    this.tls = tls;
-    this.rootPassword = rootPassword;
-    this.#ownGroup = ownGroup;
+    this.program = settings.program ?? defaultProgram;
+    this.tls = settings.tls;
+    this.rootPassword = settings.rootPassword;
+    this.#settings = settings;
   }
 
   /** `host:port` for clients. */
@@ -82,12 +83,13 @@ export class MemberProcess {
     mkdirSync(dirname(this.logFile), { recursive: true });
     const log = openSync(this.logFile, 'a');
     const node = faultEnv === undefined ? [] : preloadFlags(faultEnv);
-    const [command = '', ...args] = inNamespace(this.name, [process.execPath, ...node, this.program, ...this.flags]);
-    const child = spawn(command, args, {
+    const { command = [process.execPath, ...node, this.program], env, ownGroup = false } = this.#settings;
+    const [file = '', ...args] = inNamespace(this.name, [...command, ...this.flags]);
+    const child = spawn(file, args, {
       stdio: ['ignore', log, log, ...shutdownStdio],
       windowsHide: true,
-      detached: this.#ownGroup,
-      env: { ...process.env, ...faultEnv },
+      detached: ownGroup,
+      env: { ...process.env, ...env, ...faultEnv },
     });
     closeSync(log);
     this.#child = child;
@@ -116,6 +118,23 @@ export class MemberProcess {
     this.signal(signal);
     if (signal !== 'SIGKILL') this.signal('SIGCONT');
     await this.exited;
+  }
+
+  /** Like `until`, but also rejects if the process exits. The error includes the end of the log. */
+  async until(condition: () => unknown, description: string, timeoutMs: number, intervalMs = 50): Promise<void> {
+    const check = async (): Promise<boolean> => {
+      if (await condition()) return true;
+      if (!this.#running) throw new Error(`ended (${this.exits.join(', ')}) before ${description}`);
+      return false;
+    };
+    await until(check, description, timeoutMs, intervalMs).catch((cause: Error) => {
+      throw new Error(`${this.name}: ${cause.message}\n${this.logTail()}`, { cause });
+    });
+  }
+
+  /** Waits until the page returns 200. Old versions of etcd have only /health. */
+  ready(timeoutMs: number, page: 'readyz' | 'health' = 'readyz'): Promise<void> {
+    return this.until(async () => (await fetchPage(this, page))?.ok && this.#running, 'readiness', timeoutMs);
   }
 
   /** The last lines of its log; empty if there is no file. */

@@ -8,7 +8,7 @@ export class PeerLinks {
   /** By the name of the member that connects, then by that of its target. */
   readonly #proxies: ReadonlyMap<string, ReadonlyMap<string, TcpProxy>>;
 
-  private constructor(proxies: ReadonlyMap<string, ReadonlyMap<string, TcpProxy>>) {
+  constructor(proxies: ReadonlyMap<string, ReadonlyMap<string, TcpProxy>> = new Map()) {
     this.#proxies = proxies;
   }
 

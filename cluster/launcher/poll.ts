@@ -9,6 +9,7 @@ export async function until<T>(
   condition: () => T | PromiseLike<T>,
   description = String(condition),
   timeoutMs = defaultTimeoutMs,
+  intervalMs?: number,
 ): Promise<NonNullable<T>> {
   const startMs = performance.now();
   for (;;) {
@@ -16,14 +17,18 @@ export async function until<T>(
     if (value) return value;
     const elapsedMs = performance.now() - startMs;
     if (elapsedMs > timeoutMs) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${description}`);
-    // Short waits end promptly, and long ones use little CPU.
-    await sleep(Math.min(intervalMsMax, 2 + elapsedMs / 50));
+    // By default, short waits end promptly, and long ones use little CPU.
+    await sleep(intervalMs ?? Math.min(intervalMsMax, 2 + elapsedMs / 50));
   }
 }
 
 /** Repeats `attempt` until it succeeds. After the timeout, rejects with its last error. */
-export async function retry<T>(attempt: () => T | PromiseLike<T>, timeoutMs = defaultTimeoutMs): Promise<T> {
-  for (const endMs = performance.now() + timeoutMs; ; await sleep(intervalMsMax)) {
+export async function retry<T>(
+  attempt: () => T | PromiseLike<T>,
+  timeoutMs = defaultTimeoutMs,
+  intervalMs = intervalMsMax,
+): Promise<T> {
+  for (const endMs = performance.now() + timeoutMs; ; await sleep(intervalMs)) {
     try {
       return await attempt();
     } catch (error) {

@@ -1,6 +1,6 @@
 /** A program that runs while checks are made. Its output goes to the log. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { until } from './checks.ts';
+import { until } from '../../cluster/launcher/poll.ts';
 import { killOnExit } from './child-processes.ts';
 import type { Log } from './client.ts';
 
@@ -22,11 +22,7 @@ export class BackgroundProcess {
 
   /** Waits until its standard output matches. */
   async waitForOutput(pattern: RegExp): Promise<void> {
-    await until(
-      `${this.#child.spawnfile} prints ${pattern}`,
-      async () => pattern.test(this.#stdout) || undefined,
-      30_000,
-    );
+    await until(() => pattern.test(this.#stdout), `${this.#child.spawnfile} prints ${pattern}`);
   }
 
   async stop(): Promise<void> {

@@ -1,5 +1,3 @@
-/** Runs checks in this process, and records their results. */
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Check } from './client.ts';
 
 export class Checks {
@@ -12,24 +10,5 @@ export class Checks {
     } catch (error) {
       this.all.push({ name, failed: error instanceof Error ? error.message : String(error) });
     }
-  }
-}
-
-/** Polls until `poll` returns a value other than undefined, and returns that value. Errors count as undefined. */
-export async function until<T>(
-  description: string,
-  poll: () => Promise<T | undefined>,
-  timeoutMs = 60_000,
-): Promise<T> {
-  const deadlineMs = performance.now() + timeoutMs;
-  for (let lastError = ''; ; ) {
-    try {
-      const found = await poll();
-      if (found !== undefined) return found;
-    } catch (error) {
-      lastError = `: ${error instanceof Error ? error.message : String(error)}`;
-    }
-    if (performance.now() > deadlineMs) throw new Error(`timed out waiting until ${description}${lastError}`);
-    await pause(100);
   }
 }

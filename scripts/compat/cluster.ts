@@ -1,15 +1,13 @@
-/** Starts and stops a cluster of leasehold or etcd, using the same flags for both, and manages its processes and data directories. */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+/** A cluster of leasehold or etcd with the same flags for both, and the faults that clients are tested with. */
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, clientTarget, freeLayout, type MemberSpec } from '../../cluster/launcher/layout.ts';
-import { fetchPage, metric } from '../../cluster/launcher/member-process.ts';
-import { inNamespace } from '../../cluster/launcher/namespaces.ts';
+import { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { PeerLinks } from '../../cluster/launcher/peer-links.ts';
-import { killOnExit } from './child-processes.ts';
 import { Credentials, type Security } from './credentials.ts';
 import { postJson } from './gateway.ts';
 
@@ -39,11 +37,10 @@ export class Cluster {
   /** Certificates and users, if clients need them. */
   readonly credentials: Credentials | undefined;
   readonly #layout: readonly MemberSpec[];
-  #flags: readonly (readonly string[])[];
   readonly #links: PeerLinks | undefined;
-  readonly #processes: (ChildProcess | undefined)[] = [];
-  /** Index of the member that `killLeader` killed. */
-  #killed: number | undefined;
+  #processes: ProcessCluster;
+  readonly #killAll = (): void => this.#processes.kill();
+  #killed: MemberProcess | undefined;
   #partitionCount = 0;
 
   private constructor(
@@ -58,8 +55,9 @@ export class Cluster {
     this.endpoints = layout.map(clientTarget);
     this.#layout = layout;
     this.credentials = credentials;
-    this.#flags = flags;
     this.#links = links;
+    this.#processes = this.#spawn(flags);
+    process.on('exit', this.#killAll);
   }
 
   /** Resolves when all members serve. */
@@ -80,8 +78,7 @@ export class Cluster {
     ]);
     const cluster = new Cluster(server, { folder, credentials }, layout, flags, links);
     try {
-      for (const i of cluster.endpoints.keys()) cluster.#start(i);
-      for (const i of cluster.endpoints.keys()) await cluster.#waitUntilHealthy(i);
+      await cluster.#waitUntilHealthy();
       await credentials?.addUsers(cluster.endpoints[0] as string);
     } catch (error) {
       await cluster.stop();
@@ -92,40 +89,36 @@ export class Cluster {
 
   /** Resolves when each member's storage version equals its own version. etcd starts with 3.5 and upgrades a few seconds later. */
   async waitForStorageVersion(): Promise<void> {
-    const deadlineMs = performance.now() + startMsMax;
-    for (const i of this.endpoints.keys())
-      while (!(await this.#hasCurrentStorageVersion(i))) {
-        if (performance.now() > deadlineMs)
-          throw new Error(`${this.server.name} keeps an old storage version:\n${this.logTails()}`);
-        await pause(50);
-      }
+    for (const member of this.#processes.members) {
+      await member.until(() => hasCurrentStorageVersion(member), 'the current storage version', startMsMax);
+    }
   }
 
-  /** The ports, files and process ID of a running member. */
-  member(index: number): MemberSpec & { readonly pid: number } {
-    const pid = this.#processes[index]?.pid;
-    if (pid === undefined) throw new Error(`member ${index + 1} of ${this.server.name} is not running`);
-    return { ...(this.#layout[index] as MemberSpec), pid };
+  member(index: number): MemberProcess {
+    return this.#processes.members[index] as MemberProcess;
+  }
+
+  /** The index of the leader. */
+  async leader(): Promise<number> {
+    return this.#processes.members.indexOf(await this.#processes.leader(20_000));
   }
 
   /** Sends SIGKILL, as when a machine fails. */
   async killLeader(): Promise<void> {
-    const leader = await this.leader();
-    await this.#kill(leader);
-    this.#killed = leader;
+    this.#killed = this.member(await this.leader());
+    await this.#killed.stop('SIGKILL');
   }
 
   /** Restarts the killed member; resolves when it serves. */
   async restartKilled(): Promise<void> {
-    if (this.#killed === undefined) return;
-    this.#start(this.#killed);
-    await this.#waitUntilHealthy(this.#killed);
+    this.#killed?.start();
+    await this.#killed?.ready(startMsMax, 'health');
     this.#killed = undefined;
   }
 
   /** Stops the leader's process until `endFault`. */
   async pauseLeader(): Promise<void> {
-    this.#processes[await this.leader()]?.kill('SIGSTOP');
+    this.member(await this.leader()).signal('SIGSTOP');
   }
 
   /** Cuts a follower off from its peers, but not from clients, until `endFault`. Every second partition resets the connections. */
@@ -137,16 +130,17 @@ export class Cluster {
 
   /** Ends a pause or partition; resolves when all members serve. */
   async endFault(): Promise<void> {
-    for (const child of this.#processes) child?.kill('SIGCONT');
+    for (const member of this.#processes.members) member.signal('SIGCONT');
     this.#links?.heal();
-    for (const i of this.endpoints.keys()) await this.#waitUntilHealthy(i);
+    await this.#waitUntilHealthy();
   }
 
   /** Replaces etcd with leasehold, as docs/operate/migrating-from-etcd.md describes. `parentDir` gets a folder for each member. */
   async migrateTo(server: Server, parentDir = join(this.folder, 'migrated')): Promise<void> {
-    await Promise.all(this.endpoints.map((_, i) => this.#kill(i, 'SIGTERM')));
+    const { members } = this.#processes;
+    await Promise.all(members.map((member) => member.stop('SIGTERM')));
     const dataDirs = this.#layout.map(({ name }) => join(parentDir, name, 'data'));
-    this.#flags = this.#flags.map((flags, i) => [...flags, `--data-dir=${dataDirs[i]}`]);
+    const flags = members.map((member, i) => [...member.flags, `--data-dir=${dataDirs[i]}`]);
     this.server = server;
     const [program, ...args] = server.command;
     const convert = async (member: number, source: string) => {
@@ -156,7 +150,7 @@ export class Cluster {
         'restore',
         source,
         '--migrate',
-        ...(this.#flags[member] ?? []),
+        ...(flags[member] ?? []),
       ]);
       const [, state, index] = /state +(\w+) at etcd's index (\d+)/.exec(stdout) ?? [];
       return { source, state, index: Number(index) };
@@ -164,84 +158,37 @@ export class Cluster {
     const results = await Promise.all(this.#layout.map(({ dataDir }, i) => convert(i, dataDir)));
     const latest = results.reduce((a, b) => (b.index > a.index ? b : a));
     await Promise.all(results.map(({ state }, i) => state === latest.state || convert(i, latest.source)));
-    for (const i of this.endpoints.keys()) this.#start(i);
-    for (const i of this.endpoints.keys()) await this.#waitUntilHealthy(i);
+    this.#processes = this.#spawn(flags);
+    await this.#waitUntilHealthy();
   }
 
   /** The last lines of the members' logs. */
   logTails(): string {
-    return this.endpoints
-      .map(
-        (endpoint, i) => `${this.server.name} at ${endpoint}:\n${this.#readLog(i).split('\n').slice(-40).join('\n')}`,
-      )
+    return this.#processes.members
+      .map((member) => `${this.server.name} at ${member.endpoint}:\n${member.logTail(40)}`)
       .join('\n');
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.endpoints.map((_, i) => this.#kill(i)));
+    process.off('exit', this.#killAll);
+    await this.#processes.stop();
     await this.#links?.close();
-    rmSync(this.folder, { recursive: true, force: true });
   }
 
-  #start(member: number): void {
-    const log = openSync(join(this.folder, `n${member + 1}.log`), 'a');
-    const [program = '', ...args] = inNamespace(`n${member + 1}`, this.server.command);
-    const child = killOnExit(
-      spawn(program, [...args, ...(this.#flags[member] ?? [])], { stdio: ['ignore', log, log] }),
-    );
-    child.on('error', () => {});
-    closeSync(log);
-    this.#processes[member] = child;
+  #spawn(flags: readonly (readonly string[])[]): ProcessCluster {
+    const settings = { command: this.server.command, tls: this.credentials?.certificate.pem };
+    const members = this.#layout.map((spec, i) => new MemberProcess(spec, flags[i] ?? [], settings));
+    return new ProcessCluster(members, { directory: this.folder });
   }
 
-  async #kill(member: number, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    const child = this.#processes[member];
-    this.#processes[member] = undefined;
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    const exited = new Promise((resolve) => child.once('exit', resolve));
-    child.kill(signal);
-    await exited;
+  async #waitUntilHealthy(): Promise<void> {
+    for (const member of this.#processes.members) await member.ready(startMsMax, 'health');
   }
+}
 
-  async #waitUntilHealthy(member: number): Promise<void> {
-    const deadlineMs = performance.now() + startMsMax;
-    while (!(await this.#isHealthy(member))) {
-      const child = this.#processes[member];
-      if (performance.now() > deadlineMs || child === undefined || child.exitCode !== null)
-        throw new Error(
-          `${this.server.name} does not serve:\n${this.#readLog(member).split('\n').slice(-20).join('\n')}`,
-        );
-      await pause(50);
-    }
-  }
-
-  async #isHealthy(member: number): Promise<boolean> {
-    const response = await fetchPage(this.#target(member), 'health');
-    return (await response?.text().catch(() => ''))?.includes('"health":"true"') === true;
-  }
-
-  async #hasCurrentStorageVersion(member: number): Promise<boolean> {
-    const status = await postJson([this.endpoints[member] as string], 'maintenance/status', {}).catch(() => ({}));
-    const { version, storageVersion } = status as Readonly<Record<string, unknown>>;
-    const series = (text: unknown): string => String(text).split('.', 2).join('.');
-    return version !== undefined && series(version) === series(storageVersion);
-  }
-
-  /** The index of the leader. */
-  async leader(): Promise<number> {
-    for (let tries = 0; tries < 400; tries++) {
-      for (const i of this.endpoints.keys())
-        if ((await metric(this.#target(i), 'etcd_server_is_leader')) === 1) return i;
-      await pause(50);
-    }
-    throw new Error(`${this.server.name} has no leader`);
-  }
-
-  #target(member: number): Parameters<typeof fetchPage>[0] {
-    return { endpoint: this.endpoints[member] as string, tls: this.credentials?.certificate.pem };
-  }
-
-  #readLog(member: number): string {
-    return readFileSync(join(this.folder, `n${member + 1}.log`), 'utf8').trimEnd();
-  }
+async function hasCurrentStorageVersion({ endpoint }: MemberProcess): Promise<boolean> {
+  const status = await postJson([endpoint], 'maintenance/status', {}).catch(() => ({}));
+  const { version, storageVersion } = status as Readonly<Record<string, unknown>>;
+  const series = (text: unknown): string => String(text).split('.', 2).join('.');
+  return version !== undefined && series(version) === series(storageVersion);
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { MemberSpec } from '../../cluster/launcher/layout.ts';
 import { inNamespace, memberAddress } from '../../cluster/launcher/namespaces.ts';
 
-export interface Member extends MemberSpec {
+export interface Member extends Omit<MemberSpec, 'knownPeerPort'> {
   readonly pid: number;
 }
 

@@ -1,7 +1,7 @@
 /** Starts the cluster for the client tests: leasehold processes from `dist/`, or a real etcd if `TEST_TARGET=etcd` is set. */
 
 import { startLeasehold } from '../real-clients/targets.ts';
-import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 
 export interface ClientTarget extends Target {
   readonly kind: 'leasehold' | 'etcd';
@@ -10,7 +10,7 @@ export interface ClientTarget extends Target {
 /** Resolves when all members are serving. */
 export async function startTarget({ members = 1 }: { readonly members?: number } = {}): Promise<ClientTarget> {
   const kind = process.env['TEST_TARGET'] === 'etcd' ? 'etcd' : 'leasehold';
-  const target = kind === 'etcd' ? await EtcdCluster.start([], members) : await startLeasehold({ members });
+  const target = kind === 'etcd' ? await startEtcd([], members) : await startLeasehold({ members });
   return {
     kind,
     endpoints: target.endpoints,

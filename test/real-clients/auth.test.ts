@@ -10,7 +10,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { codes } from '../../src/transport/rpc/status.ts';
 import type { Status } from '../api/wire-client.ts';
 import { type GrpcConnection, openConnection } from '../cluster/support/helpers.ts';
-import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 import { referenceEtcd } from '../support/etcd-programs.ts';
 import { runReferenceEtcdctl } from './run-reference-etcdctl.ts';
 import { startLeasehold } from './targets.ts';
@@ -23,7 +23,7 @@ const commandLines = userLines
 
 beforeAll(async () => {
   if (referenceEtcd !== undefined)
-    targets = await Promise.all([startLeasehold({ members: 1, flags: fastBcrypt }), EtcdCluster.start(fastBcrypt, 1)]);
+    targets = await Promise.all([startLeasehold({ members: 1, flags: fastBcrypt }), startEtcd(fastBcrypt, 1)]);
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));

@@ -4,7 +4,7 @@
  * @module-tag slow
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 import { referenceEtcd } from '../support/etcd-programs.ts';
 import { tempDir } from '../support/temp.ts';
 import { runReferenceEtcdctl } from './run-reference-etcdctl.ts';
@@ -14,8 +14,7 @@ const folder = tempDir('etcdctl-');
 let targets: readonly Target[] = [];
 
 beforeAll(async () => {
-  if (referenceEtcd !== undefined)
-    targets = await Promise.all([startLeasehold({ members: 1 }), EtcdCluster.start([], 1)]);
+  if (referenceEtcd !== undefined) targets = await Promise.all([startLeasehold({ members: 1 }), startEtcd([], 1)]);
 });
 afterAll(async () => {
   await Promise.all(targets.map((target) => target.stop()));

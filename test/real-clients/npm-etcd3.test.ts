@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Election, Etcd3, EtcdLockFailedError, type IKeyValue } from 'etcd3';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { EtcdCluster } from '../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../support/etcd-cluster.ts';
 import { checkPackages, debian } from './targets.ts';
 
 const skipReason = checkPackages({ 'etcd-server': debian['etcd-server'] });
@@ -244,13 +244,13 @@ const scenarios: Readonly<Record<string, { readonly run: Scenario; readonly expe
 
 describe.each(['leasehold', 'etcd'] as const)('%s', (name) => {
   let ours: ProcessCluster | undefined;
-  let etcd: EtcdCluster | undefined;
+  let etcd: Target | undefined;
   let endpoints: readonly string[] = [];
   const absent = name === 'etcd' ? skipReason : undefined;
 
   beforeAll(async () => {
     if (absent !== undefined) return;
-    if (name === 'etcd') etcd = await EtcdCluster.start();
+    if (name === 'etcd') etcd = await startEtcd();
     else {
       ours = await ProcessCluster.start({ proxied: false });
       await ours.ready();

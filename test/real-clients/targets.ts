@@ -1,7 +1,7 @@
 /** Starts the leasehold and etcd clusters that third-party clients are tested against. */
 import { spawnSync } from 'node:child_process';
 import { type ClusterSettings, ProcessCluster } from '../../cluster/launcher/cluster.ts';
-import { EtcdCluster, type Target } from '../support/etcd-cluster.ts';
+import { asTarget, startEtcd, type Target } from '../support/etcd-cluster.ts';
 
 /** Returns a reason to skip the suite if any of the packages is not installed. */
 export function checkPackages(packages: Readonly<Record<string, readonly string[]>>): string | undefined {
@@ -31,26 +31,14 @@ export async function startLeasehold(
     await cluster.stop();
     throw error;
   }
-  const member = (i: number) => cluster.members[i] as (typeof cluster.members)[number];
-  return {
-    cluster,
-    endpoints: cluster.endpoints,
-    kill: (i) => member(i).stop('SIGKILL'),
-    freeze: (i) => member(i).signal('SIGSTOP'),
-    thaw: (i) => member(i).signal('SIGCONT'),
-    restart: async (i) => {
-      member(i).start();
-      await cluster.ready();
-    },
-    stop: () => cluster.stop(),
-  };
+  return asTarget(cluster, () => cluster.ready());
 }
 
 /** Starts a leasehold cluster and an etcd cluster concurrently. */
 export async function startBoth(
   flags: readonly string[] = [],
 ): Promise<{ readonly ours: Target & { readonly cluster: ProcessCluster }; readonly etcd: Target }> {
-  const [ours, etcd] = await Promise.allSettled([startLeasehold({ flags }), EtcdCluster.start(flags)]);
+  const [ours, etcd] = await Promise.allSettled([startLeasehold({ flags }), startEtcd(flags)]);
   if (ours.status === 'fulfilled' && etcd.status === 'fulfilled') return { ours: ours.value, etcd: etcd.value };
   if (ours.status === 'fulfilled') await ours.value.stop();
   if (etcd.status === 'fulfilled') await etcd.value.stop();

@@ -1,11 +1,8 @@
 /** A single real etcd for comparison tests, on free ports and in a temporary directory. */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { until } from '../api/wire-client.ts';
+
+import { rmSync } from 'node:fs';
+import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
+import { startEtcd } from './etcd-cluster.ts';
 import { anyEtcd } from './etcd-programs.ts';
 
 /** Whether any version of etcd is available. */
@@ -14,13 +11,11 @@ export const etcdInstalled: boolean = anyEtcd !== undefined;
 export class RealEtcd {
   /** `host:port` of its client port. */
   readonly address: string;
-  readonly #process: ChildProcess;
-  readonly #folder: string;
+  readonly #cluster: ProcessCluster;
 
-  private constructor(address: string, process: ChildProcess, folder: string) {
-    this.address = address;
-    this.#process = process;
-    this.#folder = folder;
+  private constructor(cluster: ProcessCluster) {
+    this.address = cluster.endpoints[0] as string;
+    this.#cluster = cluster;
   }
 
   get port(): number {
@@ -29,54 +24,18 @@ export class RealEtcd {
 
   /** Resolves when it serves. */
   static async start(extraFlags: Readonly<Record<string, string>> = {}): Promise<RealEtcd> {
-    const folder = mkdtempSync(join(tmpdir(), 'real-etcd-'));
-    const log = join(folder, 'log');
-    const peer = `http://127.0.0.1:${await freePort()}`;
-    // Its JSON gateway dials the address it was given, so that cannot be port 0.
-    const client = `http://127.0.0.1:${await freePort()}`;
-    const flags = {
-      'data-dir': join(folder, 'data'),
-      'listen-client-urls': client,
-      'advertise-client-urls': client,
-      'listen-peer-urls': peer,
-      'initial-advertise-peer-urls': peer,
-      'initial-cluster': `default=${peer}`,
-      logger: 'zap',
-      'log-outputs': log,
-      ...extraFlags,
-    };
-    const child = spawn(
-      anyEtcd ?? 'etcd',
-      Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
-      { stdio: 'ignore' },
-    );
-    const serving = /serving client traffic[^}]*"address":"([^"]+)"/;
-    const logged = (): string => (existsSync(log) ? readFileSync(log, 'utf8') : '');
-    await until(() => serving.test(logged()), 'etcd serves');
-    return new RealEtcd(serving.exec(logged())?.[1] ?? '', child, folder);
+    const flags = Object.entries(extraFlags).map(([flag, value]) => `--${flag}=${value}`);
+    return new RealEtcd((await startEtcd(flags, 1)).cluster);
   }
 
   /** Shuts down gracefully. Files outside its temporary directory are kept. */
   async shutDown(): Promise<void> {
-    const exited = once(this.#process, 'exit');
-    this.#process.kill('SIGTERM');
-    await exited;
+    await this.#cluster.members[0]?.stop('SIGTERM');
     this.stop();
   }
 
   stop(): void {
-    this.#process.kill('SIGKILL');
-    rmSync(this.#folder, { recursive: true, force: true });
+    this.#cluster.kill();
+    rmSync(this.#cluster.directory, { recursive: true, force: true });
   }
-}
-
-/** A port that was free a moment ago. */
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const probe = createServer();
-    probe.listen(0, '127.0.0.1', () => {
-      const address = probe.address();
-      probe.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0));
-    });
-  });
 }

@@ -1,5 +1,3 @@
-/** Observes scrubbing and repairs of a member process. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { readIdentity } from '../../../src/storage/datadir/identity.ts';
 import { dataPaths, type GenerationPaths, generationPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
 import { type MemberProcess, metric } from '../../launcher/member-process.ts';
@@ -13,11 +11,7 @@ export async function waitFor(
   condition: () => boolean | Promise<boolean>,
   pollMs = 100,
 ): Promise<void> {
-  for (const endMs = performance.now() + timeoutMs; !(await condition()); await sleep(pollMs)) {
-    if (member.running && performance.now() < endMs) continue;
-    const outcome = member.running ? 'timed out' : `exited with ${member.exits.at(-1)}`;
-    throw new Error(`${member.name} ${outcome} before ${description}:\n${member.logTail()}`);
-  }
+  await member.until(condition, description, timeoutMs, pollMs);
 }
 
 /** Waits for a pass that begins after this call, and for the repair of what it finds. */

@@ -2,8 +2,8 @@
 import { rmSync } from 'node:fs';
 import type { Prng } from '../../../src/base/prng.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { type DynamicCluster, type Ports, retryChange } from '../../launcher/dynamic-cluster.ts';
-import { isReady, type MemberProcess } from '../../launcher/member-process.ts';
+import type { DynamicCluster, Ports } from '../../launcher/dynamic-cluster.ts';
+import type { MemberProcess } from '../../launcher/member-process.ts';
 
 /** The kinds of rounds. */
 export const steps = ['leaderKilled', 'replaced', 'exchanged'] as const;
@@ -67,8 +67,5 @@ function pickRunningMember(cluster: DynamicCluster, excluded: readonly MemberPro
 }
 
 export async function waitUntilServing(cluster: DynamicCluster): Promise<void> {
-  for (const member of cluster.members)
-    await retryChange(async () => {
-      if (!(await isReady(member))) throw new Error(`${member.name} does not serve:\n${member.logTail()}`);
-    });
+  for (const member of cluster.members) await member.ready(60_000);
 }

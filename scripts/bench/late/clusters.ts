@@ -1,12 +1,12 @@
 /** Starts a three-member leasehold or etcd cluster behind a common fault injection interface, and stops it after the benchmark. */
 
 import { startLeasehold } from '../../../test/real-clients/targets.ts';
-import { type Target as Cluster, EtcdCluster } from '../../../test/support/etcd-cluster.ts';
+import { type Target as Cluster, startEtcd } from '../../../test/support/etcd-cluster.ts';
 import type { Target } from '../options.ts';
 import { withClusters } from '../with-clusters.ts';
 
 export function withFreshCluster<T>(target: Target, work: (cluster: Cluster) => Promise<T>): Promise<T> {
-  return withClusters<Cluster, T>([() => (target === 'etcd' ? EtcdCluster.start() : startLeaseholdCluster())], work);
+  return withClusters<Cluster, T>([() => (target === 'etcd' ? startEtcd() : startLeaseholdCluster())], work);
 }
 
 async function startLeaseholdCluster(): Promise<Cluster> {

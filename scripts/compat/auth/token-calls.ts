@@ -1,6 +1,7 @@
 /** The columns of the token table: calls that start before an event and continue after it. */
+
+import { until } from '../../../cluster/launcher/poll.ts';
 import type { Probe, ProbeResponse } from '../../../test/support/rpc-probe.ts';
-import { until } from '../checks.ts';
 import { base64 } from '../gateway.ts';
 import { type Admin, keysUnder } from './cluster.ts';
 
@@ -35,10 +36,15 @@ const receiveChange: Step = async ({ admin, probe, key }) => {
 
 const waitForLock: Step = async ({ admin, probe, name, lease }) => {
   probe.send({ name: base64(name), lease });
-  return await until('the lock request is queued or refused', async () => {
-    if (probe.hasResponse) return await probe.next();
-    return (await admin.call('kv/range', keysUnder(name)))['count'] === '2' ? { outcome: 'ok' } : undefined;
-  });
+  return await until(
+    async () => {
+      if (probe.hasResponse) return await probe.next();
+      return (await admin.call('kv/range', keysUnder(name)))['count'] === '2' ? { outcome: 'ok' } : undefined;
+    },
+    'the lock request is queued or refused',
+    60_000,
+    100,
+  );
 };
 
 const acquireLock: Step = async ({ admin, probe, key }) => {

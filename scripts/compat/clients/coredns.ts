@@ -1,12 +1,12 @@
-/** CoreDNS with its `etcd` plugin: resolves permanent records, and leased ones until they expire. */
-import { spawn } from 'node:child_process';
+import { rejects } from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
-import { Checks, until } from '../checks.ts';
-import { killOnExit } from '../child-processes.ts';
+import { BackgroundProcess } from '../background.ts';
+import { Checks } from '../checks.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
 import { base64, postJson } from '../gateway.ts';
@@ -35,8 +35,7 @@ async function runChecks(program: string, cluster: Cluster, log: Log): Promise<r
     corefile,
     `compat.test:${port} {\n  bind 127.0.0.1\n  errors\n  etcd {\n    path /dns\n    endpoint ${endpoints}\n  }\n}\n`,
   );
-  const server = killOnExit(spawn(program, ['-conf', corefile], { stdio: ['ignore', 'pipe', 'pipe'] }));
-  for (const stream of [server.stdout, server.stderr]) stream.on('data', (chunk: Buffer) => log(chunk.toString()));
+  const server = new BackgroundProcess([program, '-conf', corefile], log);
   const resolver = new Resolver({ timeout: 2_000, tries: 2 });
   resolver.setServers([`127.0.0.1:${port}`]);
   const put = async (name: string, host: string, lease = '0'): Promise<void> => {
@@ -48,27 +47,19 @@ async function runChecks(program: string, cluster: Cluster, log: Log): Promise<r
   try {
     await checks.check('a name is found', async () => {
       await put('www', '10.1.1.1');
-      return until('the name is found', () => lookup('www'), 30_000);
+      return retry(() => lookup('www'));
     });
     await checks.check('a leased name expires with its lease', async () => {
       const lease = await postJson(cluster.endpoints, 'lease/grant', { TTL: 4 });
       await put('short', '10.1.1.2', String(lease['ID']));
       const before = await lookup('short');
-      await until('the name is gone', () =>
-        lookup('short').then(
-          () => undefined,
-          (error: { readonly code?: string }) => (error.code === 'ENOTFOUND' ? true : undefined),
-        ),
-      );
+      await retry(() => rejects(lookup('short'), { code: 'ENOTFOUND' }), 60_000);
       return before;
     });
     await cluster.killLeader();
     await checks.check('leader killed: names are found, new ones too', async () => {
-      await until('a name is written', () => put('new', '10.1.1.3').then(() => true));
-      return [
-        await until('the old one is found', () => lookup('www')),
-        await until('the new one is found', () => lookup('new')),
-      ];
+      await retry(() => put('new', '10.1.1.3'), 60_000);
+      return [await retry(() => lookup('www'), 60_000), await retry(() => lookup('new'), 60_000)];
     });
     await cluster.restartKilled();
     await checks.check('leader killed: 50 more lookups succeed', async () => {
@@ -76,6 +67,6 @@ async function runChecks(program: string, cluster: Cluster, log: Log): Promise<r
     });
     return checks.all;
   } finally {
-    server.kill('SIGKILL');
+    await server.stop();
   }
 }

@@ -1,9 +1,9 @@
 /** The HTTP/2 conformance suite h2spec, with and without TLS. It cannot present a client certificate, so it starts its own member. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { BackgroundProcess } from '../background.ts';
-import { until } from '../checks.ts';
 import type { Check, Client, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
 import { postJson } from '../gateway.ts';
@@ -50,7 +50,7 @@ async function run(program: string, { server, folder }: Cluster, log: Log): Prom
   };
   const member = new BackgroundProcess([...server.command, ...flags], log);
   try {
-    await until('the member serves', () => postJson([`127.0.0.1:${plain}`], 'maintenance/status', {}));
+    await retry(() => postJson([`127.0.0.1:${plain}`], 'maintenance/status', {}), 60_000);
     const checks = [
       ...(await suite('tls', `--port=${secure}`, '--tls', '--insecure')),
       ...(await suite('cleartext', `--port=${plain}`)),

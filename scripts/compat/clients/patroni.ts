@@ -18,10 +18,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { mountSmallDisk, unmount, writeBallast } from '../../../cluster/chaos/small-disk.ts';
+import { until } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { cacheDir, findEtcd } from '../../etcd/program.ts';
 import { cachedBuild, runCommand } from '../build-cache.ts';
-import { Checks, until } from '../checks.ts';
+import { Checks } from '../checks.ts';
 import { killOnExit } from '../child-processes.ts';
 import { type Check, type Client, type Log, MissingPrerequisite } from '../client.ts';
 import { Cluster } from '../cluster.ts';
@@ -228,15 +229,15 @@ async function runChecks(
     new PatroniServer('two', tools, folder, [c, d], cluster, timing),
   ];
   const roles = (): Promise<readonly string[]> => Promise.all(servers.map((server) => server.role()));
-  const hasRoles = async (...expected: readonly string[]): Promise<true | undefined> => {
+  const hasRoles = async (...expected: readonly string[]): Promise<boolean> => {
     const seen = await roles();
-    return String([...seen].sort()) === String(expected) ? true : undefined;
+    return String([...seen].sort()) === String(expected);
   };
   const checks = new Checks();
   try {
     for (const server of servers) server.start(log);
     await checks.check('one leads and one follows', () =>
-      until('both serve', () => hasRoles('primary', 'replica'), 120_000),
+      until(() => hasRoles('primary', 'replica'), 'both serve', 120_000, 100),
     );
     const before = await roles();
     const seconds = timing.ttl + 5;
@@ -251,7 +252,7 @@ async function runChecks(
     await beforeFailover();
     await checks.check('primary killed: the other one takes over', async () => {
       await servers[before.indexOf('primary')]?.kill();
-      return until('it is primary', () => hasRoles('primary', 'silent'));
+      return until(() => hasRoles('primary', 'silent'), 'it is primary', 60_000, 100);
     });
     return checks.all;
   } finally {

@@ -4,11 +4,12 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { Client } from '../../../src/client/client.ts';
 import { cacheDir, findEtcd } from '../../etcd/program.ts';
 import { BackgroundProcess } from '../background.ts';
 import { runCommand } from '../build-cache.ts';
-import { Checks, until } from '../checks.ts';
+import { Checks } from '../checks.ts';
 import type { Check, Log } from '../client.ts';
 import type { Cluster } from '../cluster.ts';
 import { base64 } from '../gateway.ts';
@@ -51,7 +52,7 @@ export async function checkProxy(url: string, cluster: Cluster, log: Log): Promi
     },
   };
   try {
-    await until('the proxy forwards requests', () => output(setup.curl('/health')), 30_000);
+    await retry(() => output(setup.curl('/health')), 30_000);
     await setup.checks.check('a client without a certificate is rejected', () =>
       assert.rejects(output([...anonymous, `${url}/health`])),
     );
@@ -102,7 +103,7 @@ async function checkFailover(setup: Setup): Promise<void> {
     'the library keeps its watches': await libraryWatches(setup),
   };
   await cluster.killLeader();
-  await until('a write succeeds', () => output(etcdctl('put', 'watched', 'after')));
+  await retry(() => output(etcdctl('put', 'watched', 'after')), 60_000);
   // A lease that is no longer renewed expires in this time.
   await sleep((ttlSeconds + 3) * 1_000);
   for (const [name, verify] of Object.entries(verifiers)) await checks.check(`leader killed: ${name}`, verify);

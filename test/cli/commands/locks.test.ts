@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { startMember } from '../../../src/embed/embed.ts';
 import { RunningCommand } from '../../real-clients/run-etcdctl.ts';
-import { EtcdCluster } from '../../support/etcd-cluster.ts';
+import { startEtcd } from '../../support/etcd-cluster.ts';
 import { tempDir } from '../../support/temp.ts';
 import { useCluster } from '../lock/harness.ts';
 import { runLeasectl } from '../run-leasectl.ts';
@@ -29,7 +29,7 @@ test.for(['leasehold', 'etcd'])(
   'lists the locks and elections of stock clients on %s',
   { tags: ['etcd'] },
   async (kind) => {
-    const cluster = kind === 'etcd' ? await EtcdCluster.start([], 1) : host.cluster;
+    const cluster = kind === 'etcd' ? await startEtcd([], 1) : host.cluster;
     if (kind === 'etcd') onTestFinished(() => cluster.stop());
     for (const args of [
       ['lock', 'stock/go'],

@@ -3,7 +3,7 @@
  * @module-tag etcd
  */
 import { afterAll, afterEach, beforeAll } from 'vitest';
-import { EtcdCluster } from '../../support/etcd-cluster.ts';
+import { startEtcd } from '../../support/etcd-cluster.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { LockFixture } from './fixture.ts';
 import { testLockModes } from './modes.ts';
@@ -11,7 +11,7 @@ import { testLockModes } from './modes.ts';
 let fixture: LockFixture;
 beforeAll(async () => {
   if (referenceEtcd !== undefined)
-    fixture = new LockFixture(Object.assign(await EtcdCluster.start([], 1), { kind: 'etcd' as const }));
+    fixture = new LockFixture(Object.assign(await startEtcd([], 1), { kind: 'etcd' as const }));
 });
 afterEach(() => fixture?.closeClients());
 afterAll(() => fixture?.stop());

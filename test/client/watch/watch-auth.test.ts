@@ -7,12 +7,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Client } from '../../../src/client/client.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
-import { EtcdCluster, type Target } from '../../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../../support/etcd-cluster.ts';
 
 const fastHashFlags = ['--bcrypt-cost=4'];
 const targets = {
   leasehold: () => startLeasehold({ members: 1, flags: fastHashFlags }),
-  etcd: () => EtcdCluster.start(fastHashFlags, 1),
+  etcd: () => startEtcd(fastHashFlags, 1),
 };
 
 describe.each(Object.keys(targets) as (keyof typeof targets)[])('%s with users', (name) => {

@@ -12,13 +12,12 @@ import type { MemberProcess } from '../../../cluster/launcher/member-process.ts'
 import { retry } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, residentBytes, TestClient } from '../support/helpers.ts';
-import { StandaloneMember } from '../support/standalone-member.ts';
+import { startStandalone } from '../support/standalone-member.ts';
 
 const mebibyte = 1024 * 1024;
 let home = '';
 let mounted: string | undefined;
 const open: ProcessCluster[] = [];
-const standalone: StandaloneMember[] = [];
 const connections: GrpcConnection[] = [];
 beforeEach(() => {
   home = tempDir('leasehold-log-');
@@ -26,7 +25,6 @@ beforeEach(() => {
 afterEach(async () => {
   for (const connection of connections.splice(0)) connection.close();
   for (const cluster of open.splice(0)) await cluster.stop();
-  for (const member of standalone.splice(0)) await member.remove();
   if (mounted !== undefined) execFileSync('umount', [mounted]);
   mounted = undefined;
 });
@@ -83,25 +81,22 @@ test('members that log to a full disk fail over and shut down cleanly', {
 
 test('an unwritable log does not prevent an exit after SIGTERM or a disk failure', async () => {
   const full = ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'];
-  const terminated = await StandaloneMember.start({ command: full });
-  standalone.push(terminated);
-  await terminated.ready();
-  expect(await terminated.stop('SIGTERM')).toMatchObject({ end: '0' });
+  const terminated = await startStandalone({ command: full });
+  await terminated.stop('SIGTERM');
+  expect(terminated.exits).toEqual(['0']);
 
   const disk = join(home, 'disk');
   const faultHook = new URL('../../../cluster/launcher/fault-injection.mjs', import.meta.url).href;
-  const failing = await StandaloneMember.start({
+  const failing = await startStandalone({
     command: full,
     env: { FAULT_WAL_HANG: disk, NODE_OPTIONS: `--import=${faultHook}` },
   });
-  standalone.push(failing);
-  await failing.ready();
   const connection = openConnection(failing.endpoint);
   connections.push(connection);
   for (const what of ['hang', 'fail']) writeFileSync(`${disk}.${what}`, '');
   await new TestClient(connection.client).put('lost').catch(() => undefined);
   for (let i = 0; failing.running && i < 100; i++) await pause(50);
-  expect(failing.process.exitCode).toBe(1);
+  expect(failing.exits).toEqual(['1']);
 });
 
 /** Appends blocks of that size until none fits. */
@@ -114,19 +109,17 @@ function fillBy(path: string, size: number): void {
 }
 
 test('a member logs etcd’s readiness message, and every line has the standard fields', async () => {
-  const standalone = await StandaloneMember.start();
-  try {
-    await standalone.ready();
-    await vi.waitFor(() => expect(standalone.stderr).toContain('"msg":"ready to serve client requests"'), 10_000);
-    const lines = standalone.stderr.trimEnd().split('\n');
-    for (const line of lines) {
-      const { level, ts, caller, msg } = JSON.parse(line) as Record<string, string>;
-      expect(
-        [level, ts, caller, msg].every((field) => typeof field === 'string' && field !== ''),
-        line,
-      ).toBe(true);
-    }
-  } finally {
-    await standalone.remove();
+  const standalone = await startStandalone();
+  await vi.waitFor(
+    () => expect(standalone.logTail(Infinity)).toContain('"msg":"ready to serve client requests"'),
+    10_000,
+  );
+  const lines = standalone.logTail(Infinity).split('\n');
+  for (const line of lines) {
+    const { level, ts, caller, msg } = JSON.parse(line) as Record<string, string>;
+    expect(
+      [level, ts, caller, msg].every((field) => typeof field === 'string' && field !== ''),
+      line,
+    ).toBe(true);
   }
 });

@@ -47,15 +47,8 @@ function member(name: string, ports: readonly (number | undefined)[], ...flags: 
   return one;
 }
 
-async function until(what: string, one: MemberProcess, condition: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + 40_000;
-  while (!(await condition())) {
-    if (!one.running || performance.now() > endMs) throw new Error(`timed out waiting for ${what}:\n${one.logTail()}`);
-    await pause(50);
-  }
-}
 const ready = (one: MemberProcess): Promise<void> =>
-  until('readiness', one, () => one.logTail(100).includes('ready to serve client requests'));
+  one.until(() => one.logTail(100).includes('ready to serve client requests'), 'readiness', 40_000);
 
 test('members discover each other through a running leasehold, and a surplus member is rejected', async () => {
   const ports = await freePorts(8);
@@ -105,7 +98,7 @@ test('a new member waits while an old cluster still runs at a peer’s address',
   const list = `--initial-cluster=a=http://127.0.0.1:${peer},b=http://127.0.0.1:${shared}`;
   const a = member('a', [client, peer], list, '--initial-cluster-token=next');
   a.start();
-  await until('a warning', a, () => /"warn".*or stop it if another cluster runs there/.test(a.logTail(50)));
+  await a.until(() => /"warn".*or stop it if another cluster runs there/.test(a.logTail(50)), 'a warning', 40_000);
   await old.stop('SIGTERM');
   const b = member('b', [oldClient, shared], list, '--initial-cluster-token=next');
   b.start();

@@ -13,7 +13,7 @@ import { retry } from '../../../cluster/launcher/poll.ts';
 import { freePorts } from '../../../src/platform/free-ports.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, http2PrefaceAndPing, openConnection, RawSocket, TestClient } from '../support/helpers.ts';
-import { StandaloneMember, type StandaloneOptions } from '../support/standalone-member.ts';
+import { startStandalone } from '../support/standalone-member.ts';
 
 interface Receiver {
   on(event: 'data', step: (bytes: Buffer) => void): void;
@@ -21,23 +21,15 @@ interface Receiver {
   close(): void;
 }
 
-const members: StandaloneMember[] = [];
 const connections: GrpcConnection[] = [];
 afterEach(async () => {
   for (const connection of connections.splice(0)) connection.close();
-  for (const member of members.splice(0)) await member.remove();
 });
-
-async function start(settings: StandaloneOptions = {}): Promise<StandaloneMember> {
-  const member = await StandaloneMember.start(settings);
-  members.push(member);
-  return member.ready();
-}
 
 test('a member has eight libuv threads unless UV_THREADPOOL_SIZE is set', async () => {
   const threads = async (env: Readonly<Record<string, string>>): Promise<number> => {
-    const member = await start({ env });
-    const count = readdirSync(`/proc/${member.process.pid}/task`).length;
+    const member = await startStandalone({ env });
+    const count = readdirSync(`/proc/${member.pid}/task`).length;
     await member.stop('SIGTERM');
     return count;
   };
@@ -47,8 +39,8 @@ test('a member has eight libuv threads unless UV_THREADPOOL_SIZE is set', async 
 });
 
 test('localhost is 127.0.0.1, and ::1 where there is one', async () => {
-  const [port = 0] = await freePorts(1);
-  const member = await start({ endpoint: `localhost:${port}` });
+  const member = await startStandalone({ host: 'localhost' });
+  const port = member.clientPort;
   const tryConnect = async (host: string): Promise<string> => {
     const socket = connect({ host, port });
     return new Promise((resolve) =>
@@ -56,8 +48,8 @@ test('localhost is 127.0.0.1, and ::1 where there is one', async () => {
     );
   };
   expect(await tryConnect('127.0.0.1')).toBe('yes');
-  expect(member.stderr).toContain(`"address":"127.0.0.1:${port}"`);
-  if (member.stderr.includes(`"address":"[::1]:${port}"`)) expect(await tryConnect('::1')).toBe('yes');
+  expect(member.logTail(Infinity)).toContain(`"address":"127.0.0.1:${port}"`);
+  if (member.logTail(Infinity).includes(`"address":"[::1]:${port}"`)) expect(await tryConnect('::1')).toBe('yes');
   else expect(await tryConnect('::1')).toMatch(/EADDRNOTAVAIL|EAFNOSUPPORT/);
 });
 
@@ -74,10 +66,11 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
   socket.on('data', (bytes) => void notifications.push(bytes.toString()));
   socket.bind(join(home, 'notify'));
   try {
-    const member = await start({ env: { NOTIFY_SOCKET: join(home, 'notify') } });
+    const member = await startStandalone({ env: { NOTIFY_SOCKET: join(home, 'notify') } });
     await retry(async () => expect(notifications).toEqual(['READY=1']));
-    expect(member.stderr).toContain('"msg":"published"');
-    expect(await member.stop('SIGTERM')).toMatchObject({ end: '0' });
+    expect(member.logTail(Infinity)).toContain('"msg":"published"');
+    await member.stop('SIGTERM');
+    expect(member.exits).toEqual(['0']);
     await retry(async () => expect(notifications).toEqual(['READY=1', 'STOPPING=1']));
   } finally {
     socket.close();
@@ -86,11 +79,11 @@ test('the member notifies systemd when it is ready and when it stops', async ({ 
 
 test('with a low open file limit, excess connections are refused with a reason and the member keeps serving', async () => {
   const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-  const member = await start({
+  const member = await startStandalone({
     command: ['prlimit', '--nofile=256:256'],
     flags: [`--listen-metrics-urls=${metricsUrl}`],
   });
-  expect(member.stderr).toContain('this process may open 256 files');
+  expect(member.logTail(Infinity)).toContain('this process may open 256 files');
   const connection = openConnection(member.endpoint);
   connections.push(connection);
   const client = new TestClient(connection.client);
@@ -107,7 +100,7 @@ test('with a low open file limit, excess connections are refused with a reason a
     await client.put(`more/${i}`);
     await pause(50);
   }
-  expect(member.running, member.stderr).toBe(true);
+  expect(member.running, member.logTail(Infinity)).toBe(true);
   expect((await fetch(`${metricsUrl}/livez`)).status).toBe(200);
   const served = idle.filter(({ closed }) => !closed).length;
   expect(served).toBeGreaterThan(100);
@@ -118,5 +111,5 @@ test('with a low open file limit, excess connections are refused with a reason a
   );
   for (const socket of idle) socket.destroy();
   await retry(async () => expect(await metric(member, 'client_connections_refused_total')).toBeGreaterThan(200));
-  expect(member.stderr.split('a shared limit is nearly reached').length - 1).toBe(1);
+  expect(member.logTail(Infinity).split('a shared limit is nearly reached').length - 1).toBe(1);
 });

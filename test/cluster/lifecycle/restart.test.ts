@@ -57,11 +57,7 @@ function start(dataDir: string, clientPort: number, peerPort: number, flags: rea
 }
 
 async function waitUntilReady(member: MemberProcess, limitMs = 40_000): Promise<void> {
-  const endMs = performance.now() + limitMs;
-  while (!(await isHealthy(member))) {
-    if (!member.running || performance.now() > endMs) throw new Error(`the member is not ready:\n${member.logTail()}`);
-    await pause(50);
-  }
+  await member.until(() => isHealthy(member), 'readiness', limitMs);
 }
 
 /** Returns the warnings about flags since the last start. */

@@ -11,7 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, beforeAll, expect, test } from 'vitest';
 import { type ClusterSettings, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../../cluster/launcher/member-process.ts';
-import { retry } from '../../../cluster/launcher/poll.ts';
+import { retry, until } from '../../../cluster/launcher/poll.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection, settledDigests, TestClient } from '../support/helpers.ts';
 
@@ -48,9 +48,7 @@ function connectTo(member: MemberProcess): TestClient {
 }
 
 async function waitUntil(condition: () => boolean, description: string): Promise<void> {
-  const endMs = performance.now() + 30_000;
-  for (; !condition(); await pause(2))
-    if (performance.now() > endMs) throw new Error(`timed out waiting until ${description}`);
+  await until(condition, description, 30_000, 2);
 }
 
 /** Sends SIGTERM and returns the exit status. */

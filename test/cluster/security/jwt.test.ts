@@ -12,7 +12,7 @@ import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes, type WireClient } from '../../api/wire-client.ts';
 import { runReferenceEtcdctl } from '../../real-clients/run-reference-etcdctl.ts';
 import { startLeasehold } from '../../real-clients/targets.ts';
-import { EtcdCluster, type Target } from '../../support/etcd-cluster.ts';
+import { startEtcd, type Target } from '../../support/etcd-cluster.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { tempDir } from '../../support/temp.ts';
 import { type GrpcConnection, openConnection } from '../support/helpers.ts';
@@ -28,7 +28,7 @@ beforeAll(async () => {
   writeFileSync(join(home, 'pub'), publicKey.export({ type: 'spki', format: 'pem' }));
   const flags = ['--bcrypt-cost=4', `--auth-token=jwt,pub-key=${home}/pub,priv-key=${home}/key,sign-method=RS256`];
   ours = await startLeasehold({ flags });
-  if (referenceEtcd !== undefined) etcd = await EtcdCluster.start(flags, 1);
+  if (referenceEtcd !== undefined) etcd = await startEtcd(flags, 1);
   for (const target of [ours, etcd]) if (target !== undefined) await addUsers(target.endpoints[0] as string);
 });
 afterAll(async () => {

@@ -7,15 +7,13 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import * as grpc from '@grpc/grpc-js';
 import type { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
-import { fetchState, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { defaultProgram, fetchState, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
+import { retry } from '../../../cluster/launcher/poll.ts';
 import { toBigInt, toInt64, toNumber } from '../../../src/api/wire/int64.ts';
 import { wire } from '../../../src/api/wire/messages.ts';
 import { bytes, WireClient } from '../../api/wire-client.ts';
-
-const program = fileURLToPath(new URL('../../../dist/bin/leasehold.js', import.meta.url));
 
 /** A dedicated gRPC connection to one member. */
 export interface GrpcConnection {
@@ -190,7 +188,7 @@ export function runProgram(
   const { env = {}, cwd, limitMs = 20_000 } = options;
   return new Promise((resolve) => {
     const startedMs = performance.now();
-    const child = spawn(process.execPath, [program, ...flags], {
+    const child = spawn(process.execPath, [defaultProgram, ...flags], {
       stdio: ['ignore', 'ignore', 'pipe'],
       env: { PATH: process.env['PATH'], ...env },
       ...(cwd === undefined ? {} : { cwd }),
@@ -232,13 +230,10 @@ export function storagePaths(member: MemberProcess): { readonly backend: string;
 
 /** Waits until all members have applied the same index, and returns their distinct digests. */
 export async function settledDigests(cluster: ProcessCluster, limitMs = 60_000): Promise<ReadonlySet<string>> {
-  const endMs = performance.now() + limitMs;
-  for (;;) {
+  return await retry(async () => {
     const states = await Promise.all(cluster.members.map(fetchState));
     const indexes = new Set(states.map((state) => state?.index));
     if (indexes.size === 1 && !indexes.has(undefined)) return new Set(states.map((state) => state?.digest ?? ''));
-    if (performance.now() > endMs)
-      throw new Error(`members did not converge; their indexes are ${states.map((state) => state?.index).join(', ')}`);
-    await pause(50);
-  }
+    throw new Error(`members did not converge; their indexes are ${states.map((state) => state?.index).join(', ')}`);
+  }, limitMs);
 }

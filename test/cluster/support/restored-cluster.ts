@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Cluster } from '../../../cluster/launcher/cluster.ts';
+import { type Cluster, ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { buildMemberFlags, freeLayout, type MemberSpec } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram, MemberProcess } from '../../../cluster/launcher/member-process.ts';
 
@@ -27,7 +27,7 @@ export function restore(...args: readonly string[]): RestoreResult {
 export class RestoredCluster {
   readonly directory: string;
   readonly layouts: readonly MemberSpec[];
-  #cluster: Cluster | undefined;
+  #cluster: ProcessCluster | undefined;
 
   private constructor(directory: string, layouts: readonly MemberSpec[]) {
     this.directory = directory;
@@ -54,13 +54,12 @@ export class RestoredCluster {
 
   spawnMembers(): Cluster {
     const members = this.layouts.map((layout) => new MemberProcess(layout, buildMemberFlags(layout, this.layouts)));
-    this.#cluster = new Cluster(members);
+    this.#cluster = new ProcessCluster(members, { directory: this.directory });
     return this.#cluster;
   }
 
   async remove(): Promise<void> {
-    this.#cluster?.kill();
-    await Promise.all(this.#cluster?.members.map((member) => member.exited) ?? []);
+    await this.#cluster?.stop();
     rmSync(this.directory, { recursive: true, force: true });
   }
 }

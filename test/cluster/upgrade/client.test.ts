@@ -8,7 +8,7 @@ import { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
 import { defaultProgram, type MemberProcess } from '../../../cluster/launcher/member-process.ts';
 import { Client } from '../../../src/client/client.ts';
 import { historyMissing, releaseProgram, thorough } from '../../support/build-release.ts';
-import { EtcdCluster } from '../../support/etcd-cluster.ts';
+import { startEtcd } from '../../support/etcd-cluster.ts';
 import { referenceEtcd } from '../../support/etcd-programs.ts';
 import { oldReleases } from '../../support/old-releases.ts';
 import { restartWithProgram } from './rolling-upgrade.ts';
@@ -42,9 +42,7 @@ const servers = [
     reportsCause: old.data >= 4,
     start: () => startCluster(releaseProgram(old)),
   })),
-  ...(referenceEtcd === undefined
-    ? []
-    : [{ name: 'etcd 3.7', reportsCause: false, start: () => EtcdCluster.start([], 1) }]),
+  ...(referenceEtcd === undefined ? [] : [{ name: 'etcd 3.7', reportsCause: false, start: () => startEtcd([], 1) }]),
 ];
 
 if (!thorough) test('the client with other servers', ({ skip }) => skip('runs only in `npm run upgrades`'));

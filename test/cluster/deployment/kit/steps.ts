@@ -1,7 +1,7 @@
 /** What all tests of `npm run kit` share. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { retry } from '../../../../cluster/launcher/poll.ts';
 
 /** The folder that prepare.sh has filled. */
 export const kit = process.env.KIT;
@@ -28,12 +28,6 @@ export function run(script) {
 }
 
 /** Like `retry`, for attempts that start programs. */
-export async function eventually(attempt, seconds = 180) {
-  for (const endMs = performance.now() + seconds * 1_000; ; await sleep(2_000)) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (performance.now() > endMs) throw error;
-    }
-  }
+export function eventually(attempt, seconds = 180) {
+  return retry(attempt, seconds * 1_000, 2_000);
 }
