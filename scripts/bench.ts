@@ -2,13 +2,11 @@
 import { busyClient } from './bench/busy-client.ts';
 import { capacity } from './bench/capacity.ts';
 import { freshness } from './bench/compare/freshness.ts';
-import { peak } from './bench/compare/peak.ts';
 import { roundTrips } from './bench/compare/round-trips.ts';
 import { stock } from './bench/compare/stock.ts';
 import { failover } from './bench/failover.ts';
 import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
-import { SetupError } from './bench/load/prepare.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
 import { type Benchmark, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
@@ -21,7 +19,6 @@ const benchmarks = new Map<string, Benchmark>(
     stock,
     'round-trips': roundTrips,
     freshness,
-    peak,
     late,
     power,
     failover,
@@ -55,8 +52,7 @@ try {
   else if (benchmark === undefined) throw new UsageError(`unknown benchmark ${name}`);
   else process.stdout.write(`${await benchmark.run(parseOptions(args, benchmark.defaults))}\n${machineLine()}`);
 } catch (error) {
-  if (![UsageError, EtcdUnavailableError, MissingPrerequisite, SetupError].some((type) => error instanceof type))
-    throw error;
+  if (![UsageError, EtcdUnavailableError, MissingPrerequisite].some((type) => error instanceof type)) throw error;
   process.stderr.write(`bench: ${(error as Error).message}${error instanceof UsageError ? '; see --help' : ''}\n`);
   process.exitCode = error instanceof UsageError ? 2 : 1;
 }

@@ -181,15 +181,9 @@ export class ProcessCluster extends Cluster {
     await waitUntilAllReady(this.members, timeoutMs);
   }
 
-  /** Waits until /health returns 200 on every member, of leasehold or etcd. Stops the cluster if that fails. */
-  async healthyOrStop(timeoutMs: number): Promise<this> {
-    try {
-      for (const member of this.members) await member.ready(timeoutMs, 'health');
-      return this;
-    } catch (error) {
-      await this.stop();
-      throw error;
-    }
+  /** Waits until /health returns 200 on every member, of leasehold or etcd. */
+  async healthy(timeoutMs = 30_000): Promise<void> {
+    for (const member of this.members) await member.ready(timeoutMs, 'health');
   }
 
   /** Kills the members and removes the directory. */

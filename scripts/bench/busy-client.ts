@@ -6,7 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { Client } from '../../src/client/client.ts';
 import { type Cluster, withFreshClusters } from './clusters.ts';
-import { type Benchmark, select, type Target } from './options.ts';
+import { prepareTargets } from './etcd-program.ts';
+import { type Benchmark, select } from './options.ts';
 import { progress, type Row, table } from './report.ts';
 
 const requests = 100;
@@ -29,7 +30,7 @@ export const busyClient: Benchmark = {
   defaults: { target: 'both', millis: 20_000, only: '' },
   async run({ target, millis, only }) {
     const rows: Row[] = [];
-    const targets: readonly Target[] = target === 'both' ? ['leasehold', 'etcd'] : [target];
+    const { targets } = prepareTargets(target);
     for (const name of select(Object.keys(workloads) as WorkloadName[], only))
       for (const each of targets) {
         progress(`${name}, ${each}`);

@@ -4,18 +4,14 @@ import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { metric } from '../../cluster/launcher/member-process.ts';
 import { retry } from '../../cluster/launcher/poll.ts';
 import { withLeasehold } from './clusters.ts';
-import { callOrThrow, StreamCall, withConnection } from './load/calls.ts';
-import { Connection } from './load/connection.ts';
-import { Fields, paths, requests } from './load/messages.ts';
-import { callAll } from './load/prepare.ts';
+import { Connection, withConnection } from './connection.ts';
+import { runGoLoad } from './go-load.ts';
 import { type Benchmark, select } from './options.ts';
 import { cpuSeconds, residentMib } from './process-stats.ts';
 import { progress, type Row, table } from './report.ts';
 
-const grant = requests.grant(36_000);
-const value = Buffer.alloc(100, 'v');
+const ttlSeconds = 36_000;
 const key = (n: number): Buffer => Buffer.from(`bench/key/${String(n).padStart(10, '0')}`);
-const putsPerTxn = 64;
 const restartTimeoutMs = 120_000;
 const watchersPerConnection = 1_000;
 
@@ -28,7 +24,7 @@ interface Usage {
 }
 
 export const capacity: Benchmark = {
-  summary: 'memory, idle CPU and restart time with many leases, keys or watchers, and with a tenth as many',
+  summary: 'memory, idle CPU and restart time with many leases, keys or watchers, and with a tenth as many (needs Go)',
   defaults: { leases: 1_000_000, keys: 1_000_000, watchers: 100_000, millis: 4_000, only: '' },
   async run(options) {
     const kinds = select(['leases', 'keys', 'watchers'], options.only);
@@ -65,7 +61,7 @@ async function measure(
   const { members } = cluster;
   const leader = await cluster.leader();
   progress(`creating ${leases} leases, ${keys} keys and ${watchers} watchers`);
-  await withConnection(leader.endpoint, (connection) => fill(connection, leases, keys));
+  await runGoLoad({ kind: 'fill', endpoints: [leader.endpoint], connections: 1, leases, ttlSeconds, keys });
   const watching: Connection[] = [];
   for (let first = 0; first < watchers; first += watchersPerConnection)
     watching.push(await watch(leader.endpoint, first, Math.min(watchersPerConnection, watchers - first)));
@@ -82,40 +78,26 @@ async function measure(
   const startMs = performance.now();
   for (const member of members) member.start();
   const tryGrant = (): Promise<unknown> =>
-    withConnection(leader.endpoint, (connection) => callOrThrow(connection, paths.grant, grant));
+    withConnection(leader.endpoint, (connection) => connection.call('leaseGrant', { TTL: BigInt(ttlSeconds) }));
   await retry(tryGrant, restartTimeoutMs);
   const restartSeconds = (performance.now() - startMs) / 1_000;
   if (((await metric(leader, 'lease_active')) ?? 0) <= leases) throw new Error('leases were lost in the restart');
   return { memoryMib, cpuPercent, restartSeconds };
 }
 
-async function fill(connection: Connection, leases: number, keys: number): Promise<void> {
-  const txn = (n: number): Buffer => {
-    const first = n * putsPerTxn;
-    return requests.putAll(
-      Array.from({ length: Math.min(putsPerTxn, keys - first) }, (_, index) => key(first + index)),
-      value,
-    );
-  };
-  if (leases > 0) await callAll([connection], paths.grant, () => grant, leases);
-  if (keys > 0) await callAll([connection], paths.txn, txn, Math.ceil(keys / putsPerTxn));
-}
-
 /** Opens a connection with one stream, and resolves once it watches `count` keys. */
 async function watch(endpoint: string, first: number, count: number): Promise<Connection> {
   const connection = new Connection(endpoint);
-  await connection.ready;
-  const creates = Array.from({ length: count }, (_, n) => requests.watch(key(first + n), Buffer.alloc(0)));
-  const canceledField = 4;
+  const creates = Array.from({ length: count }, (_, n) => ({ createRequest: { key: key(first + n) } }));
   let created = 0;
   return await new Promise((resolve, reject) => {
-    const onResponse = (bytes: Buffer, from: number, to: number): void => {
-      if (new Fields().reset(bytes, from, to).find(canceledField)) reject(new Error('a watcher was refused'));
-      else if (++created === count) resolve(connection);
-    };
-    const call = new StreamCall(connection, onResponse, (text) => reject(new Error(`the watch ended: ${text}`)));
-    connection.open(paths.watch, call);
-    for (const create of creates) connection.send(call, create);
-    connection.flush();
+    connection.watch(
+      creates,
+      ({ canceled }) => {
+        if (canceled) reject(new Error('a watcher was refused'));
+        else if (++created === count) resolve(connection);
+      },
+      (reason) => reject(new Error(`the watch ended: ${reason}`)),
+    );
   });
 }

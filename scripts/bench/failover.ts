@@ -7,16 +7,14 @@ import type { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import type { MemberProcess } from '../../cluster/launcher/member-process.ts';
 import { median } from '../../src/base/quantile.ts';
 import { withLeasehold } from './clusters.ts';
-import { callUnary } from './load/calls.ts';
-import { Connection } from './load/connection.ts';
-import { paths, readTerm, requests } from './load/messages.ts';
+import { Connection } from './connection.ts';
 import type { Benchmark } from './options.ts';
 import { progress, type Row, table } from './report.ts';
 
 type StopSignal = 'SIGKILL' | 'SIGTERM';
 
 const probeMs = 4;
-const ttlSeconds = 60;
+const grant = { TTL: 60n };
 /** How long grants run before the signal. */
 const steadyMs = 300;
 const timeoutMs = 15_000;
@@ -59,9 +57,8 @@ async function measure(cluster: ProcessCluster, signal: StopSignal, rounds: numb
 async function runRound(cluster: ProcessCluster, leader: MemberProcess, signal: StopSignal): Promise<Round> {
   const others = cluster.members.filter((member) => member !== leader);
   const connections = others.map(({ endpoint }) => new Connection(endpoint));
-  const grant = requests.grant(ttlSeconds);
   try {
-    await Promise.all(connections.map(({ ready }) => ready));
+    await Promise.all(connections.map((connection) => connection.call('leaseGrant', grant)));
     let failures = 0;
     let lastMs = performance.now();
     let gapMs = 0;
@@ -72,14 +69,15 @@ async function runRound(cluster: ProcessCluster, leader: MemberProcess, signal: 
       resolveNewTerm = resolve;
     });
     const probe = async (connection: Connection): Promise<void> => {
-      const { code, message, nowMs } = await callUnary(connection, paths.grant, grant);
-      if (code !== 0) {
+      const response = await connection.call('leaseGrant', grant).catch(() => undefined);
+      const nowMs = performance.now();
+      if (response === undefined) {
         failures++;
         return;
       }
       gapMs = nowMs > signalledMs ? Math.max(gapMs, nowMs - lastMs) : 0;
       lastMs = Math.max(lastMs, nowMs);
-      const term = readTerm(message);
+      const term = Number(response.header?.raftTerm);
       if (nowMs <= signalledMs) oldTerm = Math.max(oldTerm, term);
       else if (term > oldTerm) resolveNewTerm(nowMs);
     };

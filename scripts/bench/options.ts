@@ -9,7 +9,6 @@ export class UsageError extends Error {}
 /** Each flag's description and parser. A parser returns undefined for an invalid value. */
 const flags = {
   target: ['leasehold, etcd or both', oneOf('leasehold', 'etcd', 'both')],
-  load: ["own (this project's load generator) or go (etcd's Go client)", oneOf('own', 'go')],
   security: ['none, or tls (mutual TLS for clients and peers, and a non-root user)', oneOf('none', 'tls')],
   delay: ['one-way delay between members in milliseconds', integerFrom(0)],
   only: ['text that the names of the measured rows must contain', String],

@@ -78,7 +78,7 @@ export class Cluster {
     ]);
     const cluster = new Cluster(server, { folder, credentials }, layout, flags, links);
     try {
-      await cluster.#waitUntilHealthy();
+      await cluster.#processes.healthy(startMsMax);
       await credentials?.addUsers(cluster.endpoints[0] as string);
     } catch (error) {
       await cluster.stop();
@@ -132,7 +132,7 @@ export class Cluster {
   async endFault(): Promise<void> {
     for (const member of this.#processes.members) member.signal('SIGCONT');
     this.#links?.heal();
-    await this.#waitUntilHealthy();
+    await this.#processes.healthy(startMsMax);
   }
 
   /** Replaces etcd with leasehold, as docs/operate/migrating-from-etcd.md describes. `parentDir` gets a folder for each member. */
@@ -159,7 +159,7 @@ export class Cluster {
     const latest = results.reduce((a, b) => (b.index > a.index ? b : a));
     await Promise.all(results.map(({ state }, i) => state === latest.state || convert(i, latest.source)));
     this.#processes = this.#spawn(flags);
-    await this.#waitUntilHealthy();
+    await this.#processes.healthy(startMsMax);
   }
 
   /** The last lines of the members' logs. */
@@ -179,10 +179,6 @@ export class Cluster {
     const settings = { command: this.server.command, tls: this.credentials?.certificate.pem };
     const members = this.#layout.map((spec, i) => new MemberProcess(spec, flags[i] ?? [], settings));
     return new ProcessCluster(members, { directory: this.folder });
-  }
-
-  async #waitUntilHealthy(): Promise<void> {
-    for (const member of this.#processes.members) await member.ready(startMsMax, 'health');
   }
 }
 

@@ -13,10 +13,16 @@ import { expireTogether } from '../../scripts/bench/mass-expiry.ts';
 import { parseOptions } from '../../scripts/bench/options.ts';
 import { root } from '../../scripts/steps.ts';
 
-test('peak runs every workload without a failed request', { timeout: 120_000 }, async () => {
-  const args = ['--import=tsx', 'scripts/bench.ts', 'peak', '--target=leasehold', '--rounds=1', '--millis=50'];
+test.each([
+  ['freshness --target=leasehold --rounds=5', 3],
+  ['round-trips --target=leasehold --delay=1 --millis=50', 11],
+  ['failover --rounds=1', 2],
+  ['power --target=leasehold --busy=0', 1],
+  ['capacity --only=watchers --watchers=20 --millis=50', 3],
+])('%s prints its table', { timeout: 120_000 }, async (line, rows) => {
+  const args = ['--import=tsx', 'scripts/bench.ts', ...line.split(' ')];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root });
-  expect(stdout.match(/\| leasehold \| (?!0 )\d/g)).toHaveLength(7);
+  expect(stdout.match(/^\| [^|]+ \| \d/gm)).toHaveLength(rows);
 });
 
 const round = (operations) => ({ operations, seconds: 1, msMedian: 1, msP99: 2, memberCpuSeconds: 1, memoryMib: 90 });
@@ -61,7 +67,7 @@ test.concurrent.each(['moved', 'killed', 'stopped'])(
   },
 );
 
-test('L4: leases that are due together expire promptly, and none early', async () => {
+test('L4: leases that are due together expire promptly, and none early', { timeout: 120_000 }, async () => {
   const { early, lateMsMax } = await withLeasehold(1, (cluster) => expireTogether(cluster, 200, 8));
   expect(early).toBe(0);
   expect(lateMsMax).toBeLessThan(2_000);

@@ -41,5 +41,11 @@ export function asTarget(
 /** Resolves when all members serve. */
 export async function startEtcd(flags: readonly string[] = [], members = 3): Promise<ReturnType<typeof asTarget>> {
   const cluster = await ProcessCluster.start({ command: [anyEtcd ?? 'etcd'], flags, members, proxied: false });
-  return asTarget(await cluster.healthyOrStop(startTimeoutMs), (member) => member.ready(startTimeoutMs, 'health'));
+  try {
+    await cluster.healthy(startTimeoutMs);
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+  return asTarget(cluster, (member) => member.ready(startTimeoutMs, 'health'));
 }

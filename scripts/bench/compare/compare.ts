@@ -17,9 +17,7 @@ export interface Workload extends Pick<Comparison, 'compareBy'> {
 
 interface Suite {
   readonly workloads: Readonly<Record<string, Workload>>;
-  /** Whether to measure the idle clusters before the workloads. */
-  readonly includesIdle?: boolean;
-  prepare?(cluster: Cluster): Promise<void>;
+  prepare(cluster: Cluster): Promise<void>;
 }
 
 const idleSettleSeconds = 30;
@@ -27,13 +25,13 @@ const idleSeconds = 15;
 const memoryPollMs = 250;
 
 /** Returns the results as Markdown. All workloads use the same clusters, in order. */
-export async function compare({ workloads, includesIdle, prepare }: Suite, options: Options): Promise<string> {
+export async function compare({ workloads, prepare }: Suite, options: Options): Promise<string> {
   const { target, only, rounds, security, svg } = options;
   if (svg !== '' && target !== 'both') throw new UsageError('--svg needs --target=both');
-  const names = select([...(includesIdle ? ['idle'] : []), ...Object.keys(workloads)], only);
+  const names = select(['idle', ...Object.keys(workloads)], only);
   const { targets, etcd } = prepareTargets(target);
   return await withFreshClusters(targets, { tls: security === 'tls' }, async (clusters) => {
-    for (const cluster of clusters) await prepare?.(cluster);
+    for (const cluster of clusters) await prepare(cluster);
     const idle = names.includes('idle') ? await Promise.all(clusters.map(measureIdle)) : [];
     const results: Comparison[] = [];
     for (const [name, workload] of Object.entries(workloads))

@@ -1,10 +1,16 @@
 /** Summarizes the measurements of leasehold and etcd. */
 import { median } from '../../../src/base/quantile.ts';
-import type { Measurement } from '../load/meter.ts';
 import type { Target } from '../options.ts';
 import { table } from '../report.ts';
 
-export type Sample = Pick<Measurement, 'operations' | 'seconds' | 'msMedian' | 'msP99' | 'memberCpuSeconds'>;
+export interface Sample {
+  readonly operations: number;
+  readonly seconds: number;
+  readonly msMedian: number;
+  readonly msP99: number;
+  /** The sum over all members. */
+  readonly memberCpuSeconds: number;
+}
 
 export interface Round extends Sample {
   /** The largest resident set of any member during the round. */

@@ -1,10 +1,8 @@
 /** Counts how often a serializable read misses a put that another member has just acknowledged, on an otherwise idle cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, findLeader, withFreshClusters } from '../clusters.ts';
+import { type Connection, withConnection } from '../connection.ts';
 import { prepareTargets } from '../etcd-program.ts';
-import { callOrThrow, withConnection } from '../load/calls.ts';
-import type { Connection } from '../load/connection.ts';
-import { hasKey, paths, requests } from '../load/messages.ts';
 import type { Benchmark } from '../options.ts';
 import { progress, table } from '../report.ts';
 
@@ -45,12 +43,14 @@ async function measure(cluster: Cluster, rounds: number): Promise<readonly numbe
 }
 
 async function countMisses(writes: Connection, reads: Connection, prefix: string, rounds: number): Promise<number> {
+  // Connecting must not delay the first read.
+  await reads.call('status', {});
   let misses = 0;
   for (let round = 0; round < rounds; round++) {
     const key = Buffer.from(`${prefix}/${round}`);
-    await callOrThrow(writes, paths.put, requests.put(key, key));
-    const response = await callOrThrow(reads, paths.range, requests.serializableRange(key));
-    if (!hasKey(response, 0, response.length)) misses++;
+    await writes.call('put', { key, value: key });
+    const { kvs } = await reads.call('range', { key, serializable: true });
+    if (kvs.length === 0) misses++;
     await sleep(pauseMs);
   }
   return misses;

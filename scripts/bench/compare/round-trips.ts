@@ -5,24 +5,27 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { median } from '../../../src/base/quantile.ts';
 import { type Cluster, findLeader, withFreshClusters } from '../clusters.ts';
+import { type Connection, withConnection } from '../connection.ts';
 import { prepareTargets } from '../etcd-program.ts';
-import { callOrThrow, withConnection } from '../load/calls.ts';
-import { paths, requests } from '../load/messages.ts';
 import type { Benchmark } from '../options.ts';
 import { progress, table } from '../report.ts';
 import { measureHandOff } from './stock.ts';
 
 const key = Buffer.from('bench/key');
-const leaseId = 1;
-const ttlSeconds = 3_600;
+const value = Buffer.alloc(256);
+const leaseId = 1n;
+const ttlSeconds = 3_600n;
 const steadyWriteIntervalMs = 5;
 
-const operations = [
-  { name: 'put', path: paths.put, request: requests.put(key, Buffer.alloc(256)) },
-  { name: 'linearizable read', path: paths.range, request: requests.range(key) },
-  { name: 'grant', path: paths.grant, request: requests.grant(ttlSeconds) },
-  { name: 'renewal', path: paths.keepAlive, request: requests.keepAliveById(leaseId) },
-];
+type Operation = (connection: Connection) => Promise<unknown>;
+
+const read: Operation = (connection) => connection.call('range', { key });
+const operations: Readonly<Record<string, Operation>> = {
+  put: (connection) => connection.call('put', { key, value }),
+  'linearizable read': read,
+  grant: (connection) => connection.call('leaseGrant', { TTL: ttlSeconds }),
+  renewal: (connection) => connection.call('leaseKeepAlive', { ID: leaseId }),
+};
 
 export const roundTrips: Benchmark = {
   summary: 'median latency of single requests with a delay between the members (needs Go)',
@@ -45,14 +48,13 @@ async function measure(cluster: Cluster, durationMs: number): Promise<ReadonlyMa
   progress(`measuring ${cluster.target}`);
   const leader = await findLeader(cluster);
   const follower = cluster.endpoints.find((endpoint) => endpoint !== leader) as string;
-  const grant = requests.grantWithId(ttlSeconds, leaseId);
-  await withConnection(leader, (connection) => callOrThrow(connection, paths.grant, grant));
+  await withConnection(leader, (connection) => connection.call('leaseGrant', { TTL: ttlSeconds, ID: leaseId }));
   const results = new Map<string, number>();
-  for (const { name, path, request } of operations)
+  for (const [name, operation] of Object.entries(operations))
     for (const [role, endpoint] of Object.entries({ leader, follower }))
-      results.set(`${name}, ${role}`, await medianLatency(endpoint, path, request, durationMs));
+      results.set(`${name}, ${role}`, await medianLatency(endpoint, operation, durationMs));
   for (const [role, endpoint] of Object.entries({ leader, follower })) {
-    const reads = medianLatency(endpoint, paths.range, requests.range(key), durationMs);
+    const reads = medianLatency(endpoint, read, durationMs);
     const [ms] = await Promise.all([reads, writeSteadily(follower, durationMs)]);
     results.set(`linearizable read beside writes, ${role}`, ms);
   }
@@ -65,18 +67,18 @@ function writeSteadily(endpoint: string, durationMs: number): Promise<void> {
   return withConnection(endpoint, async (connection) => {
     const puts = Array.from({ length: durationMs / steadyWriteIntervalMs }, async (_, n) => {
       await sleep(n * steadyWriteIntervalMs);
-      await callOrThrow(connection, paths.put, requests.put(key, key));
+      await connection.call('put', { key, value: key });
     });
     await Promise.all(puts);
   });
 }
 
-function medianLatency(endpoint: string, path: string, request: Buffer, durationMs: number): Promise<number> {
+function medianLatency(endpoint: string, operation: Operation, durationMs: number): Promise<number> {
   return withConnection(endpoint, async (connection) => {
     const latencies: number[] = [];
     for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
       const sentMs = performance.now();
-      await callOrThrow(connection, path, request);
+      await operation(connection);
       latencies.push(performance.now() - sentMs);
     }
     return median(latencies);

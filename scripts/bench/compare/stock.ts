@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { goPrograms } from '../../compat/go-module.ts';
 import type { Cluster } from '../clusters.ts';
-import { type GoLoadSpec, measureWithGo } from '../load/go-load.ts';
+import { runGoLoad, type TimedLoad } from '../go-load.ts';
 import type { Benchmark } from '../options.ts';
 import { cpuSeconds } from '../process-stats.ts';
 import { progress } from '../report.ts';
@@ -56,7 +56,7 @@ const workloads: Readonly<Record<string, Workload>> = {
 export const stock: Benchmark = {
   summary: "throughput, latency, CPU and memory with etcd's benchmark tool and Go client (needs Go)",
   defaults: { target: 'both', security: 'none', rounds: 3, only: '', svg: '' },
-  run: (options) => compare({ workloads, prepare, includesIdle: true }, options),
+  run: (options) => compare({ workloads, prepare }, options),
 };
 
 /** Puts the key to read. With TLS, it also enables authentication. */
@@ -77,14 +77,11 @@ async function measureSessions(cluster: Cluster): Promise<Sample> {
   return sample;
 }
 
-async function runGoClient(
-  cluster: Cluster,
-  load: Pick<GoLoadSpec, 'kind' | 'clients' | 'warmSeconds' | 'seconds'>,
-): Promise<Sample> {
+async function runGoClient(cluster: Cluster, load: Omit<TimedLoad, 'pids'>): Promise<Sample> {
   const { certificate, pids } = cluster;
   const credentials = certificate && { ...certificate.paths, user, password };
   const endpoints = clientUrls(cluster);
-  const result = await measureWithGo({ ...load, connections: load.clients, endpoints, pids, credentials });
+  const result = await runGoLoad({ ...load, connections: load.clients, endpoints, pids, credentials });
   if (result.errors > 0) reportErrors(cluster, `${result.errors}, the first with ${result.firstError}`);
   return result;
 }

@@ -1,8 +1,6 @@
 /** The faults that are injected into the leader while leases expire. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Target as Cluster } from '../../../test/support/etcd-cluster.ts';
-import { paths, requests } from '../load/messages.ts';
-import type { ClusterObserver } from './observer.ts';
+import type { ClusterObserver, ObservedMember } from './observer.ts';
 
 export const faults = ['healthy', 'moved', 'killed', 'stopped'] as const;
 export type Fault = (typeof faults)[number];
@@ -25,7 +23,6 @@ export function faultTitle({ fault, isPastHalfTtl }: Pick<LeaseGroup, 'fault' | 
 }
 
 export interface FaultContext {
-  readonly cluster: Cluster;
   readonly observer: ClusterObserver;
   /** Time between two faults. */
   readonly everyMs: number;
@@ -35,14 +32,14 @@ export interface FaultContext {
 
 /** Resolves after the last fault. */
 export async function injectFault(fault: Fault, context: FaultContext): Promise<void> {
-  const { cluster, observer, everyMs, isDone } = context;
+  const { observer, everyMs, isDone } = context;
   if (fault === 'healthy') return;
   if (fault === 'stopped') {
     while (!isDone()) {
-      const leader = observer.leader;
-      cluster.freeze(leader);
+      const { member } = observer.leader;
+      member.signal('SIGSTOP');
       await pause(stopMs);
-      cluster.thaw(leader);
+      member.signal('SIGCONT');
       await pause(resumeMs);
     }
     return;
@@ -51,9 +48,8 @@ export async function injectFault(fault: Fault, context: FaultContext): Promise<
     const leader = await observer.nextLeader();
     if (fault === 'moved') await moveLeader(observer, leader);
     else {
-      await cluster.kill(leader);
-      // Not awaited: the end of the benchmark checks whether it serves again.
-      cluster.restart(leader).catch(() => undefined);
+      await leader.member.stop('SIGKILL');
+      leader.member.start();
     }
     if (round < repetitions) {
       await observer.nextLeader();
@@ -63,11 +59,12 @@ export async function injectFault(fault: Fault, context: FaultContext): Promise<
 }
 
 /** Retries until another member leads, because a member may reject the request just after an election. */
-async function moveLeader(observer: ClusterObserver, leader: number): Promise<void> {
+async function moveLeader(observer: ClusterObserver, leader: ObservedMember): Promise<void> {
   let lastError = '';
   for (let tries = 0; tries < moveTriesMax; tries++) {
-    const { code, text } = await observer.call(leader, paths.moveLeader, requests.moveLeader(observer.successor));
-    if (code !== 0) lastError = `${code} ${text}`;
+    await leader.connection.call('moveLeader', { targetID: observer.successor }).catch((error: Error) => {
+      lastError = error.message;
+    });
     if ((await observer.nextLeader()) !== leader) return;
     await pause(20);
   }

@@ -1,6 +1,6 @@
 /** A client process that keeps leases alive. Each job returns the number of leases lost so far. */
 import { Client } from '../../../src/client/client.ts';
-import { serveJobs } from '../load/job-process.ts';
+import { serveJobs } from './job-process.ts';
 
 export interface HolderJob {
   /** Given in the first job only. */

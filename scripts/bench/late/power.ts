@@ -2,13 +2,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
+import { until } from '../../../cluster/launcher/poll.ts';
+import { withFreshCluster } from '../clusters.ts';
+import { Connection } from '../connection.ts';
 import { prepareTargets } from '../etcd-program.ts';
-import { callUnary } from '../load/calls.ts';
-import { Connection } from '../load/connection.ts';
-import { paths, requests } from '../load/messages.ts';
 import type { Benchmark, Target } from '../options.ts';
 import { progress, type Row, table } from '../report.ts';
-import { withFreshCluster } from './clusters.ts';
 
 const prefix = 'bench/power/';
 const keys = 1_000;
@@ -40,35 +39,26 @@ function secondsToPut(target: Target, busy: number): Promise<number> {
   return withFreshCluster(target, async (cluster) => {
     const busyProcesses: ChildProcess[] = [];
     const connections = cluster.endpoints.map((endpoint) => new Connection(endpoint));
-    const members = [...connections.keys()];
+    const { members } = cluster;
     let puts = 0;
-    const put = async (member: number): Promise<boolean> => {
-      let connection = connections[member] as Connection;
-      if (connection.closed) {
-        connection = new Connection(connection.endpoint);
-        connections[member] = connection;
-      }
-      const request = requests.put(Buffer.from(`${prefix}${puts++ % keys}`), Buffer.from('v'));
-      return (await callUnary(connection, paths.put, request)).code === 0;
-    };
+    const put = (connection: Connection): Promise<unknown> =>
+      connection
+        .call('put', { key: Buffer.from(`${prefix}${puts++ % keys}`), value: Buffer.from('v') })
+        .catch(() => false);
     try {
-      const fillDeadlineMs = performance.now() + putMsMax;
-      for (let succeeded = 0; succeeded < keys; ) {
-        if (await put(0)) succeeded++;
-        else if (performance.now() > fillDeadlineMs) throw new Error('puts are refused before the kill');
-        else await pause(putEveryMs);
-      }
+      for (let n = 0; n < keys; n++)
+        await until(() => put(connections[0] as Connection), 'a put', putMsMax, putEveryMs);
       for (let n = 0; n < busy * availableParallelism(); n++)
         busyProcesses.push(spawn(process.execPath, ['-e', busyLoop], { stdio: 'ignore' }));
       await pause(settleMs);
-      await Promise.all(members.map((member) => cluster.kill(member)));
+      await Promise.all(members.map((member) => member.stop('SIGKILL')));
       const startMs = performance.now();
       let firstPutMs = 0;
-      for (const member of members) cluster.restart(member).catch(() => undefined);
+      for (const member of members) member.start();
       while (firstPutMs === 0) {
         if (performance.now() - startMs > putMsMax) throw new Error(`no put succeeded within ${putMsMax} ms`);
-        for (const member of members)
-          void put(member).then((succeeded) => {
+        for (const connection of connections)
+          void put(connection).then((succeeded) => {
             if (succeeded && firstPutMs === 0) firstPutMs = performance.now();
           });
         await pause(putEveryMs);

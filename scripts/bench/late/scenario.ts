@@ -3,15 +3,13 @@
  * the grant's response. A lease is early if it expires within one TTL of the request.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Target as Cluster } from '../../../test/support/etcd-cluster.ts';
-import type { CallResult } from '../load/calls.ts';
-import { JobProcess } from '../load/job-process.ts';
-import { grantedId, paths, requests } from '../load/messages.ts';
+import type { ProcessCluster } from '../../../cluster/launcher/cluster.ts';
+import { withFreshCluster } from '../clusters.ts';
 import type { Target } from '../options.ts';
 import { progress } from '../report.ts';
-import { withFreshCluster } from './clusters.ts';
 import { type Fault, injectFault, type LeaseGroup } from './faults.ts';
 import type { HolderJob } from './holder-process.ts';
+import { JobProcess } from './job-process.ts';
 import { ClusterObserver } from './observer.ts';
 
 type Holder = JobProcess<HolderJob, number>;
@@ -64,11 +62,11 @@ export async function runScenario(options: ScenarioOptions): Promise<readonly Ex
 /** Undefined if it gives up because leases were lost before the first fault. */
 async function attempt(
   options: ScenarioOptions,
-  cluster: Cluster,
+  cluster: ProcessCluster,
   mayGiveUp: boolean,
 ): Promise<readonly ExpiryResult[] | undefined> {
   const { ttlSeconds, renewedLeases } = options;
-  const observer = new ClusterObserver(cluster.endpoints, prefix);
+  const observer = new ClusterObserver(cluster.members, prefix);
   const client: Holder = new JobProcess(new URL('holder-process.ts', import.meta.url));
   try {
     await observer.nextLeader();
@@ -76,7 +74,7 @@ async function attempt(
     await pause(Math.min(settleMsMax, 500 * ttlSeconds));
     const lost = await client.run({});
     if (lost > 0) progress(`${lost} of ${renewedLeases} leases were lost before the fault`);
-    return lost > 0 && mayGiveUp ? undefined : await measureExpiry(options, cluster, observer, client);
+    return lost > 0 && mayGiveUp ? undefined : await measureExpiry(options, observer, client);
   } finally {
     client.end();
     observer.close();
@@ -85,7 +83,6 @@ async function attempt(
 
 async function measureExpiry(
   { fault, ttlSeconds }: ScenarioOptions,
-  cluster: Cluster,
   observer: ClusterObserver,
   client: Holder,
 ): Promise<readonly ExpiryResult[]> {
@@ -98,7 +95,7 @@ async function measureExpiry(
   const isGone = ({ key }: Lease): boolean => observer.deletedMs.has(key);
   const isDone = (): boolean => [...aged, ...fresh].every(isGone) || performance.now() > endMs;
   if (fault !== 'stopped') await pause(freshTtls * ttlMs);
-  const injection = injectFault(fault, { cluster, observer, everyMs: intervalTtls * ttlMs, isDone });
+  const injection = injectFault(fault, { observer, everyMs: intervalTtls * ttlMs, isDone });
   // An error while applying the fault ends the wait.
   while (!isDone()) await Promise.race([pause(20), injection.then(() => pause(20))]);
   await injection;
@@ -121,21 +118,14 @@ async function measureExpiry(
 }
 
 async function grantLeases(observer: ClusterObserver, group: string, ttlSeconds: number): Promise<readonly Lease[]> {
-  const leader = await observer.nextLeader();
-  const callLeader = async (path: string, framed: Buffer): Promise<CallResult> => {
-    const response = await observer.call(leader, path, framed);
-    if (response.code !== 0) throw new Error(`${path}: ${response.code} ${response.text}`);
-    return response;
-  };
+  const { connection } = await observer.nextLeader();
   const created: Lease[] = [];
   for (let n = 0; n < leases; n++) {
     const key = `${prefix}${group}/${n}`;
     const sentMs = performance.now();
-    const { message, nowMs } = await callLeader(paths.grant, requests.grant(ttlSeconds));
-    const id = grantedId(message, 0, message.length);
-    if (id === undefined) throw new Error('a grant response has no id');
-    await callLeader(paths.put, requests.put(Buffer.from(key), Buffer.from('v'), id));
-    created.push({ key, sentMs, receivedMs: nowMs });
+    const { ID } = await connection.call('leaseGrant', { TTL: BigInt(ttlSeconds) });
+    created.push({ key, sentMs, receivedMs: performance.now() });
+    await connection.call('put', { key: Buffer.from(key), value: Buffer.from('v'), lease: ID });
   }
   return created;
 }

@@ -1,4 +1,4 @@
-// Measures operations, their latencies and the members' CPU time, like ../meter.ts.
+// Measures operations, their latencies and the members' CPU time.
 package main
 
 import (
@@ -22,9 +22,7 @@ type measurement struct {
 	Seconds          float64 `json:"seconds"`
 	MsMedian         float64 `json:"msMedian"`
 	MsP99            float64 `json:"msP99"`
-	MsMax            float64 `json:"msMax"`
 	MemberCPUSeconds float64 `json:"memberCpuSeconds"`
-	LoadCores        float64 `json:"loadCores"`
 }
 
 type meter struct {
@@ -33,7 +31,6 @@ type meter struct {
 	running   bool
 	started   time.Time
 	memberCPU float64
-	ownCPU    float64
 	latencies []time.Duration
 	totals    measurement
 }
@@ -41,7 +38,7 @@ type meter struct {
 func (m *meter) begin() {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	m.running, m.started, m.memberCPU, m.ownCPU = true, time.Now(), cpuSeconds(m.pids...), cpuSeconds(os.Getpid())
+	m.running, m.started, m.memberCPU = true, time.Now(), cpuSeconds(m.pids...)
 }
 
 // Errors always count, even during the warm-up.
@@ -63,7 +60,6 @@ func (m *meter) end() {
 	m.running = false
 	m.totals.Seconds = time.Since(m.started).Seconds()
 	m.totals.MemberCPUSeconds = cpuSeconds(m.pids...) - m.memberCPU
-	m.totals.LoadCores = (cpuSeconds(os.Getpid()) - m.ownCPU) / m.totals.Seconds
 }
 
 func (m *meter) result() measurement {
@@ -72,7 +68,7 @@ func (m *meter) result() measurement {
 	slices.Sort(m.latencies)
 	if count := len(m.latencies); count > 0 {
 		ms := func(index int) float64 { return m.latencies[index].Seconds() * 1000 }
-		m.totals.Operations, m.totals.MsMedian, m.totals.MsP99, m.totals.MsMax = count, ms(count/2), ms(count*99/100), ms(count-1)
+		m.totals.Operations, m.totals.MsMedian, m.totals.MsP99 = count, ms(count/2), ms(count*99/100)
 	}
 	return m.totals
 }

@@ -1,5 +1,5 @@
 // Runs one measurement with etcd's Go client.
-// The argument is a GoLoadSpec (../go-load.ts) and the output a Measurement (../meter.ts), both as JSON.
+// Its argument and its output are JSON, with the types in ../go-load.ts.
 package main
 
 import (
@@ -14,8 +14,9 @@ type loadSpec struct {
 	Endpoints   []string
 	Connections int
 	Clients     int
-	Window      int
-	Watchers    int
+	Leases      int
+	Keys        int
+	TTLSeconds  int64
 	WarmSeconds float64
 	Seconds     float64
 	Pids        []int
@@ -26,8 +27,21 @@ func main() {
 	var spec loadSpec
 	must(json.Unmarshal([]byte(os.Args[1]), &spec))
 	m := &meter{pids: spec.Pids}
-	runLoad(spec, m)
-	must(json.NewEncoder(os.Stdout).Encode(m.result()))
+	all := connect(spec, m)
+	var result any
+	switch spec.Kind {
+	case "sessions":
+		holdSessions(spec, m, all)
+		result = m.result()
+	case "handOff":
+		handOffLock(spec, m, all)
+		result = m.result()
+	case "fill":
+		fill(spec, all)
+	case "massExpiry":
+		result = expireTogether(spec, all)
+	}
+	must(json.NewEncoder(os.Stdout).Encode(result))
 }
 
 func seconds(count float64) time.Duration {

@@ -1,0 +1,54 @@
+/** Generates load with etcd's Go client. The program is built once. */
+import { execFile } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { newestRelease } from '../compat/clients/releases.ts';
+import { goPrograms } from '../compat/go-module.ts';
+import type { Sample } from './compare/figures.ts';
+
+export interface TimedLoad {
+  readonly kind: 'handOff' | 'sessions';
+  readonly clients: number;
+  readonly warmSeconds: number;
+  readonly seconds: number;
+  /** The processes whose CPU time is counted. */
+  readonly pids: readonly number[];
+}
+
+interface BulkLoad {
+  readonly kind: 'fill' | 'massExpiry';
+  readonly leases: number;
+  readonly ttlSeconds: number;
+  readonly keys?: number;
+}
+
+export type ExpiryDelays = Readonly<Record<'early' | 'lateMsMedian' | 'lateMsMax' | 'renewalMs', number>>;
+
+interface Results extends Record<TimedLoad['kind'], Sample & { readonly errors: number; readonly firstError: string }> {
+  readonly fill: null;
+  readonly massExpiry: ExpiryDelays;
+}
+
+interface Connections {
+  /** The connections are spread over these. */
+  readonly endpoints: readonly string[];
+  readonly connections: number;
+  /** The paths of the client's TLS files, and its login. */
+  readonly credentials?: Readonly<Record<'ca' | 'cert' | 'key' | 'user' | 'password', string>> | undefined;
+}
+
+const folder = fileURLToPath(new URL('go', import.meta.url));
+const timeoutMs = 300_000;
+
+/** Rejects with `MissingPrerequisite` if the program cannot be built. */
+export async function runGoLoad<Spec extends Connections & (TimedLoad | BulkLoad)>(
+  spec: Spec,
+): Promise<Results[Spec['kind']]> {
+  const requires = [`go.etcd.io/etcd/client/v3@v${newestRelease.version}`];
+  const sources = readdirSync(folder).map((name) => join(folder, name));
+  const program = join(await goPrograms('bench-load', { requires, sources, programs: { load: '.' } }), 'load');
+  const job = JSON.stringify(spec);
+  return JSON.parse((await promisify(execFile)(program, [job], { timeout: timeoutMs })).stdout);
+}
