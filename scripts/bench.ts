@@ -1,4 +1,6 @@
 /** `npm run bench`: measures the figures of docs/PERFORMANCE.md. */
+
+import { CommandLine } from '../cluster/command-line.ts';
 import { busyClient } from './bench/busy-client.ts';
 import { capacity } from './bench/capacity.ts';
 import { freshness } from './bench/compare/freshness.ts';
@@ -8,7 +10,7 @@ import { failover } from './bench/failover.ts';
 import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
-import { type Benchmark, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
+import { type Benchmark, flagNames, flagsHelp, parseOptions, UsageError } from './bench/options.ts';
 import { machineLine } from './bench/report.ts';
 import { waiters } from './bench/waiters.ts';
 import { MissingPrerequisite } from './compat/client.ts';
@@ -45,14 +47,24 @@ Flags:
 ${flagsHelp}`;
 }
 
-const [name = '--help', ...args] = process.argv.slice(2);
+const commandLine: CommandLine = new CommandLine({
+  name: 'bench',
+  help: help(),
+  values: flagNames,
+  takesArguments: true,
+});
+const name = commandLine.args.join(' ');
 try {
   const benchmark = benchmarks.get(name);
-  if ([name, ...args].includes('--help')) process.stdout.write(help());
-  else if (benchmark === undefined) throw new UsageError(`unknown benchmark ${name}`);
-  else process.stdout.write(`${await benchmark.run(parseOptions(args, benchmark.defaults))}\n${machineLine()}`);
+  if (name === '') process.stdout.write(help());
+  else if (benchmark === undefined) commandLine.fail(`unknown benchmark ${name}`);
+  else
+    process.stdout.write(
+      `${await benchmark.run(parseOptions(commandLine.flags, benchmark.defaults))}\n${machineLine()}`,
+    );
 } catch (error) {
-  if (![UsageError, EtcdUnavailableError, MissingPrerequisite].some((type) => error instanceof type)) throw error;
-  process.stderr.write(`bench: ${(error as Error).message}${error instanceof UsageError ? '; see --help' : ''}\n`);
-  process.exitCode = error instanceof UsageError ? 2 : 1;
+  if (error instanceof UsageError) commandLine.fail(error.message);
+  if (!(error instanceof EtcdUnavailableError || error instanceof MissingPrerequisite)) throw error;
+  process.stderr.write(`bench: ${error.message}\n`);
+  process.exitCode = 1;
 }

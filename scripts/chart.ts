@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { CommandLine } from '../cluster/command-line.ts';
 import { root } from './steps.ts';
 
 export const manifests = join(root, 'cluster/kubernetes/leasehold.yaml');
@@ -29,18 +30,13 @@ function run(command: string, args: readonly string[], env = process.env): strin
   return stdout;
 }
 
-const usage = `Usage: npm run chart
+const help = `Usage: npm run chart
 
 Renders cluster/helm/leasehold to cluster/kubernetes/leasehold.yaml. Takes helm from the PATH, or builds one with Go.
 `;
 
-function main([first]: readonly string[]): void {
-  if (first !== undefined) {
-    if (first === '--help') process.stdout.write(usage);
-    else process.stderr.write(`chart takes no arguments, not ${JSON.stringify(first)}\n\n${usage}`);
-    process.exitCode = first === '--help' ? 0 : 2;
-    return;
-  }
+function main(): void {
+  new CommandLine({ name: 'chart', help });
   let helm = findHelm();
   if (helm === undefined) {
     process.stdout.write('building helm, once\n');
@@ -50,4 +46,4 @@ function main([first]: readonly string[]): void {
   writeFileSync(manifests, renderChart(helm));
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) main(process.argv.slice(2));
+if (process.argv[1] === fileURLToPath(import.meta.url)) main();

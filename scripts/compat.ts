@@ -5,11 +5,11 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../cluster/command-line.ts';
 import { clients } from './compat/clients/all.ts';
 import { gaps } from './compat/gaps.ts';
 import { type Result, runClient } from './compat/run.ts';
-import { countNewFailures, formatResults, type OutputFormat, outputFormats } from './compat/table.ts';
+import { countNewFailures, formatResults, outputFormats } from './compat/table.ts';
 import { cacheDir, EtcdUnavailableError, findEtcd } from './etcd/program.ts';
 import { failsOnSkip } from './skips.ts';
 import { root } from './steps.ts';
@@ -37,15 +37,18 @@ process.exitCode = await main(process.argv.slice(2));
 
 async function main(args: readonly string[]): Promise<number> {
   if (args[0] === 'requests') return await compareRequests(args.slice(1));
-  const options = parseOptions(args);
-  if ('error' in options) {
-    process.stderr.write(`compat: ${options.error}; see --help\n`);
-    return 2;
-  }
-  if ('help' in options) {
-    process.stdout.write(help);
-    return 0;
-  }
+  const commandLine: CommandLine = new CommandLine({
+    name: 'compat',
+    help,
+    values: ['write-out', 'outputs'],
+    takesArguments: true,
+  });
+  const format = commandLine.choice('write-out', outputFormats);
+  const prefixes = commandLine.args;
+  const unknown = prefixes.find((prefix) => !clients.some(({ name }) => name.startsWith(prefix)));
+  if (unknown !== undefined) commandLine.fail(`unknown client ${unknown}`);
+  const chosen = clients.filter(({ name }) => prefixes.length === 0 || prefixes.some((each) => name.startsWith(each)));
+  const outputs = commandLine.flags.get('outputs') ?? mkdtempSync(join(tmpdir(), 'compat-outputs-'));
   try {
     const etcd = findEtcd(process.env, cacheDir);
     const sides = {
@@ -53,8 +56,8 @@ async function main(args: readonly string[]): Promise<number> {
       etcd: { name: `etcd ${etcd.version}`, command: [etcd.program] },
     } as const;
     const results: Result[] = [];
-    for (const client of options.clients) results.push(await runClient(client, sides, gaps, options.outputs));
-    process.stdout.write(formatResults(results, options.format));
+    for (const client of chosen) results.push(await runClient(client, sides, gaps, outputs));
+    process.stdout.write(formatResults(results, format));
     const failed = results.filter(
       (result) => countNewFailures([result]) > 0 || (failsOnSkip && result.skipped !== undefined),
     );
@@ -79,35 +82,4 @@ async function compareRequests(args: readonly string[]): Promise<number> {
   // The module looks for etcd when it is loaded.
   const { runRequests } = await import('./compat/requests.ts');
   return await runRequests(args);
-}
-
-interface Options {
-  readonly clients: typeof clients;
-  readonly format: OutputFormat;
-  readonly outputs: string;
-}
-
-function parseOptions(args: readonly string[]): Options | { readonly help: true } | { readonly error: string } {
-  try {
-    const { values, positionals } = parseArgs({
-      args: [...args],
-      allowPositionals: true,
-      options: {
-        'write-out': { type: 'string', short: 'w', default: 'simple' },
-        outputs: { type: 'string' },
-        help: { type: 'boolean', default: false },
-      },
-    });
-    if (values.help) return { help: true };
-    const format = outputFormats.find((each) => each === values['write-out']);
-    if (format === undefined) return { error: `-w must be ${outputFormats.join(', ')}` };
-    const unknownName = positionals.find((word) => !clients.some(({ name }) => name.startsWith(word)));
-    if (unknownName !== undefined) return { error: `unknown client ${unknownName}` };
-    const chosen = clients.filter(
-      ({ name }) => positionals.length === 0 || positionals.some((word) => name.startsWith(word)),
-    );
-    return { clients: chosen, format, outputs: values.outputs ?? mkdtempSync(join(tmpdir(), 'compat-outputs-')) };
-  } catch (error) {
-    return { error: error instanceof Error ? error.message : String(error) };
-  }
 }

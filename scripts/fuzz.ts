@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../cluster/command-line.ts';
 import { killOnExit } from './compat/child-processes.ts';
 import { compile } from './fuzz/compile.ts';
 import { installJazzer } from './fuzz/jazzer.ts';
@@ -68,19 +68,12 @@ try {
 }
 
 async function main(): Promise<number> {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: { seconds: { type: 'string', default: '600' }, help: { type: 'boolean', default: false } },
-  });
-  if (values.help) {
-    process.stdout.write(help);
-    return 0;
-  }
-  if (!/^[1-9]\d*$/.test(values.seconds)) throw new Error('--seconds must be a positive integer');
-  const selected = positionals.length === 0 ? targets : positionals.map(findTarget);
+  const commandLine: CommandLine = new CommandLine({ name: 'fuzz', help, values: ['seconds'], takesArguments: true });
+  const seconds = commandLine.count('seconds', 600);
+  const selected = commandLine.args.length === 0 ? targets : commandLine.args.map(findTarget);
   const jazzer = installJazzer(home);
   let failures = 0;
-  for (const target of selected) if (!(await fuzz(jazzer, target, Number(values.seconds)))) failures++;
+  for (const target of selected) if (!(await fuzz(jazzer, target, seconds))) failures++;
   return failures === 0 ? 0 : 1;
 }
 

@@ -3,10 +3,10 @@
  * one in the cluster's state. On failure, the last line is the command that replays the round.
  */
 import { availableParallelism } from 'node:os';
+import { CommandLine } from '../cluster/command-line.ts';
 import { kinds } from '../test/client/faults/plan.ts';
 import { runReal } from '../test/client/faults/real/rounds.ts';
 import { type RoundFailed, type RoundPassed, Totals } from '../test/client/faults/results.ts';
-import { CommandLine } from './command-line.ts';
 import { currentCommit } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';
 
@@ -37,8 +37,7 @@ const commandLine: CommandLine = new CommandLine({
 });
 const { flags } = commandLine;
 const json = flags.get('write-out') === 'json';
-const kind = flags.get('kind') ?? 'any';
-if (!['any', ...kinds].includes(kind)) commandLine.fail(`--kind=${kind} is not one of ${kinds.join(', ')}`);
+const kind = commandLine.choice('kind', ['any', ...kinds]);
 process.exitCode = flags.has('real') ? await runWithProcesses() : await runSimulated();
 
 async function runSimulated(): Promise<number> {

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { CommandLine } from './command-line.ts';
+import { CommandLine } from '../cluster/command-line.ts';
 import { cacheDir, findEtcd } from './etcd/program.ts';
 import { root } from './steps.ts';
 

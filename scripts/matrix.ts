@@ -3,7 +3,7 @@
  */
 import { rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../cluster/command-line.ts';
 import { defaultProgram } from '../cluster/launcher/member-process.ts';
 import { machineLine, progress } from './bench/report.ts';
 import type { Server } from './compat/cluster.ts';
@@ -31,16 +31,6 @@ Needs Linux, root, Go, iproute2 and nftables.
 Rows (* runs only when named in full):
 ${rows.map(({ name, description, optIn }) => `  ${`${name}${optIn ? ' *' : ''}`.padEnd(29)}${description}\n`).join('')}`;
 
-const flags = {
-  product: { type: 'string' },
-  minutes: { type: 'string' },
-  parallel: { type: 'string', default: '4' },
-  program: { type: 'string', default: defaultProgram },
-  'keep-logs': { type: 'boolean', default: false },
-  'require-leader': { type: 'boolean', default: false },
-  help: { type: 'boolean', short: 'h' },
-} as const;
-
 interface Plan {
   readonly selected: readonly Row[];
   readonly servers: readonly Server[];
@@ -52,26 +42,28 @@ interface Plan {
 }
 
 async function readPlan(): Promise<Plan> {
-  const { values, positionals } = parseArgs({ options: flags, allowPositionals: true });
-  if (values.help) {
-    process.stdout.write(help);
-    process.exit(0);
-  }
-  const selected = selectRows(positionals);
-  const seconds =
-    values.minutes === undefined ? undefined : Math.round(60 * parseInRange('minutes', values.minutes, 0.1, 1_440));
-  const parallel = parseInRange('parallel', values.parallel, 1, 8);
+  const { flags, args } = new CommandLine({
+    name: 'chaos:matrix',
+    help,
+    values: ['product', 'minutes', 'parallel', 'program'],
+    switches: ['keep-logs', 'require-leader'],
+    takesArguments: true,
+  });
+  const { product, minutes, program = defaultProgram } = Object.fromEntries(flags);
+  const selected = selectRows(args);
+  const seconds = minutes === undefined ? undefined : Math.round(60 * parseInRange('minutes', minutes, 0.1, 1_440));
+  const parallel = parseInRange('parallel', flags.get('parallel') ?? '4', 1, 8);
   const missing = missingRequirement();
   if (missing !== undefined) throw new Error(missing);
-  const products = values.product === undefined ? ['leasehold', 'etcd'] : [values.product];
-  const servers = products.map((name) => resolveServer(name, values.program));
+  const products = product === undefined ? ['leasehold', 'etcd'] : [product];
+  const servers = products.map((name) => resolveServer(name, program));
   return {
     selected,
     servers,
     seconds,
     parallel,
-    keepLogs: values['keep-logs'],
-    requireLeader: values['require-leader'],
+    keepLogs: flags.has('keep-logs'),
+    requireLeader: flags.has('require-leader'),
     goProgram: await buildGoProgram(),
   };
 }

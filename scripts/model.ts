@@ -6,8 +6,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { CommandLine } from '../cluster/command-line.ts';
 import { bounds, compile, findCompiler, guards, type Run, search } from '../test/model/runs.ts';
-import { CommandLine } from './command-line.ts';
 
 const help = `Usage: npm run model [-- flags] [-- name=value …]
 

@@ -2,11 +2,12 @@
  * `npm run mutants`: applies each mutant in `test/mutants/` to a copy of the tree, and runs the simulator until an invariant fails. This
  * shows that the checks detect real bugs.
  */
+
+import { CommandLine } from '../cluster/command-line.ts';
 import { fastest, mutants } from '../test/mutants/all.ts';
 import type { Mutant, SearchName } from '../test/mutants/mutant.ts';
 import { type MutantResult, MutantRunner } from '../test/mutants/runner.ts';
 import { seedsMax } from '../test/mutants/searches.ts';
-import { CommandLine } from './command-line.ts';
 
 const help = `Usage: npm run mutants [-- flags]
 
@@ -34,8 +35,7 @@ const commandLine: CommandLine = new CommandLine({
   switches: ['fastest', 'clean', 'verbose', 'list'],
 });
 const { flags } = commandLine;
-const format = flags.get('write-out') ?? 'text';
-if (!['text', 'json', 'markdown'].includes(format)) commandLine.fail(`-w ${format} is not one of text, json, markdown`);
+const format = commandLine.choice('write-out', ['text', 'json', 'markdown']);
 const limits = {
   firstSeed: positiveFlag('from', 1),
   seeds: positiveFlag('seeds', flags.has('clean') ? 50 : 2_000),

@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, dirname, join, resolve } from 'node:path';
+import { CommandLine } from '../cluster/command-line.ts';
 import { root } from './steps.ts';
 
 /** Installs a release such as `22` if necessary, and returns its executable. */
@@ -21,22 +22,17 @@ function installNode(release: string): string {
   process.exit(1);
 }
 
-const isSlow = process.argv.includes('--slow');
-const requested = process.argv.slice(2).filter((each) => each !== '--slow');
-if (requested.length === 0 || requested.some((each) => each.startsWith('-'))) {
-  process.stdout.write(
-    'npm run nodes -- [--slow] NODE…\n  npm test, or the slow suite, on each: a release such as 22, or a path to a program\n',
-  );
-  process.exitCode = requested.includes('--help') ? 0 : 2;
-} else {
-  for (const each of requested) {
-    const node = /^[\d.]+$/.test(each) ? installNode(each) : resolve(each);
-    // Child processes find it on the PATH.
-    const PATH = `${dirname(node)}${delimiter}${process.env['PATH'] ?? ''}`;
-    const env = { ...process.env, PATH };
-    const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
-    process.stdout.write(`Node ${version}\n`);
-    const args = isSlow ? ['test', '--', '--slow'] : ['test'];
-    if (spawnSync('npm', args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
-  }
+const help =
+  'npm run nodes -- [--slow] NODE…\n  npm test, or the slow suite, on each: a release such as 22, or a path to a program\n';
+const commandLine: CommandLine = new CommandLine({ name: 'nodes', help, switches: ['slow'], takesArguments: true });
+if (commandLine.args.length === 0) commandLine.fail('name a Node release, such as 22');
+for (const each of commandLine.args) {
+  const node = /^[\d.]+$/.test(each) ? installNode(each) : resolve(each);
+  // Child processes find it on the PATH.
+  const PATH = `${dirname(node)}${delimiter}${process.env['PATH'] ?? ''}`;
+  const env = { ...process.env, PATH };
+  const version = spawnSync(node, ['--version'], { encoding: 'utf8' }).stdout?.trim();
+  process.stdout.write(`Node ${version}\n`);
+  const args = commandLine.flags.has('slow') ? ['test', '--', '--slow'] : ['test'];
+  if (spawnSync('npm', args, { cwd: root, env, stdio: 'inherit' }).status !== 0) process.exitCode = 1;
 }

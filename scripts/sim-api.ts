@@ -1,7 +1,7 @@
 /** `npm run sim:api`: runs seeds of the API simulation. On failure, the last line is the command that replays the seed. */
 import { availableParallelism } from 'node:os';
+import { CommandLine } from '../cluster/command-line.ts';
 import { type ApiSeedFailed, type ApiSeedPassed, runApiSeed } from '../test/sim/api/seed-result.ts';
-import { CommandLine } from './command-line.ts';
 import { currentCommit } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';
 

@@ -4,11 +4,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { CommandLine } from '../cluster/command-line.ts';
 import { generateSchedule } from '../test/sim/schedule/generate.ts';
 import { profiles } from '../test/sim/schedule/profiles.ts';
 import { decodeSchedule, type Schedule } from '../test/sim/schedule/schedule.ts';
 import type { SeedFailed, SeedPassed } from '../test/sim/seed-result.ts';
-import { CommandLine } from './command-line.ts';
 import { reportFailure, tryOnce } from './sim/failure.ts';
 import { Progress } from './sim/progress.ts';
 import { runWorkers } from './sim/workers.ts';

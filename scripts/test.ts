@@ -1,5 +1,4 @@
-/** `npm test` and `npm run test:full`. Each static check counts as one test in the last line, `N passed, N failed`. */
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../cluster/command-line.ts';
 import {
   type Counts,
   runExtendedSuite,
@@ -17,22 +16,19 @@ npm test -- --extended    the tests that only \`npm run verify\` runs
 npm test -- FILTER…       all tests in the files whose path contains a FILTER
 `;
 
-const { values, positionals: filters } = parseArgs({ strict: false });
-const unknown = Object.keys(values).find((flag) => !['help', 'slow', 'full', 'extended'].includes(flag));
-if (unknown !== undefined) {
-  process.stderr.write(`test: unknown flag --${unknown}\n${help}`);
-  process.exitCode = 2;
-} else if (values['help']) {
-  process.stdout.write(help);
-} else {
-  const counts = await run();
-  process.stdout.write(`${summaryLine(counts)}\n`);
-  process.exitCode = counts.failed === 0 ? 0 : 1;
-}
+const { flags, args: filters } = new CommandLine({
+  name: 'test',
+  help,
+  switches: ['slow', 'full', 'extended'],
+  takesArguments: true,
+});
+const counts = await run();
+process.stdout.write(`${summaryLine(counts)}\n`);
+process.exitCode = counts.failed === 0 ? 0 : 1;
 
 async function run(): Promise<Counts> {
   if (filters.length > 0) return runFiles(filters);
-  if (values['extended']) return runExtendedSuite();
-  if (values['full']) return sum([await runQuickSuite(), await runSlowSuite()]);
-  return values['slow'] ? runSlowSuite() : runQuickSuite();
+  if (flags.has('extended')) return runExtendedSuite();
+  if (flags.has('full')) return sum([await runQuickSuite(), await runSlowSuite()]);
+  return flags.has('slow') ? runSlowSuite() : runQuickSuite();
 }

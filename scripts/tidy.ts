@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { CommandLine } from '../cluster/command-line.ts';
 import { checkCitations } from './tidy/citations.ts';
 import { checkConventions } from './tidy/conventions.ts';
 import { checkInvariants } from './tidy/invariants.ts';
@@ -29,15 +30,10 @@ export function tidy(root: string): readonly Problem[] {
 
 const self = fileURLToPath(import.meta.url);
 if (process.argv[1] === self) {
-  const args = process.argv.slice(2);
-  if (args.includes('--help')) {
-    process.stdout.write(
-      'node --import tsx scripts/tidy.ts [root]\n  checks the project conventions; prints file:line reason\n',
-    );
-  } else {
-    const problems = tidy(args[0] ?? join(self, '../..'));
-    for (const problem of problems) process.stdout.write(`${problem.file}:${problem.line} ${problem.reason}\n`);
-    process.stdout.write(problems.length === 0 ? 'tidy: no violations\n' : `tidy: ${problems.length} violations\n`);
-    process.exitCode = problems.length === 0 ? 0 : 1;
-  }
+  const help = 'node --import tsx scripts/tidy.ts [root]\n  checks the project conventions; prints file:line reason\n';
+  const { args } = new CommandLine({ name: 'tidy', help, takesArguments: true });
+  const problems = tidy(args[0] ?? join(self, '../..'));
+  for (const problem of problems) process.stdout.write(`${problem.file}:${problem.line} ${problem.reason}\n`);
+  process.stdout.write(problems.length === 0 ? 'tidy: no violations\n' : `tidy: ${problems.length} violations\n`);
+  process.exitCode = problems.length === 0 ? 0 : 1;
 }

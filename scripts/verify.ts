@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { createHash, randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { CommandLine } from './command-line.ts';
+import { CommandLine } from '../cluster/command-line.ts';
 import { cacheDir } from './etcd/program.ts';
 import { root } from './steps.ts';
 import { allParts, type Part, sampleParts, selectParts } from './verify/parts.ts';

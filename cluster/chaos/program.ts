@@ -1,11 +1,7 @@
-/**
- * `npm run chaos`: injects faults into a local three-member cluster under load, and reports invariant violations. Most faults do not need
- * root. Every run is bounded, and prints its seed at the start and the end.
- */
-import { randomBytes } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { CommandLine } from '../command-line.ts';
 import { checkNamespaceSupport, runWithNamespaces, usesNamespaces } from '../launcher/namespaces.ts';
 import { type ChaosFault, chaosFaults } from './faults.ts';
 import { renderReport } from './report.ts';
@@ -42,64 +38,45 @@ others must expire in time, every acknowledged put must exist, and all members m
   --help
 `;
 
-function flag(name: string, fallback: string): string {
-  const match = process.argv.find((arg) => arg.startsWith(`--${name}=`));
-  return match === undefined ? fallback : match.slice(name.length + 3);
-}
-
-function positiveFlag(name: string, fallback: string): number {
-  const number = Number(flag(name, fallback));
-  return Number.isInteger(number) && number > 0
-    ? number
-    : exitWithUsageError(`--${name} must be a whole number above 0`);
-}
-
-function exitWithUsageError(reason: string): never {
-  process.stderr.write(`chaos: ${reason}\n`);
-  process.exit(2);
-}
-
-const knownFlags = ['minutes', 'fault', 'rounds', 'leases', 'ttl', 'seed', 'heartbeat-interval', 'election-timeout'];
-const args = process.argv.slice(2);
-if (args.includes('--help') || args.includes('-h')) {
-  process.stdout.write(help);
-  process.exit(0);
-}
-const json = args.join(' ').includes('-w json') || args.includes('-w=json');
-for (const arg of args) {
-  if (arg === '-w' || arg === 'json' || arg === '-w=json' || arg === '--soak') continue;
-  if (!knownFlags.some((name) => arg.startsWith(`--${name}=`)))
-    exitWithUsageError(`${arg} is not a flag; --help lists all`);
-}
-const isSoak = args.includes('--soak');
-const faultFlag = args.find((arg) => /^--(fault|rounds|ttl|heartbeat-interval|election-timeout)=/.test(arg));
-if (isSoak && faultFlag !== undefined) exitWithUsageError(`--soak and ${faultFlag.split('=')[0]} exclude each other`);
-const minutes = Number(flag('minutes', '15'));
-const isTimed = args.some((arg) => arg.startsWith('--minutes='));
-if (isTimed && !(minutes > 0 && minutes <= 1_440))
-  exitWithUsageError('--minutes must be a number above 0, and 1440 at most');
-if (isTimed && args.some((arg) => arg.startsWith('--rounds=')))
-  exitWithUsageError('--minutes and --rounds exclude each other');
-const selectedFaults = flag('fault', isTimed ? chaosFaults.join(',') : 'kill,stop,cut,drop').split(',') as ChaosFault[];
+const faultFlags = ['fault', 'rounds', 'ttl', 'heartbeat-interval', 'election-timeout'];
+const commandLine: CommandLine = new CommandLine({
+  name: 'chaos',
+  help,
+  values: [...faultFlags, 'minutes', 'leases', 'seed', 'write-out'],
+  switches: ['soak'],
+});
+const { flags } = commandLine;
+const json = commandLine.choice('write-out', ['text', 'json']) === 'json';
+const isSoak = flags.has('soak');
+const faultFlag = faultFlags.find((name) => flags.has(name));
+if (isSoak && faultFlag !== undefined) commandLine.fail(`--soak and --${faultFlag} exclude each other`);
+const minutes = Number(flags.get('minutes') ?? 15);
+const isTimed = flags.has('minutes');
+if (!(minutes > 0 && minutes <= 1_440)) commandLine.fail('--minutes must be a number above 0, and 1440 at most');
+if (isTimed && flags.has('rounds')) commandLine.fail('--minutes and --rounds exclude each other');
+const defaultFaults = isTimed ? chaosFaults.join(',') : 'kill,stop,cut,drop';
+const selectedFaults = (flags.get('fault') ?? defaultFaults).split(',') as ChaosFault[];
 const unknownFault = selectedFaults.find((fault) => !chaosFaults.includes(fault));
-if (unknownFault !== undefined) exitWithUsageError(`--fault=${unknownFault} is not one of ${chaosFaults.join(', ')}`);
-const seedText = flag('seed', `0x${randomBytes(6).toString('hex')}`);
-const seed = BigInt(seedText);
+if (unknownFault !== undefined) commandLine.fail(`--fault=${unknownFault} is not one of ${chaosFaults.join(', ')}`);
+const seed = commandLine.seed();
+const seedText = flags.get('seed') ?? `0x${seed.toString(16)}`;
 const log = (line: string): void => {
   if (!json) process.stdout.write(`${line}\n`);
 };
-const leases = positiveFlag('leases', isSoak ? '50' : '1000');
+const leases = commandLine.count('leases', isSoak ? 50 : 1_000);
 const folder = fileURLToPath(new URL(`../../.cache/chaos/${seedText}/`, import.meta.url));
-const repeatedFlags = args.filter((arg) => arg.startsWith('--') && !arg.startsWith('--seed='));
+const repeatedFlags = [...flags]
+  .filter(([name]) => name !== 'seed' && name !== 'write-out')
+  .map(([name, value]) => (name === 'soak' ? '--soak' : `--${name}=${value}`));
 const repeat = `npm run chaos -- ${[...repeatedFlags, `--seed=${seedText}`].join(' ')}`;
 const options: Omit<ChaosOptions, 'faults' | 'duration'> = {
   seed,
   log,
   renewedLeases: leases,
   expiringLeases: leases,
-  renewedTtlSeconds: positiveFlag('ttl', '15'),
-  heartbeatMs: positiveFlag('heartbeat-interval', '100'),
-  electionMs: positiveFlag('election-timeout', '1000'),
+  renewedTtlSeconds: commandLine.count('ttl', 15),
+  heartbeatMs: commandLine.count('heartbeat-interval', 100),
+  electionMs: commandLine.count('election-timeout', 1000),
   expiringTtlSecondsMin: 5,
   expiringTtlSecondsMax: 60,
 };
@@ -122,7 +99,11 @@ async function runRounds(): Promise<number> {
   let count = 0;
   for (const fault of selectedFaults) {
     log(`chaos ${fault}, seed ${seedText}`);
-    const report = await runChaos({ ...options, faults: [fault], duration: { rounds: positiveFlag('rounds', '20') } });
+    const report = await runChaos({
+      ...options,
+      faults: [fault],
+      duration: { rounds: commandLine.count('rounds', 20) },
+    });
     count += report.violations.length;
     if (json) process.stdout.write(`${JSON.stringify(report)}\n`);
     else print(report);

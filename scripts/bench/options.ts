@@ -1,5 +1,4 @@
 /** The command line that all benchmarks share. */
-import { parseArgs } from 'node:util';
 
 /** A system to measure. */
 export type Target = 'leasehold' | 'etcd';
@@ -37,19 +36,17 @@ export const flagsHelp: string = Object.entries(flags)
   .map(([name, [description]]) => `  --${name.padEnd(11)}${description}\n`)
   .join('');
 
-export function parseOptions(args: string[], defaults: Partial<Options>): Options {
-  const options = Object.fromEntries(Object.keys(defaults).map((name) => [name, { type: 'string' } as const]));
-  try {
-    const given = Object.entries(parseArgs({ args, options }).values).map(([name, text]) => {
-      const [description, parse] = flags[name as keyof Options];
-      const value = parse(String(text));
-      if (value === undefined) throw new Error(`invalid --${name}=${text}: expected ${description}`);
-      return [name, value];
-    });
-    return { ...defaults, ...Object.fromEntries(given) };
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
+export const flagNames: readonly string[] = Object.keys(flags);
+
+export function parseOptions(given: Iterable<readonly [string, string]>, defaults: Partial<Options>): Options {
+  const entries = [...given].map(([name, text]) => {
+    if (!(name in defaults)) throw new UsageError(`this benchmark has no --${name}`);
+    const [description, parse] = flags[name as keyof Options];
+    const value = parse(text);
+    if (value === undefined) throw new UsageError(`invalid --${name}=${text}: expected ${description}`);
+    return [name, value];
+  });
+  return { ...defaults, ...Object.fromEntries(entries) };
 }
 
 /** The names that `--only` selects. */

@@ -1,9 +1,4 @@
-/**
- * Sends the same random valid and invalid requests to etcd and leasehold. Status codes, error texts and responses must be equal, apart from
- * ids, terms, remaining TTLs and the differences in docs/reference/etcd-differences.md. test/api/differential defines the requests and the
- * allowed differences. Both clusters are recreated after a difference that may have made their states diverge.
- */
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../../cluster/command-line.ts';
 import { ProcessCluster } from '../../cluster/launcher/cluster.ts';
 import { methodTypes, wireType } from '../../src/api/wire/codec.ts';
 import { toNumber } from '../../src/api/wire/int64.ts';
@@ -149,11 +144,14 @@ Prints each difference that docs/reference/etcd-differences.md does not have, wi
 
 /** Runs the command with the arguments after its name. Resolves with its exit code. */
 export async function runRequests(args: readonly string[]): Promise<number> {
-  const flags = parseFlags(args);
-  if (flags === undefined) {
-    process.stderr.write(help);
-    return args.includes('--help') ? 0 : 2;
-  }
+  const commandLine = new CommandLine({ name: 'compat requests', help, values: ['count', 'seed', 'members'] }, [
+    ...args,
+  ]);
+  const flags = {
+    count: commandLine.count('count', 10_000),
+    seed: commandLine.count('seed', Date.now() % 1_000_000, 0),
+    members: commandLine.count('members', 1),
+  };
   const print = (line: string): void => void process.stdout.write(`${line}\n`);
   print(`${flags.count} requests, seed ${flags.seed}, ${flags.members} member(s)`);
   const { sent, rejected, kinds, differences } = await compareRequests({ ...flags, differencesMax: 20, print });
@@ -162,17 +160,4 @@ export async function runRequests(args: readonly string[]): Promise<number> {
   for (const [kind, times] of [...kinds].sort(([, a], [, b]) => b - a)) print(`${String(times).padStart(8)} ${kind}`);
   print(`${sent} requests, ${rejected} rejected by both, ${differences.length} differences`);
   return differences.length === 0 ? 0 : 1;
-}
-
-/** Undefined for an invalid command line. */
-function parseFlags(args: readonly string[]): Pick<CompareOptions, 'count' | 'seed' | 'members'> | undefined {
-  try {
-    const type = 'string';
-    const { values } = parseArgs({ args: [...args], options: { count: { type }, seed: { type }, members: { type } } });
-    const { count = '10000', seed = String(Date.now() % 1_000_000), members = '1' } = values;
-    const flags = { count: Number(count), seed: Number(seed), members: Number(members) };
-    return Object.values(flags).every((number) => Number.isSafeInteger(number) && number > 0) ? flags : undefined;
-  } catch {
-    return undefined;
-  }
 }

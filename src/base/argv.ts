@@ -8,10 +8,10 @@ export interface FlagSpec {
   /** One letter, for `-w json`. */
   readonly short?: string;
   /** A switch is a boolean flag. It takes a value only in the form `--flag=value`. */
-  readonly kind: 'value' | 'switch';
+  readonly kind: 'value' | 'switch' | 'list';
 }
 
-/** If a flag is given twice, the last value wins. */
+/** If a flag is given twice, the last value wins, except that the values of a list are joined with commas. */
 export interface ParsedArgv {
   readonly type: 'parsed';
   readonly flags: ReadonlyMap<string, string>;
@@ -20,50 +20,65 @@ export interface ParsedArgv {
   readonly argsAfterDashes: number;
 }
 
-/** A usage error. `flag` is the name as typed, without dashes. */
-export type ArgvError =
-  | { readonly type: 'unknownFlag'; readonly flag: string; readonly nearest: string | undefined }
-  | { readonly type: 'missingValue'; readonly flag: string };
+export interface UnknownFlag {
+  readonly type: 'unknownFlag';
+  /** The name as typed, without its dashes. */
+  readonly flag: string;
+  readonly dashes: string;
+  readonly nearest: string | undefined;
+  readonly argsBefore: readonly string[];
+}
 
-/** Parses `argv` (without the program name). Flags and arguments may be mixed in any order. */
-export function parseArgv(argv: readonly string[], specs: readonly FlagSpec[]): ParsedArgv | ArgvError {
+export type ArgvError = UnknownFlag | { readonly type: 'missingValue'; readonly flag: string };
+
+/**
+ * Parses `argv` (without the program name). Flags and arguments may be mixed in any order. With `joinsShortFlags`, as
+ * in etcdctl, `-wjson` means `-w json` and `-il` means `-i -l`.
+ */
+export function parseArgv(
+  argv: readonly string[],
+  specs: readonly FlagSpec[],
+  { joinsShortFlags = false } = {},
+): ParsedArgv | ArgvError {
   const flags = new Map<string, string>();
   const args: string[] = [];
-  let argsAfterDashes = 0;
-  for (let i = 0; i < argv.length; i++) {
-    const word = argv[i] ?? '';
-    if (word === '--') {
-      argsAfterDashes = argv.length - i - 1;
-      args.push(...argv.slice(i + 1));
-      break;
-    }
+  const words = [...argv];
+  for (let word = words.shift(); word !== undefined && word !== '--'; word = words.shift()) {
     if (!word.startsWith('-') || word === '-') {
       args.push(word);
       continue;
     }
-    const equals = word.indexOf('=');
-    const input = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
-    const spec = findSpec(word, input, specs);
-    if (spec === undefined) {
-      const names = specs.map(({ name }) => name);
-      return { type: 'unknownFlag', flag: input, nearest: nearestName(input, names) };
-    }
-    if (equals >= 0) flags.set(spec.name, word.slice(equals + 1));
-    else if (spec.kind === 'switch') flags.set(spec.name, 'true');
-    else {
-      const next = argv[i + 1];
-      if (next === undefined) return { type: 'missingValue', flag: spec.name };
-      flags.set(spec.name, next);
-      i++;
+    for (const { spec, dashes, flag, value } of splitFlags(word, specs, joinsShortFlags)) {
+      if (spec === undefined) {
+        const names = specs.map(({ name }) => name);
+        return { type: 'unknownFlag', flag, dashes, nearest: nearestName(flag, names), argsBefore: args };
+      }
+      const text = value ?? (spec.kind === 'switch' ? 'true' : words.shift());
+      if (text === undefined) return { type: 'missingValue', flag: spec.name };
+      const previous = spec.kind === 'list' ? flags.get(spec.name) : undefined;
+      flags.set(spec.name, previous === undefined ? text : `${previous},${text}`);
     }
   }
-  return { type: 'parsed', flags, args, argsAfterDashes };
+  return { type: 'parsed', flags, args: [...args, ...words], argsAfterDashes: words.length };
 }
 
-/** `-name` is accepted like `--name`, as Go's flag package does; a single letter is a short name first. */
-function findSpec(word: string, input: string, specs: readonly FlagSpec[]): FlagSpec | undefined {
-  if (!word.startsWith('--') && input.length === 1) return specs.find((spec) => spec.short === input);
-  return specs.find((spec) => spec.name === input);
+interface FlagToken extends Pick<UnknownFlag, 'flag' | 'dashes'> {
+  readonly spec: FlagSpec | undefined;
+  readonly value: string | undefined;
+}
+
+/** The flags in one word. `-name` is accepted like `--name`, as in Go's flag package; `-n` is a short name. */
+function splitFlags(word: string, specs: readonly FlagSpec[], joinsShortFlags: boolean): readonly FlagToken[] {
+  const tokens: FlagToken[] = [];
+  for (let rest = word; ; rest = `-${rest.slice(2)}`) {
+    const [, dashes = '', flag = '', value] = /^(--?)([^=]*)(?:=(.*))?$/s.exec(rest) ?? [];
+    const first = dashes === '-' ? specs.find(({ short }) => short === flag.charAt(0)) : undefined;
+    const spec = dashes === '-' && flag.length === 1 ? first : specs.find(({ name }) => name === flag);
+    if (spec !== undefined || first === undefined || !joinsShortFlags)
+      return [...tokens, { spec, dashes, flag, value }];
+    tokens.push({ spec: first, dashes, flag, value: first.kind === 'switch' ? undefined : rest.slice(2) });
+    if (first.kind !== 'switch') return tokens;
+  }
 }
 
 /** The name closest to a mistyped one, or undefined if none is close. */

@@ -1,8 +1,13 @@
-/**
- * Parses flags as etcdctl's library does: `--flag value`, `--flag=value`, `-f value`, `-fvalue`, `-f=value`, switches without a value,
- * repeated list flags, and `--` before arguments that are not flags. Also validates flag values.
- */
-import { nearestName, parseBool, parseDurationMs } from '../base/argv.ts';
+/** Declares, parses and validates the flags of `leasectl`, with etcdctl's error messages. */
+import {
+  type FlagSpec,
+  nearestName,
+  type ParsedArgv,
+  parseArgv,
+  parseBool,
+  parseDurationMs,
+  type UnknownFlag,
+} from '../base/argv.ts';
 import { generalError } from './exit.ts';
 import { parseInt64, quoteGo } from './output/go-format.ts';
 
@@ -29,79 +34,25 @@ export function valueFlag(name: string, defaultValue: string, summary: string, k
   return { name, kind, defaultValue, summary };
 }
 
-/** A parsed command line. If a flag is repeated, the last value wins, except that lists are concatenated. */
-export interface CommandLine {
-  readonly flags: ReadonlyMap<string, string>;
-  readonly args: readonly string[];
-  /** Number of `args` after `--`. */
-  readonly argsAfterDashes: number;
-}
+export type CommandLine = Omit<ParsedArgv, 'type'>;
 
 /** Parses `argv`. Flags may come before, between and after arguments. Throws an `Exit` for an unknown flag or a missing value. */
 export function parseCommandLine(argv: readonly string[], known: readonly Flag[]): CommandLine {
-  const flags = new Map<string, string>();
-  const args: string[] = [];
-  let argsAfterDashes = 0;
-  const set = ({ name, kind }: Flag, value: string): void => {
-    const previous = flags.get(name);
-    flags.set(name, kind === 'list' && previous !== undefined ? `${previous},${value}` : value);
-  };
-  for (let i = 0; i < argv.length; i++) {
-    const word = argv[i] ?? '';
-    if (word === '--') {
-      argsAfterDashes = argv.length - i - 1;
-      args.push(...argv.slice(i + 1));
-      break;
-    }
-    if (!word.startsWith('-') || word === '-') {
-      args.push(word);
-      continue;
-    }
-    for (let rest: string | undefined = word; rest !== undefined; ) {
-      const { flag, value, remainder }: FlagMatch = matchFlag(rest, known) ?? rejectFlag(rest, known, args);
-      rest = remainder;
-      if (value !== undefined) set(flag, value);
-      else if (flag.kind === 'switch') set(flag, 'true');
-      else {
-        const next = argv[++i];
-        if (next === undefined) throw generalError(`flag needs an argument: --${flag.name}`);
-        set(flag, next);
-      }
-    }
-  }
-  return { flags, args, argsAfterDashes };
+  const specs = known.map(
+    ({ kind, ...flag }): FlagSpec => ({ ...flag, kind: kind === 'switch' || kind === 'list' ? kind : 'value' }),
+  );
+  const parsed = parseArgv(argv, specs, { joinsShortFlags: true });
+  if (parsed.type === 'missingValue') throw generalError(`flag needs an argument: --${parsed.flag}`);
+  return parsed.type === 'parsed' ? parsed : rejectFlag(parsed, known);
 }
 
-interface FlagMatch {
-  readonly flag: Flag;
-  readonly value?: string | undefined;
-  /** Further switches in the same word: `-il` means `-i -l`. */
-  readonly remainder?: string | undefined;
-}
-
-function matchFlag(word: string, known: readonly Flag[]): FlagMatch | undefined {
-  const equals = word.indexOf('=');
-  const name = word.slice(word.startsWith('--') ? 2 : 1, equals < 0 ? undefined : equals);
-  const value = equals < 0 ? undefined : word.slice(equals + 1);
-  const isShort = !word.startsWith('--');
-  const exact = known.find((flag) => (isShort && name.length === 1 ? flag.short === name : flag.name === name));
-  if (exact !== undefined) return { flag: exact, value };
-  const first = isShort ? known.find(({ short }) => short !== undefined && name.startsWith(short)) : undefined;
-  if (first === undefined) return undefined;
-  return first.kind === 'switch'
-    ? { flag: first, remainder: `-${word.slice(2)}` }
-    : { flag: first, value: word.slice(2) };
-}
-
-/** `args` are the arguments before the unknown flag. */
-function rejectFlag(word: string, known: readonly Flag[], args: readonly string[]): never {
-  const [flag = ''] = word.split('=');
-  const [command, lockName, ...childArgv] = args;
+function rejectFlag({ flag: name, dashes, argsBefore }: UnknownFlag, known: readonly Flag[]): never {
+  const flag = dashes + name;
+  const [command, lockName, ...childArgv] = argsBefore;
   if (command === 'lock' && childArgv.length > 0)
     throw generalError(
       `unknown flag: ${flag} (put -- before the command: lock ${lockName} -- ${childArgv.join(' ')} ${flag} ...)`,
     );
-  const name = flag.replace(/^--?/, '');
   const visibleNames = known.filter(({ summary }) => summary !== '').map((each) => each.name);
   const nearest = nearestName(name, visibleNames);
   throw generalError(`unknown flag: --${name}${nearest === undefined ? '' : ` (did you mean --${nearest}?)`}`);

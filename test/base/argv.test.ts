@@ -32,9 +32,22 @@ describe('parseArgv', () => {
     expect(parse('put', '-', '--', '--name', '-5')).toEqual({ flags: {}, args: ['put', '-', '--name', '-5'] });
   });
 
+  it('splits joined short flags only on request, and concatenates lists', () => {
+    const all = [...specs, { name: 'interactive', short: 'i', kind: 'switch' }, { name: 'urls', kind: 'list' }];
+    const argv = ['get', '--urls=a', '-iwjson', '--urls', 'b'];
+    const { flags } = parseArgv(argv, all, { joinsShortFlags: true });
+    expect(Object.fromEntries(flags)).toEqual({ urls: 'a,b', interactive: 'true', 'write-out': 'json' });
+    expect(parseArgv(argv, all)).toMatchObject({
+      type: 'unknownFlag',
+      dashes: '-',
+      flag: 'iwjson',
+      argsBefore: ['get'],
+    });
+  });
+
   it('reports unknown flags and missing values', () => {
-    expect(parse('--nmae=x')).toEqual({ type: 'unknownFlag', flag: 'nmae', nearest: 'name' });
-    expect(parse('--zzzzzz')).toEqual({ type: 'unknownFlag', flag: 'zzzzzz', nearest: undefined });
+    expect(parse('--nmae=x')).toMatchObject({ type: 'unknownFlag', flag: 'nmae', nearest: 'name' });
+    expect(parse('--zzzzzz')).toMatchObject({ type: 'unknownFlag', flag: 'zzzzzz', nearest: undefined });
     expect(parse('-x')).toMatchObject({ type: 'unknownFlag', flag: 'x' });
     expect(parse('get', '--name')).toEqual({ type: 'missingValue', flag: 'name' });
   });

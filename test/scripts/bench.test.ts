@@ -47,9 +47,9 @@ test('the chart compares each row by its own figure, and its scale includes the 
 });
 
 test('a benchmark accepts only its own flags, with valid values', () => {
-  expect(parseOptions(['--ttl=9'], { ttl: 5, rounds: 3 })).toEqual({ ttl: 9, rounds: 3 });
-  expect(() => parseOptions(['--ttl=1'], { ttl: 5 })).toThrow('at least 2');
-  expect(() => parseOptions(['--keys=1'], { ttl: 5 })).toThrow('--keys');
+  expect(parseOptions([['ttl', '9']], { ttl: 5, rounds: 3 })).toEqual({ ttl: 9, rounds: 3 });
+  expect(() => parseOptions([['ttl', '1']], { ttl: 5 })).toThrow('at least 2');
+  expect(() => parseOptions([['keys', '1']], { ttl: 5 })).toThrow('--keys');
 });
 
 test.concurrent.each(['moved', 'killed', 'stopped'])(

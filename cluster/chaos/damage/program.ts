@@ -1,6 +1,4 @@
-/** `npm run damage`: tests scrubbing and self-repair with real members on this machine. */
-import { randomBytes } from 'node:crypto';
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../../command-line.ts';
 import { runLargeRepair } from './large.ts';
 import { runDamage } from './rounds.ts';
 
@@ -16,22 +14,18 @@ table may end a member, rarely, and the member must then recover.
   --megabytes=N   instead, measure the repair of one member of this size while it serves leases (Linux only)
 `;
 
-const text = { type: 'string' } as const;
+const commandLine: CommandLine = new CommandLine({
+  name: 'damage',
+  help,
+  values: ['rounds', 'kills', 'seed', 'megabytes'],
+});
 const log = (line: string): void => void process.stdout.write(`${line}\n`);
 
-function parseCount(flag: string, value: string): number {
-  if (!/^\d+$/.test(value)) throw new Error(`--${flag} must be a whole number`);
-  return Number(value);
-}
-
 async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: { rounds: text, kills: text, seed: text, megabytes: text, help: { type: 'boolean' } },
-  });
-  if (values.help === true) return log(help);
-  if (values.megabytes !== undefined) return runLargeRepair(parseCount('megabytes', values.megabytes), log);
-  const [rounds, kills] = [parseCount('rounds', values.rounds ?? '100'), parseCount('kills', values.kills ?? '20')];
-  const seed = BigInt(values.seed === undefined ? randomBytes(4).readUInt32BE() : parseCount('seed', values.seed));
+  if (commandLine.flags.has('megabytes')) return runLargeRepair(commandLine.count('megabytes', 0, 0), log);
+  const rounds = commandLine.count('rounds', 100, 0);
+  const kills = commandLine.count('kills', 20, 0);
+  const seed = commandLine.seed();
   log(`seed ${seed}`);
   const report = await runDamage({ rounds, kills, seed, log });
   log(

@@ -1,7 +1,5 @@
-/** `npm run members`: changes the membership of a local cluster under load, and reports invariant violations. */
-import { randomBytes } from 'node:crypto';
-import { parseArgs } from 'node:util';
 import { median, quantile } from '../../../src/base/quantile.ts';
+import { CommandLine } from '../../command-line.ts';
 import { type Step, steps } from './actions.ts';
 import { runChanges } from './run.ts';
 
@@ -24,23 +22,22 @@ const stepDescriptions: Readonly<Record<Step, string>> = {
   exchanged: 'two members added, two others removed',
 };
 
-const text = { type: 'string' } as const;
-const { values } = parseArgs({
-  options: { rounds: text, leases: text, seed: text, json: { type: 'boolean' }, help: { type: 'boolean' } },
+const commandLine: CommandLine = new CommandLine({
+  name: 'members',
+  help,
+  values: ['rounds', 'leases', 'seed'],
+  switches: ['json'],
 });
-if (values.help === true) {
-  process.stdout.write(help);
-  process.exit(0);
-}
+const json = commandLine.flags.has('json');
 const log = (line: string): void => {
-  if (values.json !== true) process.stdout.write(`${line}\n`);
+  if (!json) process.stdout.write(`${line}\n`);
 };
-const seed = BigInt(values.seed ?? `0x${randomBytes(6).toString('hex')}`);
-const [rounds, leases] = [Number(values.rounds ?? 20), Number(values.leases ?? 200)];
-if (!(rounds >= 1 && leases >= 1)) throw new Error('--rounds and --leases must be whole numbers above 0');
+const seed = commandLine.seed();
+const rounds = commandLine.count('rounds', 20);
+const leases = commandLine.count('leases', 200);
 
 const report = await runChanges({ rounds, leases, seed, log });
-if (values.json === true) process.stdout.write(`${JSON.stringify(report)}\n`);
+if (json) process.stdout.write(`${JSON.stringify(report)}\n`);
 for (const step of steps) {
   const pauses = report.pausesMs[step];
   log(
