@@ -1,3 +1,4 @@
+/** `npm test` and `npm run test:full`. Each static check counts as one test in the last line, `N passed, N failed`. */
 import { CommandLine } from '../cluster/command-line.ts';
 import {
   type Counts,

@@ -1,3 +1,4 @@
+/** Starts leasehold and etcd with identical flags: three members on free loopback ports, with their data in a temporary folder. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

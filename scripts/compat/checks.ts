@@ -1,3 +1,4 @@
+/** Runs checks in this process, and records their results. */
 import type { Check } from './client.ts';
 
 export class Checks {

@@ -1,3 +1,4 @@
+/** Observes scrubbing and repairs of a member process. */
 import { readIdentity } from '../../../src/storage/datadir/identity.ts';
 import { dataPaths, type GenerationPaths, generationPaths, memberPaths } from '../../../src/storage/datadir/paths.ts';
 import { type MemberProcess, metric } from '../../launcher/member-process.ts';

@@ -1,3 +1,4 @@
+/** `npm run damage`: tests scrubbing and self-repair with real members on this machine. */
 import { CommandLine } from '../../command-line.ts';
 import { runLargeRepair } from './large.ts';
 import { runDamage } from './rounds.ts';

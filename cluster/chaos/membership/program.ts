@@ -1,3 +1,4 @@
+/** `npm run members`: changes the membership of a local cluster under load, and reports invariant violations. */
 import { median, quantile } from '../../../src/base/quantile.ts';
 import { CommandLine } from '../../command-line.ts';
 import { type Step, steps } from './actions.ts';

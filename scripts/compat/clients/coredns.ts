@@ -1,3 +1,4 @@
+/** CoreDNS with its `etcd` plugin: resolves permanent records, and leased ones until they expire. */
 import { rejects } from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { writeFileSync } from 'node:fs';

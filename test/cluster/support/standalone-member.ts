@@ -1,3 +1,4 @@
+/** A single member process on free ports, started with a custom command and environment. */
 import { onTestFinished } from 'vitest';
 import { buildMemberFlags, clientTarget, freeLayout } from '../../../cluster/launcher/layout.ts';
 import { defaultProgram, MemberProcess } from '../../../cluster/launcher/member-process.ts';
