@@ -2,7 +2,7 @@
  * Builds `dist/library/`, the package's exports, from the compiled modules. The code is CommonJS, which every test runner and bundler
  * loads. The ES module entry points re-export it, so `require` and `import` return the same classes and the same types.
  */
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -18,6 +18,9 @@ const entries = {
   testing: 'testing/test-cluster',
   server: 'embed/embed',
 };
+
+/** The client and the folders that it imports. */
+const clientFolders = ['client', 'listing', 'schema'];
 
 /**
  * An ES module bundle has no `require`, but gRPC and other CommonJS dependencies need it for Node's built-in modules. esbuild falls back
@@ -46,14 +49,14 @@ function canRequire() {
 }
 `;
 
-/** `common` holds esbuild's options for CommonJS; `plugins` apply to the server code in the test cluster. */
-export async function buildLibrary(common, plugins) {
+/** `common` holds esbuild's options for CommonJS. */
+export async function buildLibrary(common) {
   rmSync(library, { recursive: true, force: true });
   write('package.json', '{ "type": "commonjs" }\n');
   write('load.js', loader);
   await Promise.all([
     buildClient(common),
-    buildTestCluster(common, plugins),
+    buildTestCluster(common),
     buildServer(common),
     ...Object.entries(entries).map(([name, module]) => writeEntry(name, module)),
   ]);
@@ -61,16 +64,11 @@ export async function buildLibrary(common, plugins) {
 
 /** One file per module, because the test cluster shares the client's internal classes. */
 function buildClient(common) {
-  const modules = readdirSync(join(dist, 'client'), { recursive: true }).filter((file) => file.endsWith('.js'));
-  return build({
-    ...common,
-    bundle: false,
-    entryPoints: modules.map((file) => join(dist, 'client', file)),
-    outdir: join(library, 'client'),
-  });
+  const entryPoints = clientFolders.map((folder) => `dist/${folder}/**/*.js`);
+  return build({ ...common, bundle: false, entryPoints, outbase: 'dist', outdir: library });
 }
 
-function buildTestCluster(common, plugins) {
+function buildTestCluster(common) {
   return build({
     ...common,
     entryPoints: [`src/${entries.testing}.ts`],
@@ -78,7 +76,7 @@ function buildTestCluster(common, plugins) {
     packages: 'external',
     // Its only use there is `createRequire`, which also accepts a path.
     define: { 'import.meta.url': '__filename' },
-    plugins: [...plugins, sharedClient()],
+    plugins: [sharedClient()],
   });
 }
 
@@ -104,7 +102,7 @@ function sharedClient() {
     setup({ onResolve }) {
       onResolve({ filter: /^\.\.\// }, ({ path, resolveDir }) => {
         const module = siblingModule(join(resolveDir, path));
-        return module.startsWith('../client/') ? { path: module, external: true } : undefined;
+        return clientFolders.includes(module.split('/')[1]) ? { path: module, external: true } : undefined;
       });
     },
   };

@@ -1,7 +1,7 @@
 /**
  * Bundles the programs of `dist/` from the compiled modules: one file for each program in `src/programs/` and for `npm start`, because
  * loading hundreds of modules takes three times as long. The server loads its dependencies from `node_modules`, where `npm update`
- * can patch them. `proto/` is parsed at build time. Also builds the console and the library.
+ * can patch them. Also builds the console and the library.
  */
 import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -16,7 +16,7 @@ const dist = join(root, 'dist');
 const require = createRequire(import.meta.url);
 
 /** Packages that load when one of their exports is first used. */
-const lazyPackages = ['@grpc/grpc-js', 'protobufjs', 'protobufjs/light.js', 'yaml'];
+const lazyPackages = ['@grpc/grpc-js', 'protobufjs', 'protobufjs/light.js', 'protobufjs/ext/descriptor.js', 'yaml'];
 
 /** Replaces `import.meta.url` in CommonJS. */
 const urlShim = "const programUrl = require('node:url').pathToFileURL(__filename).href;";
@@ -46,7 +46,7 @@ const programOptions = {
   packages: 'external',
   // Programs run as scripts, which can require modules but not import them.
   supported: { 'dynamic-import': false },
-  plugins: [protoTexts(), loadLazily(lazyPackages), externalDynamicImports()],
+  plugins: [loadLazily(lazyPackages), externalDynamicImports()],
 };
 
 // Remove the bundles, source maps and code caches of earlier builds.
@@ -83,7 +83,7 @@ await Promise.all([
     entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' },
     sourcemap: false,
   }),
-  buildLibrary(common, [protoTexts()]),
+  buildLibrary(common),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 // For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind users of the library.
@@ -107,25 +107,6 @@ async function buildTools() {
     metafile: true,
   });
   writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));
-}
-
-/** Replaces the module that reads `proto/` by its three texts, each parsed on first use. */
-function protoTexts() {
-  return {
-    name: 'proto texts',
-    setup({ onLoad }) {
-      onLoad({ filter: /wire.schema.protos\.ts$/ }, async () => {
-        const { readProtoFiles } = await import('../dist/api/wire/schema/proto-files.js');
-        const parts = Object.entries(readProtoFiles());
-        const texts = Object.fromEntries(parts.map(([part, value]) => [part, JSON.stringify(value)]));
-        return {
-          contents: `const texts = ${JSON.stringify(texts)};
-            const known = {};
-            export const loadProtos = (part) => (known[part] ??= JSON.parse(texts[part]));`,
-        };
-      });
-    },
-  };
 }
 
 /** Replaces a package by an object with its exports, which runs the package on first use. */

@@ -121,7 +121,7 @@ function sourceFiles() {
     join('scripts', 'library.mjs'),
     join('scripts', 'licenses.mjs'),
   ];
-  for (const folder of ['src', 'cluster', 'proto']) {
+  for (const folder of ['src', 'cluster']) {
     for (const entry of readdirSync(join(root, folder), { recursive: true, withFileTypes: true })) {
       if (entry.isFile()) found.push(relative(root, join(entry.parentPath, entry.name)));
     }

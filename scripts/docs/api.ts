@@ -2,12 +2,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import { readProtoFiles } from '../../src/api/wire/schema/proto-files.ts';
+import { methods } from '../../src/schema/generated/methods.ts';
 import { root } from '../steps.ts';
 import { code, paragraphs, prose, type Sections, table } from './markdown.ts';
 
 export function apiSections(): Sections {
-  const methods = Object.entries(readProtoFiles().methods).map(([name, { kind, paths }]) => [
+  const rows = Object.entries(methods).map(([name, { kind, paths }]) => [
     code(name.slice(1)),
     kind.replace('_', ' '),
     paths.map(code).join(', '),
@@ -15,13 +15,13 @@ export function apiSections(): Sections {
   const extensions = readExtensions();
   const services = extensions.filter((item) => item instanceof protobuf.Service);
   return {
-    methods: table(['Method', 'Type', 'JSON path'], methods),
+    methods: table(['Method', 'Type', 'JSON path'], rows),
     'extension methods': table(['Method', 'Request', 'Response', 'Description'], services.flatMap(methodRows)),
     'extension messages': paragraphs(...extensions.map(describeType)),
   };
 }
 
-/** Parses the files again, because the server's loader drops comments and converts field names. */
+/** Parses the files again, because the generated schema drops comments and converts field names. */
 function readExtensions(): readonly protobuf.ReflectionObject[] {
   const folder = join(root, 'proto', 'leasehold', 'v1');
   const types = new protobuf.Root();

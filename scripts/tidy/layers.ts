@@ -23,21 +23,25 @@ const layers: ReadonlyMap<string, Layer> = new Map([
   ['node', pure('base', 'raft', 'store', 'lessor', 'state')],
   ['format', pure('base', 'raft', 'store')],
   ['http2', pure('base')],
+  ['schema', pure()],
   ['platform', impure('base')],
   ['listing', impure()],
   ['diagnosis', impure('listing')],
   ['console', impure('listing', 'diagnosis')],
-  ['client', impure('listing')],
+  ['client', impure('schema', 'listing')],
   ['storage', impure('base', 'raft', 'store', 'state', 'format', 'platform')],
   // It reads PEM files as the client does.
   ['transport', impure('base', 'raft', 'store', 'node', 'http2', 'platform', 'client')],
   ['ops', impure('base', 'store', 'platform', 'transport')],
-  ['api', impure(...core, 'http2', 'platform', 'client', 'transport', 'ops')],
+  ['api', impure(...core, 'http2', 'schema', 'platform', 'transport', 'ops')],
   // A new member uses the client to query a discovery service.
   ['server', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api')],
   ['testing', impure(...core, 'format', 'platform', 'client', 'storage', 'transport', 'ops', 'api', 'server')],
   // `leasectl log` and `leasectl snapshot` read a member's files, and `leasectl cert` writes its certificates.
-  ['cli', impure('base', 'raft', 'format', 'platform', 'listing', 'diagnosis', 'client', 'storage', 'transport')],
+  [
+    'cli',
+    impure('base', 'raft', 'format', 'schema', 'platform', 'listing', 'diagnosis', 'client', 'storage', 'transport'),
+  ],
   // It runs members as processes, and reads only the member list from their directories.
   ['embed', impure('platform', 'client', 'storage')],
   ['programs', impure('platform', 'client', 'transport', 'ops', 'server', 'cli')],

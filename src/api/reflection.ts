@@ -1,16 +1,15 @@
 /**
- * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are loaded on the first request. An unknown name gets
+ * gRPC server reflection, v1 and v1alpha, which have the same messages. Descriptors are built on the first request. An unknown name gets
  * an ErrorResponse, and the stream stays open.
  */
 
 import { type BidiStream, splitMethodName } from '../transport/rpc/service.ts';
 import { codes } from '../transport/rpc/status.ts';
 import type { ServiceMethods } from './access-levels.ts';
-import type { Sparse } from './wire/codec.ts';
+import { loadTypes, type Sparse } from './wire/codec.ts';
 import { rpcError } from './wire/errors.ts';
+import { describeFiles, type FileDescriptor, type FileDescriptors } from './wire/file-descriptors.ts';
 import { type ReflectionRequest, type ReflectionResponse, wire } from './wire/messages.ts';
-import type { SerializedFile } from './wire/schema/build-descriptors.ts';
-import { loadProtos } from './wire/schema/protos.ts';
 
 const methodNames = [
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
@@ -43,17 +42,17 @@ export function reflectionService(methods: readonly string[]): ServiceMethods {
 }
 
 function respond(request: ReflectionRequest, services: readonly string[], sent: Set<string>): ResponseBody {
-  const { symbols, messages } = loadProtos('descriptors');
+  const { symbols, messages } = loadDescriptors();
   switch (request.messageRequest) {
     case 'listServices':
       return { listServicesResponse: { service: services.map((name) => ({ name })) } };
     case 'fileByFilename':
       return fileResponse(request.fileByFilename ?? '', sent);
     case 'fileContainingSymbol':
-      return fileResponse(symbols[request.fileContainingSymbol ?? ''], sent);
+      return fileResponse(symbols.get(request.fileContainingSymbol ?? ''), sent);
     case 'allExtensionNumbersOfType': {
       const baseTypeName = request.allExtensionNumbersOfType ?? '';
-      return messages.includes(baseTypeName) ? { allExtensionNumbersResponse: { baseTypeName } } : notFound('type');
+      return messages.has(baseTypeName) ? { allExtensionNumbersResponse: { baseTypeName } } : notFound('type');
     }
     case 'fileContainingExtension':
       // proto3 allows extensions only of Google's own options, which are not described.
@@ -77,12 +76,19 @@ function fileResponse(path: string | undefined, sent: Set<string>): ResponseBody
       found.push(file);
     }
   }
-  const fileDescriptorProto = found.map(({ encoded }) => Buffer.from(encoded, 'base64'));
+  const fileDescriptorProto = found.map(({ encoded }) => encoded);
   return { fileDescriptorResponse: { fileDescriptorProto } };
 }
 
-function findFile(path: string | undefined): SerializedFile | undefined {
-  return loadProtos('descriptors').files.find((file) => file.path === path);
+function findFile(path: string | undefined): FileDescriptor | undefined {
+  return loadDescriptors().files.get(path ?? '');
+}
+
+let descriptors: FileDescriptors | undefined;
+
+function loadDescriptors(): FileDescriptors {
+  descriptors ??= describeFiles(loadTypes());
+  return descriptors;
 }
 
 function notFound(what: string): ResponseBody {

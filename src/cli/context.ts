@@ -1,8 +1,8 @@
 /** The type of a command, and the context it runs in: arguments, flags, connections and output. */
 import type { Client } from '../client/client.ts';
 import type { CallPlan, CallSettings } from '../client/transport/calls.ts';
+import type { CallName } from '../client/wire/calls.ts';
 import type { RequestOf, ResponseOf } from '../client/wire/codec.ts';
-import type { CallName } from '../client/wire/schema.ts';
 import type { SecurityOptions } from './endpoints.ts';
 import { badArgs } from './exit.ts';
 import type { Flag } from './flags.ts';

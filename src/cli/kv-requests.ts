@@ -1,7 +1,9 @@
 /** Builds `put`, `get` and `del` requests from arguments and flags, for these commands and for transactions. */
+
 import { emptyBytes } from '../base/bytes.ts';
 import { type KeyRange, type WireRange, wireRange } from '../client/values.ts';
 import type { RequestOf } from '../client/wire/codec.ts';
+import { SortOrder, SortTarget } from '../schema/generated/enums.ts';
 import { parseLeaseId } from './context.ts';
 import { badArgs, badFeature } from './exit.ts';
 import { type Flag, switchFlag, valueFlag } from './flags.ts';
@@ -75,7 +77,7 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
   if (key === undefined) throw badArgs('get command needs one argument as key and an optional argument as range_end');
   const [order, target] = [values.text('order').toUpperCase(), values.text('sort-by').toUpperCase()];
   const range = parseRange(key, rangeEnd, values);
-  const sortTarget = target === '' ? 0 : sortTargets.indexOf(target);
+  const sortTarget = target === '' ? SortTarget.KEY : sortTargets.indexOf(target);
   if (!sortOrders.includes(order)) throw badFeature(`bad sort order ${values.text('order')}`);
   if (sortTarget < 0) throw badFeature(`bad sort target ${values.text('sort-by')}`);
   const serializable = isSerializable(values);
@@ -90,7 +92,7 @@ export function getRequest(args: readonly string[], values: FlagValues): Request
     limit: values.number('limit'),
     revision: values.number('rev'),
     // Ascending key order is the default; etcd's client leaves it out as well.
-    sortOrder: order === 'ASCEND' && sortTarget === 0 ? 0 : sortOrders.indexOf(order),
+    sortOrder: order === 'ASCEND' && sortTarget === SortTarget.KEY ? SortOrder.NONE : sortOrders.indexOf(order),
     sortTarget,
     serializable,
     keysOnly: values.isOn('keys-only'),

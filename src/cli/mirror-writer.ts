@@ -5,9 +5,9 @@
  */
 import type { Core } from '../client/core.ts';
 import { hasCode } from '../client/errors.ts';
-import { compareResult, compareTarget } from '../client/kv/guard.ts';
 import { getHeader, type Sparse } from '../client/wire/codec.ts';
-import type { RequestOp } from '../client/wire/messages.ts';
+import { CompareResult, CompareTarget } from '../schema/generated/enums.ts';
+import type { RequestOp } from '../schema/generated/messages.ts';
 
 type Operations = readonly Sparse<RequestOp>[];
 
@@ -42,8 +42,8 @@ export class MirrorWriter {
 
   async #writeIfUnchanged(success: Operations): Promise<boolean> {
     const unchanged = {
-      target: compareTarget.modRevision,
-      result: compareResult.less,
+      target: CompareTarget.MOD,
+      result: CompareResult.LESS,
       modRevision: this.#revision + 1n,
     };
     const compare = success.map((op) => ({ key: (op.requestPut ?? op.requestDeleteRange)?.key, ...unchanged }));

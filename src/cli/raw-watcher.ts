@@ -7,7 +7,7 @@ import { Position } from '../client/watch/position.ts';
 import type { Subscriber } from '../client/watch/stream.ts';
 import { retryBackoffMs, type WatchStreamPool } from '../client/watch/stream-pool.ts';
 import { getHeader, type RequestOf } from '../client/wire/codec.ts';
-import type { WatchResponse } from '../client/wire/messages.ts';
+import type { WatchResponse } from '../schema/generated/messages.ts';
 
 export type CreateRequest = NonNullable<RequestOf<'watch'>['createRequest']>;
 

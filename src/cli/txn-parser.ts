@@ -1,6 +1,8 @@
 /** Parses etcdctl's txn language: one comparison per line, such as `mod("key") > "0"`, or one request, such as `put key "a value"`. */
+
 import type { Sparse } from '../client/wire/codec.ts';
-import type { Compare, RequestOp } from '../client/wire/messages.ts';
+import { CompareTarget } from '../schema/generated/enums.ts';
+import type { Compare, RequestOp } from '../schema/generated/messages.ts';
 import { badInput, type Exit } from './exit.ts';
 import { type Flag, parseCommandLine } from './flags.ts';
 import { FlagValues } from './global-flags.ts';
@@ -12,13 +14,13 @@ const operators: readonly string[] = ['=', '>', '<', '!='];
 
 /** Maps a target name to its CompareTarget value, its field, and the radix of its operand. */
 const targets: ReadonlyMap<string, readonly [number, keyof Compare, 10 | 16]> = new Map([
-  ['ver', [0, 'version', 10]],
-  ['version', [0, 'version', 10]],
-  ['c', [1, 'createRevision', 10]],
-  ['create', [1, 'createRevision', 10]],
-  ['m', [2, 'modRevision', 10]],
-  ['mod', [2, 'modRevision', 10]],
-  ['lease', [4, 'lease', 16]],
+  ['ver', [CompareTarget.VERSION, 'version', 10]],
+  ['version', [CompareTarget.VERSION, 'version', 10]],
+  ['c', [CompareTarget.CREATE, 'createRevision', 10]],
+  ['create', [CompareTarget.CREATE, 'createRevision', 10]],
+  ['m', [CompareTarget.MOD, 'modRevision', 10]],
+  ['mod', [CompareTarget.MOD, 'modRevision', 10]],
+  ['lease', [CompareTarget.LEASE, 'lease', 16]],
 ]);
 
 /** Parses a line such as `mod("key") > "0"`. Throws an `Exit`. */
@@ -31,8 +33,10 @@ export function parseCompare(line: string): Sparse<Compare> {
   const result = operators.indexOf(operator);
   if (result < 0) throw malformed(`unknown operator ${operator}`);
   const shared = { result, key: unquote(key, line) };
-  // VALUE (3) is the only target whose operand is not a number.
-  if (target === 'val' || target === 'value') return { ...shared, target: 3, value: unquote(value, line) };
+  // VALUE is the only target whose operand is not a number.
+  if (target === 'val' || target === 'value') {
+    return { ...shared, target: CompareTarget.VALUE, value: unquote(value, line) };
+  }
   const [targetValue, field, base] = targets.get(target) ?? [];
   if (targetValue === undefined || field === undefined || base === undefined)
     throw malformed(`unknown target ${target}`);

@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { declaredMethods, type Sparse } from '../../src/api/wire/codec.ts';
+import { declaredMethods, loadTypes, type Sparse } from '../../src/api/wire/codec.ts';
+import { describeFiles } from '../../src/api/wire/file-descriptors.ts';
 import { type ReflectionRequest, wire } from '../../src/api/wire/messages.ts';
-import { loadProtos } from '../../src/api/wire/schema/protos.ts';
 import { bytes, Fixture, TypedStream } from './wire-client.ts';
 
 const versions = ['v1', 'v1alpha'] as const;
@@ -151,7 +151,7 @@ test('stops responding to a client that never reads', { tags: ['slow'] }, async 
 });
 
 test('the descriptors suffice to make a call and decode the response', async () => {
-  const files = loadDescriptorFiles();
+  const files = describeFiles(loadTypes()).files;
   const set = { file: [...files.values()].map(({ encoded }) => descriptor.FileDescriptorProto.decode(encoded)) };
   const root = protobuf.Root.fromDescriptor(descriptor.FileDescriptorSet.fromObject(set) as never);
   const service = root.lookupService('etcdserverpb.KV');
@@ -177,7 +177,7 @@ test('the descriptors match protoc’s', { tags: ['slow'] }, (context) => {
       join(directory, 'google/protobuf/descriptor.proto'),
       'syntax = "proto2"; package google.protobuf; message MethodOptions { extensions 1000 to max; }',
     );
-    const files = loadDescriptorFiles();
+    const files = describeFiles(loadTypes()).files;
     const run = spawnSync(
       'protoc',
       [
@@ -213,9 +213,4 @@ function withoutOptions(described: ParsedFile): unknown {
   ) as { dependency?: unknown[] };
   if (plain.dependency?.length === 0) delete plain.dependency;
   return plain;
-}
-
-function loadDescriptorFiles() {
-  const { files } = loadProtos('descriptors');
-  return new Map(files.map((file) => [file.path, { ...file, encoded: Buffer.from(file.encoded, 'base64') }]));
 }

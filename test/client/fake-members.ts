@@ -2,9 +2,9 @@
 import type { Clock, Timer } from '../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../src/client/errors.ts';
 import type { Channel, StreamCall, StreamSink } from '../../src/client/transport/channel.ts';
+import { calls } from '../../src/client/wire/calls.ts';
 import { decode, encode, type Sparse } from '../../src/client/wire/codec.ts';
-import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../src/client/wire/messages.ts';
-import { calls } from '../../src/client/wire/schema.ts';
+import type { RangeRequest, RangeResponse, WatchRequest, WatchResponse } from '../../src/schema/generated/messages.ts';
 
 interface PendingTimer extends Timer {
   readonly atMs: number;
@@ -157,7 +157,7 @@ export class FakeMembers {
     ready: async () => {},
     unary: async (path, body) => {
       this.unaryCalls.push(path);
-      if (path !== calls.range[0]) return this.onOther(path);
+      if (path !== calls.range) return this.onOther(path);
       const request = decode('RangeRequest', body);
       this.ranges.push(request);
       return encode('RangeResponse', this.onRange(request));

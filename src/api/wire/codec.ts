@@ -1,14 +1,17 @@
-/**
- * Decodes and encodes messages with protobufjs, according to the files in `proto/`. The casts here are unchecked; a test compares the
- * TypeScript message types with the proto files.
- */
+/** Decodes and encodes the messages of `proto/` with protobufjs, and describes its methods. */
 import protobuf from 'protobufjs';
 import { asBuffer, emptyBytes } from '../../base/bytes.ts';
 import { messageDepthMax } from '../../base/limits.ts';
+import { declarations } from '../../schema/declarations.ts';
+import { protoFiles } from '../../schema/generated/descriptors.ts';
+import { methods } from '../../schema/generated/methods.ts';
 import { rpcError } from './errors.ts';
 import type { Int } from './int64.ts';
-import type { CallKind, ProtoMethod } from './schema/proto-files.ts';
-import { loadProtos } from './schema/protos.ts';
+
+type ProtoMethod = (typeof methods)[keyof typeof methods];
+
+/** The gRPC method type, as used in metric labels. */
+type CallKind = 'unary' | 'client_stream' | 'server_stream' | 'bidi_stream';
 
 /** Message to encode. Every field may be missing, as in proto3. */
 export type Sparse<T> = T extends Int | Uint8Array | string | boolean
@@ -39,7 +42,8 @@ export function loadTypes(): protobuf.Root {
   protobuf.util.recursionLimit = messageDepthMax;
   // protobufjs defaults to a plain array instead of a `Uint8Array`, so an omitted bytes field would crash the member.
   Object.assign(protobuf.types.defaults, { bytes: emptyBytes });
-  const types = protobuf.Root.fromJSON(loadProtos('types'));
+  const types = new protobuf.Root();
+  for (const { packageName, nested } of protoFiles) types.define(packageName, nested);
   defineFlatTxn(types);
   types.resolveAll();
   cacheOneofCase(types.lookupType('etcdserverpb.FlatRequestOp'), 'request');
@@ -117,7 +121,7 @@ export function wireType<T>(name: string): WireType<T> {
 
 /** Returns the kind of every method in `proto/`, by full name. */
 export function declaredMethods(): ReadonlyMap<string, CallKind> {
-  return new Map(Object.entries(loadProtos('methods')).map(([name, { kind }]) => [name, kind]));
+  return new Map(Object.entries(methods).map(([name, { kind }]) => [name, kind]));
 }
 
 /** Declaration of a message type, for the JSON gateway, which uses the declared names of fields. */
@@ -132,11 +136,11 @@ export function httpPaths(fullName: string): readonly string[] {
 
 export function methodTypes(fullName: string): { readonly request: string; readonly response: string } {
   const { request, response } = lookupMethod(fullName);
-  return { request, response };
+  return { request: declarations[request].fullName, response: declarations[response].fullName };
 }
 
 function lookupMethod(fullName: string): ProtoMethod {
-  const method = loadProtos('methods')[fullName];
+  const method = (methods as Readonly<Record<string, ProtoMethod>>)[fullName];
   if (method === undefined) throw new Error(`no such method: ${fullName}`);
   return method;
 }

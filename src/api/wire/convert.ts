@@ -1,6 +1,8 @@
 /** Converts between protobuf messages and the state machine's commands, watches and results. Requests must have been validated first. */
+
 import { emptyBytes, longLivedCopy, toBytes } from '../../base/bytes.ts';
 import { PauseCounter, type Steps } from '../../base/steps.ts';
+import { FilterType } from '../../schema/generated/enums.ts';
 import type { WatchSpec } from '../../state/watch/watcher.ts';
 import type { Compare, CompareTarget, DeleteRange, Put, Range, Txn, TxnOp } from '../../store/commands/command.ts';
 import type { KeyValue } from '../../store/commands/outcome.ts';
@@ -131,8 +133,6 @@ function toOperand(message: CompareMessage, target: CompareTarget): Compare['ope
 }
 
 const firstKey = toBytes('\0');
-const filterNoPut = 0;
-const filterNoDelete = 1;
 
 /**
  * As in etcd, an empty key means the smallest key, so that ("", "\0") covers everything. The keys are copied, so the request buffer is not
@@ -143,8 +143,8 @@ export function toWatchSpec(message: WatchCreateRequest): WatchSpec {
     key: message.key.length === 0 ? firstKey : longLivedCopy(message.key),
     rangeEnd: longLivedCopy(message.rangeEnd),
     startRevision: toNumber(message.startRevision),
-    noPut: message.filters.includes(filterNoPut),
-    noDelete: message.filters.includes(filterNoDelete),
+    noPut: message.filters.includes(FilterType.NOPUT),
+    noDelete: message.filters.includes(FilterType.NODELETE),
     prevKv: message.prevKv,
   };
 }

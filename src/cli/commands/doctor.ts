@@ -26,7 +26,7 @@ clients (with authentication, only to root). Exits with 1 if it finds a problem.
     ]);
     const unreachable = results.filter((each) => 'error' in each);
     const members = results.flatMap((each, i) => ('error' in each ? [] : [{ ...each, release: reports[i]?.release }]));
-    const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] }));
+    const health = endpoints.map(({ id = 0n, name }, i) => ({ id, name, report: reports[i] ?? null }));
     const findings = [...diagnose(members, unreachable, Date.now() / 1_000), ...healthFindings(health)];
     context.output.rows({
       simple: () => findings.map((each) => formatFinding(context, each)),
@@ -77,13 +77,13 @@ async function examineMember(
  * member itself, because its peers may be unable to reach it.
  */
 async function fetchReport(context: Context, endpoint: string): Promise<Messages['MemberLook']['report']> {
-  if (endpoint === '') return undefined;
+  if (endpoint === '') return null;
   try {
     const response = await context.readFrom(endpoint, 'look', {});
-    return response.members.find(({ id }) => id === getHeader(response).memberId)?.report;
+    return response.members.find(({ id }) => id === getHeader(response).memberId)?.report ?? null;
   } catch {
     // etcd lacks this RPC, and `examineMember` already reports an unreachable member.
-    return undefined;
+    return null;
   }
 }
 

@@ -1,8 +1,8 @@
 /** `leasectl endpoint …`: the state of each endpoint. Queries all in parallel and shows them in order. */
 import { LeaseError } from '../../client/errors.ts';
+import type { CallName } from '../../client/wire/calls.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../../client/wire/codec.ts';
-import type { StatusResponse } from '../../client/wire/messages.ts';
-import type { CallName } from '../../client/wire/schema.ts';
+import type { StatusResponse } from '../../schema/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';

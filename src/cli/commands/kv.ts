@@ -3,7 +3,7 @@ import type { Client } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
 import { streamResponses } from '../../client/transport/server-stream.ts';
 import type { RequestOf } from '../../client/wire/codec.ts';
-import type { KeyValue, RangeResponse } from '../../client/wire/messages.ts';
+import type { KeyValue, RangeResponse } from '../../schema/generated/messages.ts';
 import { type Command, requireOneArgument } from '../context.ts';
 import { badArgs, generalError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';
@@ -37,7 +37,7 @@ const put: Command = {
       const { leasedTxns } = await context.client();
       const txnWith = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
       const { response } = await leasedTxns.run(ttlMs, txnWith, { signal: context.interrupted });
-      const prevKv = response.responses[0]?.responsePut?.prevKv;
+      const prevKv = response.responses[0]?.responsePut?.prevKv ?? null;
       context.output.show(putView({ header: response.header, prevKv }));
       return;
     }

@@ -5,7 +5,7 @@
 import { onAbort } from '../../client/abort.ts';
 import type { Client, Held, Session } from '../../client/client.ts';
 import { LeaseError } from '../../client/errors.ts';
-import type { RangeResponse } from '../../client/wire/messages.ts';
+import type { RangeResponse } from '../../schema/generated/messages.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, exitCodes, generalError } from '../exit.ts';
 import { parseSeconds, switchFlag, valueFlag } from '../flags.ts';

@@ -1,16 +1,16 @@
 /** `leasectl alarm …`, `defrag`, `move-leader` and `downgrade …`, with the output and exit codes of etcdctl. */
+
 import { LeaseError } from '../../client/errors.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
+import { AlarmAction, AlarmType, DowngradeAction } from '../../schema/generated/enums.ts';
 import { type Command, type Context, localRead, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs, formatError, generalError } from '../exit.ts';
 import { valueFlag } from '../flags.ts';
 import { formatDuration, parseInt64 } from '../output/go-format.ts';
 import { clusterFlag } from './endpoint.ts';
 
-/** Values of etcd's AlarmAction enum. */
-const alarmActions = { get: 0, deactivate: 2 } as const;
 /** Names of etcd's alarm types, by number. */
-const alarmNames: readonly string[] = ['NONE', 'NOSPACE', 'CORRUPT'];
+const alarmNames: readonly string[] = Object.keys(AlarmType);
 
 function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
   const alarmName = (alarm: number): string => alarmNames[alarm] ?? String(alarm);
@@ -20,7 +20,7 @@ function showAlarms({ output }: Context, message: ResponseOf<'alarm'>): void {
     simple: () =>
       message.alarms.map(({ memberID, alarm }) => {
         const member = memberID === 0n ? '' : `memberID:${memberID} `;
-        return `${member}${alarm === 0 ? '' : `alarm:${alarmName(alarm)} `}\n`;
+        return `${member}${alarm === AlarmType.NONE ? '' : `alarm:${alarmName(alarm)} `}\n`;
       }),
     fields: (lines) => {
       for (const { memberID, alarm } of message.alarms)
@@ -34,7 +34,7 @@ const alarmList: Command = {
   summary: 'List alarms: NOSPACE, CORRUPT',
   async run(context) {
     requireNoArguments(context, 'alarm list command accepts no arguments');
-    showAlarms(context, await context.call('alarm', { action: alarmActions.get }, 'read'));
+    showAlarms(context, await context.call('alarm', { action: AlarmAction.GET }, 'read'));
   },
 };
 
@@ -43,10 +43,10 @@ const alarmDisarm: Command = {
   summary: 'Clear all alarms and print them',
   async run(context) {
     requireNoArguments(context, 'alarm disarm command accepts no arguments');
-    const { alarms } = await context.call('alarm', { action: alarmActions.get }, 'read');
+    const { alarms } = await context.call('alarm', { action: AlarmAction.GET }, 'read');
     const disarmed: ResponseOf<'alarm'>['alarms'][number][] = [];
     for (const { memberID, alarm } of alarms) {
-      const response = await context.call('alarm', { action: alarmActions.deactivate, memberID, alarm }, 'once');
+      const response = await context.call('alarm', { action: AlarmAction.DEACTIVATE, memberID, alarm }, 'once');
       disarmed.push(...response.alarms);
     }
     showAlarms(context, { header: null, alarms: disarmed });
@@ -107,9 +107,17 @@ const moveLeader: Command = {
 
 /** etcd's DowngradeAction by verb. */
 const downgrades = [
-  { verb: 'validate', action: 0, summary: 'Check whether the cluster can be downgraded to a version' },
-  { verb: 'enable', action: 1, summary: 'Start a downgrade of etcd; leasehold needs no preparation' },
-  { verb: 'cancel', action: 2, summary: 'Cancel a downgrade' },
+  {
+    verb: 'validate',
+    action: DowngradeAction.VALIDATE,
+    summary: 'Check whether the cluster can be downgraded to a version',
+  },
+  {
+    verb: 'enable',
+    action: DowngradeAction.ENABLE,
+    summary: 'Start a downgrade of etcd; leasehold needs no preparation',
+  },
+  { verb: 'cancel', action: DowngradeAction.CANCEL, summary: 'Cancel a downgrade' },
 ] as const;
 
 const downgradeCommands = downgrades.map(

@@ -1,7 +1,7 @@
 /** `leasectl member …`: lists and changes the members of the cluster. */
 import { LeaseError } from '../../client/errors.ts';
 import { getHeader } from '../../client/wire/codec.ts';
-import type { Member, MemberListResponse } from '../../client/wire/messages.ts';
+import type { Member, MemberListResponse } from '../../schema/generated/messages.ts';
 import { type Command, type Context, localRead, requireOneArgument } from '../context.ts';
 import { badArgs, formatError } from '../exit.ts';
 import { switchFlag, valueFlag } from '../flags.ts';

@@ -4,7 +4,7 @@ import { listPages } from '../../client/kv/pages.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { Watch } from '../../client/watch/watch.ts';
 import type { Sparse } from '../../client/wire/codec.ts';
-import type { RequestOp } from '../../client/wire/messages.ts';
+import type { RequestOp } from '../../schema/generated/messages.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { checkEndpoint, resolveCredentials } from '../endpoints.ts';
 import { badArgs, Exit, exitCodes, generalError } from '../exit.ts';

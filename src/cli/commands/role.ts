@@ -1,5 +1,7 @@
 /** `leasectl role …`: roles, and the keys they may read and write. */
+
 import type { ResponseOf } from '../../client/wire/codec.ts';
+import { PermissionType } from '../../schema/generated/enums.ts';
 import { type Command, type Context, requireNoArguments, requireOneArgument } from '../context.ts';
 import { badArgs } from '../exit.ts';
 import { rangeFlags, toWireRange } from '../kv-requests.ts';
@@ -7,8 +9,8 @@ import type { ResponseView } from '../output/output.ts';
 import type { Piece } from '../output/text.ts';
 
 /** Indexed by etcd's enum values. */
-const permissionTypes: readonly string[] = ['READ', 'WRITE', 'READWRITE'];
-const [read, write, readWrite] = [0, 1, 2];
+const permissionTypes: readonly string[] = Object.keys(PermissionType);
+const { READ, WRITE, READWRITE } = PermissionType;
 
 type Permission = ResponseOf<'roleGet'>['perm'][number];
 
@@ -27,11 +29,11 @@ export function roleView(role: string, message: ResponseOf<'roleGet'>): Response
   const rangeLines = (kind: number): readonly Piece[] =>
     isRoot
       ? ['\t[, <open ended>\n']
-      : perm.filter(({ permType }) => permType === kind || permType === readWrite).flatMap(rangeLine);
+      : perm.filter(({ permType }) => permType === kind || permType === READWRITE).flatMap(rangeLine);
   return {
     type: 'AuthRoleGetResponse',
     message,
-    simple: () => [`Role ${role}\nKV Read:\n`, ...rangeLines(read), 'KV Write:\n', ...rangeLines(write)],
+    simple: () => [`Role ${role}\nKV Read:\n`, ...rangeLines(READ), 'KV Write:\n', ...rangeLines(WRITE)],
     fields: (lines) => {
       for (const { permType, key, rangeEnd } of perm)
         lines

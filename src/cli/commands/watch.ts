@@ -2,7 +2,7 @@
 
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader } from '../../client/wire/codec.ts';
-import type { Event, WatchResponse } from '../../client/wire/messages.ts';
+import type { Event, WatchResponse } from '../../schema/generated/messages.ts';
 import { startChild } from '../child.ts';
 import type { Command, Context } from '../context.ts';
 import { badArgs, badInput, Exit, exitCodes, generalError } from '../exit.ts';

@@ -2,6 +2,7 @@
  * `leasectl why` queries all members to explain why a lease or lock was lost, or to show its holder. Each member returns its own records of
  * the lease through leasehold's `Explain` RPC, and ../../diagnosis/explain.ts combines them.
  */
+
 import { LeaseError } from '../../client/errors.ts';
 import { WatchStreamPool } from '../../client/watch/stream-pool.ts';
 import { getHeader, type ResponseOf } from '../../client/wire/codec.ts';
@@ -9,6 +10,7 @@ import { explain, type LeaseExplanation } from '../../diagnosis/explain.ts';
 import { type HolderHistory, HolderTracker } from '../../diagnosis/holders.ts';
 import type { Row } from '../../diagnosis/rows.ts';
 import type { MemberReport } from '../../diagnosis/timeline.ts';
+import { SortOrder, SortTarget } from '../../schema/generated/enums.ts';
 import { type Command, type Context, requireOneArgument } from '../context.ts';
 import { formatError, generalError } from '../exit.ts';
 import { listMemberEndpoints, type MemberEndpoint } from '../member-endpoints.ts';
@@ -128,7 +130,7 @@ async function readHolderHistory(context: Context, name: string, pastMax: number
         watcher.close();
       }
       // Earlier events were compacted, so start from the keys that existed at the compaction revision.
-      const oldestFirst = { sortTarget: 2, sortOrder: 1 };
+      const oldestFirst = { sortTarget: SortTarget.CREATE, sortOrder: SortOrder.ASCEND };
       const { kvs } = await context.call('range', { ...range, ...oldestFirst, revision: compactRevision }, 'read');
       for (const kv of kvs) tracker.addExisting(kv);
       startRevision = compactRevision + 1n;

@@ -3,6 +3,7 @@
 import { emptyBytes } from '../../base/bytes.ts';
 import type { EventWithCause } from '../../client/watch/causes.ts';
 import { decode } from '../../client/wire/codec.ts';
+import { EventType } from '../../schema/generated/enums.ts';
 import type {
   DeleteRangeResponse,
   Event,
@@ -12,7 +13,7 @@ import type {
   ResponseOp,
   TxnResponse,
   WatchResponse,
-} from '../../client/wire/messages.ts';
+} from '../../schema/generated/messages.ts';
 import { escapeBytes } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';
 import type { KeyStyle, ResponseView } from './output.ts';
@@ -115,7 +116,7 @@ export function watchView(
 }
 
 export function eventTypeName({ type }: Event): 'PUT' | 'DELETE' {
-  return type === 0 ? 'PUT' : 'DELETE';
+  return type === EventType.PUT ? 'PUT' : 'DELETE';
 }
 
 /** Why a key was deleted, and the lease whose end deleted it, with the field names of the JSON format. Empty for a put. */

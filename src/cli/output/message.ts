@@ -1,38 +1,25 @@
 /**
- * Encodes any response as JSON or protobuf, using the client library's schema. Names, order and omitted empty fields match etcdctl, which
- * prints Go structs.
+ * Encodes any response as JSON or protobuf. Names, order and omitted empty fields match etcdctl, which prints Go
+ * structs. The fields of leasehold's own messages are printed in camel case.
  */
-import { encode, type Messages, parseSchemaFields, type Sparse } from '../../client/wire/codec.ts';
-import { type MessageName, schema } from '../../client/wire/schema.ts';
+import { encode, type Messages, type Sparse } from '../../client/wire/codec.ts';
+import { declarations, type MessageName, messageOf } from '../../schema/declarations.ts';
 import type { JsonObject, JsonValue } from './go-format.ts';
-
-/** Fields that are snake_case in `proto/`. */
-const snakeCaseFields = new Set(
-  (
-    'clusterId memberId createRevision modRevision prevKv prevKvs compactRevision hashRevision rangeEnd ' +
-    'responseRange responsePut responseDeleteRange responseTxn'
-  ).split(' '),
-);
-
-/** A field's name in `proto/`. */
-function protoName(message: MessageName, label: string): string {
-  const isSnakeCase = snakeCaseFields.has(label) || (message === 'ResponseHeader' && label === 'raftTerm');
-  return isSnakeCase ? label.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`) : label;
-}
 
 /** A message as JSON. `hexIds` prints cluster and member ids as hexadecimal text, even if 0. */
 export function messageJson<N extends MessageName>(name: N, message: Messages[N], hexIds = false): JsonObject {
-  const entries = parseSchemaFields(name).map(({ label, rule, kind }) => {
+  const { fullName, fields } = declarations[name];
+  const entries = Object.entries(fields).map(([label, field]) => {
     const value = (message as Readonly<Record<string, unknown>>)[label];
-    const fieldName = protoName(name, label);
+    const fieldName = fullName.startsWith('leasehold.') ? label : (field.protoName ?? label);
+    const kind = messageOf(field);
     if (hexIds && ['ID', 'clusterId', 'memberId'].includes(label)) return [fieldName, (value as bigint).toString(16)];
     const convert = (each: unknown): JsonValue | undefined =>
-      kind in schema && each !== null && each !== undefined
-        ? messageJson(kind as MessageName, each as Messages[MessageName], hexIds)
+      kind !== undefined && each !== null && each !== undefined
+        ? messageJson(kind, each as Messages[MessageName], hexIds)
         : omitEmpty(each as JsonValue);
-    // The schema marks repeated fields with `*`.
-    if (rule !== '*') return [fieldName, convert(value)];
-    const list = (value as readonly JsonValue[]).map((each) => (kind in schema ? convert(each) : each) ?? null);
+    if (field.rule !== 'repeated') return [fieldName, convert(value)];
+    const list = (value as readonly JsonValue[]).map((each) => (kind !== undefined ? convert(each) : each) ?? null);
     return [fieldName, omitEmpty(list)];
   });
   const object = Object.fromEntries(entries) as JsonObject;

@@ -5,7 +5,7 @@
  * by name.
  */
 import type { Messages } from '../../client/wire/codec.ts';
-import type { MessageName } from '../../client/wire/schema.ts';
+import type { MessageName } from '../../schema/declarations.ts';
 import { badArgs, badFeature } from '../exit.ts';
 import { formatJson, type JsonObject, type JsonValue } from './go-format.ts';
 import { messageBytes, messageJson } from './message.ts';

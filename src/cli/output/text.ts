@@ -1,6 +1,6 @@
 /** Builds lines of output from text and from the bytes of keys and values, which stay unchanged. */
 
-import type { KeyValue, ResponseHeader } from '../../client/wire/messages.ts';
+import type { KeyValue, ResponseHeader } from '../../schema/generated/messages.ts';
 import { escapeControls, hex16, quoteGo } from './go-format.ts';
 
 export type Piece = string | Uint8Array;

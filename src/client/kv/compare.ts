@@ -1,4 +1,5 @@
 /** Builds transaction conditions, which compare one key, or every key of a range, with a constant. */
+import { CompareResult } from '../../schema/generated/enums.ts';
 import { checkMethods } from '../arguments/check.ts';
 import {
   checkNonNegativeInt64,
@@ -10,7 +11,7 @@ import {
   type ValueLike,
   wireRange,
 } from '../values.ts';
-import { compareResult, compareTarget, type Guard } from './guard.ts';
+import { compareTarget, type Guard } from './guard.ts';
 
 /** One property of a key, to compare with a constant. */
 export interface Comparable<V> {
@@ -65,10 +66,10 @@ export class Compares {
         compare: [{ ...keys, target: compareTarget[property], result, [property]: parse(value, property) }],
       });
       return {
-        eq: (value) => compare(compareResult.equal, value),
-        ne: (value) => compare(compareResult.notEqual, value),
-        gt: (value) => compare(compareResult.greater, value),
-        lt: (value) => compare(compareResult.less, value),
+        eq: (value) => compare(CompareResult.EQUAL, value),
+        ne: (value) => compare(CompareResult.NOT_EQUAL, value),
+        gt: (value) => compare(CompareResult.GREATER, value),
+        lt: (value) => compare(CompareResult.LESS, value),
       };
     };
     const version = comparable('version', checkNonNegativeInt64);

@@ -1,16 +1,22 @@
 /** Transaction conditions (etcd's `Compare`) in their wire form. */
 
+import { CompareResult, CompareTarget } from '../../schema/generated/enums.ts';
+import type { Compare } from '../../schema/generated/messages.ts';
 import type { Sparse } from '../wire/codec.ts';
-import type { Compare } from '../wire/messages.ts';
 
 /** A condition for `client.txn().if(guard)`, true if all its comparisons are. Its keys include the client's namespace. */
 export interface Guard {
   readonly compare: readonly Sparse<Compare>[];
 }
 
-/** The wire values of `Compare.result` and `Compare.target`. */
-export const compareResult = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const;
-export const compareTarget = { version: 0, createRevision: 1, modRevision: 2, value: 3, lease: 4 } as const;
+/** The `Compare.target` for each property of a key. */
+export const compareTarget = {
+  version: CompareTarget.VERSION,
+  createRevision: CompareTarget.CREATE,
+  modRevision: CompareTarget.MOD,
+  value: CompareTarget.VALUE,
+  lease: CompareTarget.LEASE,
+} as const;
 
 /** Builds the condition that a property of a key equals `value`. Each property is 0 if the key does not exist. */
 export function keyHas(
@@ -18,5 +24,5 @@ export function keyHas(
   property: 'createRevision' | 'modRevision' | 'lease',
   value: bigint,
 ): Sparse<Compare> {
-  return { key, result: compareResult.equal, target: compareTarget[property], [property]: value };
+  return { key, result: CompareResult.EQUAL, target: compareTarget[property], [property]: value };
 }

@@ -64,7 +64,7 @@ export class Kv {
       const buildTxn = (lease: bigint) => ({ success: [{ requestPut: { ...request, lease } }] });
       const { response } = await this.#leasedTxns.run(ttl, buildTxn, options);
       const putResponse = response.responses[0]?.responsePut;
-      return read({ header: response.header, prevKv: putResponse?.prevKv });
+      return read({ header: response.header, prevKv: putResponse?.prevKv ?? null });
     }
     return read(await this.#core.calls.call('put', request, { kind: 'once' }, options));
   }

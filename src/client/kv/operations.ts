@@ -1,4 +1,13 @@
 /** Builds key-value operations, each a request and a function that converts its response. Single calls and transactions share them. */
+import { SortOrder } from '../../schema/generated/enums.ts';
+import type {
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+} from '../../schema/generated/messages.ts';
 import { invalidArgument } from '../errors.ts';
 import {
   type Codec,
@@ -13,14 +22,6 @@ import {
   wireRange,
 } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
-import type {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  PutRequest,
-  PutResponse,
-  RangeRequest,
-  RangeResponse,
-} from '../wire/messages.ts';
 import { type Deleted, decodeOptions, KeyValue, type Listing, type Written } from './results.ts';
 
 /** A request, and the function that converts its response to a result. */
@@ -87,7 +88,6 @@ export type RangeOperation<Result> = Operation<Sparse<RangeRequest>, RangeRespon
 
 /** The wire value of a sort target is its index. */
 const sortTargets: readonly SortTarget[] = ['key', 'version', 'createRevision', 'modRevision', 'value'];
-const sortOrders = { ascending: 1, descending: 2 } as const;
 
 /** Builds operations on keys under a namespace. Methods throw `invalid_argument` for invalid options. */
 export class Operations {
@@ -184,5 +184,5 @@ function revisionBoundFields(options: ListOptions<unknown>): Sparse<RangeRequest
 export function sortFields({ by, order }: NonNullable<ListOptions['sort']>): Sparse<RangeRequest> {
   const sortTarget = sortTargets.indexOf(by);
   if (sortTarget < 0) throw invalidArgument(`sort.by must be one of ${sortTargets.join(', ')}`);
-  return { sortTarget, sortOrder: order === 'descending' ? sortOrders.descending : sortOrders.ascending };
+  return { sortTarget, sortOrder: order === 'descending' ? SortOrder.DESCEND : SortOrder.ASCEND };
 }

@@ -2,8 +2,9 @@
  * Result types of key-value operations. Keys exclude the client's namespace. Values are decoded on first access, so an undecodable value
  * does not fail the list or watch that contains it.
  */
+
+import type { KeyValue as WireKeyValue } from '../../schema/generated/messages.ts';
 import { type Codec, decodeUtf8, json, withoutNamespace } from '../values.ts';
-import type { KeyValue as WireKeyValue } from '../wire/messages.ts';
 
 export interface DecodeOptions<T> {
   readonly namespace: Uint8Array;

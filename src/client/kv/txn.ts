@@ -2,13 +2,14 @@
  * The transaction builder. A transaction evaluates its conditions and runs one of two branches, atomically. One that writes is sent once; a
  * read-only one is retried like any read.
  */
+
+import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../../schema/generated/messages.ts';
 import { checkMethods, usageError } from '../arguments/check.ts';
 import type { Core } from '../core.ts';
 import { invalidArgument, LeaseError } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import type { Codec, KeyLike, KeyRange, ValueLike } from '../values.ts';
 import { getHeader, type Sparse } from '../wire/codec.ts';
-import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from '../wire/messages.ts';
 import { Compares } from './compare.ts';
 import type { Guard } from './guard.ts';
 import {

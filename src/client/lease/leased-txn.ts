@@ -2,6 +2,8 @@
  * Runs transactions that put keys under a new lease. leasehold creates the lease in the same request and removes it with its last key. On
  * etcd, or while members run an older release, the lease is granted first and revoked if nothing was put.
  */
+
+import type { TxnRequest, TxnResponse } from '../../schema/generated/messages.ts';
 import { type Budget, createBudget } from '../budget.ts';
 import { type Instant, readClocks } from '../clock.ts';
 import type { Core } from '../core.ts';
@@ -9,7 +11,6 @@ import { hasCode, LeaseError, withFlags } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type Duration, durationMs, ttlSeconds } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
-import type { TxnRequest, TxnResponse } from '../wire/messages.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 
 export interface LeasedTxnResult {

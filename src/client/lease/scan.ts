@@ -2,6 +2,8 @@
  * Lists all leases with their TTLs and keys, page by page. On a server without leasehold's List RPC, it fetches all ids and then queries
  * the leases individually, several at a time.
  */
+
+import type { ListResponse, LeaseInfo as WireLease } from '../../schema/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { hasCode, invalidArgument } from '../errors.ts';
 import type { CallSettings } from '../transport/calls.ts';
@@ -15,7 +17,6 @@ import {
   wireRange,
   withoutNamespace,
 } from '../values.ts';
-import type { ListResponse, LeaseInfo as WireLease } from '../wire/messages.ts';
 
 /** `timeout` applies to each page. */
 export interface ScanLeasesOptions extends CallSettings {

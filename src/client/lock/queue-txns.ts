@@ -3,12 +3,13 @@
  * which is also a holder's fencing token. Read locks and semaphores add a tag to their keys (see `Mode`). This file builds the transactions
  * that enter, check and leave a queue, and reads their responses.
  */
+
+import type { KeyValue } from '../../schema/generated/messages.ts';
 import { invalidArgument, type LeaseError } from '../errors.ts';
 import { type Guard, keyHas } from '../kv/guard.ts';
 import { sortFields } from '../kv/operations.ts';
 import { concatBytes, decodeUtf8, type KeyLike, toBytes, type WireRange, wireRange } from '../values.ts';
 import { getHeader, type RequestOf, type ResponseOf } from '../wire/codec.ts';
-import type { KeyValue } from '../wire/messages.ts';
 import { exclusive, lookahead, type Mode, type Predecessors, semaphoreTag } from './mode.ts';
 
 type Range = RequestOf<'range'>;

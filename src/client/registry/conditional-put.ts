@@ -2,6 +2,8 @@
  * Writes a key that other clients may also write, using compare-and-swap on its mod revision. A delayed attempt therefore cannot overwrite
  * a later write. An attempt whose response was lost is recognized by its value.
  */
+
+import type { KeyValue } from '../../schema/generated/messages.ts';
 import type { Core } from '../core.ts';
 import { LeaseError } from '../errors.ts';
 import { keyHas } from '../kv/guard.ts';
@@ -9,7 +11,6 @@ import type { Lease } from '../lease/lease.ts';
 import type { CallSettings } from '../transport/calls.ts';
 import { type KeyLike, wireKey } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
-import type { KeyValue } from '../wire/messages.ts';
 
 export interface ConditionalPut {
   readonly key: KeyLike;

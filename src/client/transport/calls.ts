@@ -15,8 +15,8 @@ import {
   withFlags,
 } from '../errors.ts';
 import { type Duration, durationMs } from '../values.ts';
+import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
-import type { CallName } from '../wire/schema.ts';
 import type { Balancer } from './balancer.ts';
 import type { Channel, Metadata } from './channel.ts';
 import type { Tokens } from './tokens.ts';

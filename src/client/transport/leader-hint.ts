@@ -2,10 +2,11 @@
  * Implements `prefer: 'leader'`: polls every member's status and directs new calls and streams to the leader, which saves a hop. The result
  * is only a hint, since any voting member serves every request. Learners serve no requests and are avoided.
  */
+
+import type { StatusResponse } from '../../schema/generated/messages.ts';
 import type { Clock } from '../clock.ts';
 import { LeaseError } from '../errors.ts';
 import { getHeader, wireCall } from '../wire/codec.ts';
-import type { StatusResponse } from '../wire/messages.ts';
 import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel } from './channel.ts';

@@ -2,8 +2,8 @@
 import { onAbort } from '../abort.ts';
 import type { Core } from '../core.ts';
 import { cancelledError, toLeaseError } from '../errors.ts';
+import type { CallName } from '../wire/calls.ts';
 import { type RequestOf, type ResponseOf, wireCall } from '../wire/codec.ts';
-import type { CallName } from '../wire/schema.ts';
 import type { StreamCall, StreamSink } from './channel.ts';
 
 /**

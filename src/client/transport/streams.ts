@@ -1,6 +1,6 @@
 /** Opens streams on the selected member, with the default metadata. The caller handles reconnection. */
 import { type LeaseError, needsNewToken } from '../errors.ts';
-import { type CallName, calls as table } from '../wire/schema.ts';
+import { type CallName, calls as table } from '../wire/calls.ts';
 import type { Balancer } from './balancer.ts';
 import type { Calls } from './calls.ts';
 import type { Channel, Metadata, StreamCall, StreamSink } from './channel.ts';
@@ -25,7 +25,7 @@ export class Streams {
 
   /** Rejects with a `LeaseError` if no member can be reached in time. */
   open(name: CallName, sink: StreamSink, limit: WaitLimit): Promise<OpenStream> {
-    return this.openPath(table[name][0], sink, limit);
+    return this.openPath(table[name], sink, limit);
   }
 
   /** Like `open`, but by full method name, which may depend on the member. */

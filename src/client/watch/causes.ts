@@ -2,13 +2,18 @@
  * Decodes why keys were deleted. `leasehold.v1.Watch` reports this in extra fields. Causes are not available from etcd, from older
  * leasehold releases, or for history that those releases wrote.
  */
+import { Cause } from '../../schema/generated/enums.ts';
+import type { WatchResponse, Event as WireEvent } from '../../schema/generated/messages.ts';
 import { decode } from '../wire/codec.ts';
-import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 
 /** `deleted`: by a request; `expired`: its lease expired; `revoked`: its lease was revoked. */
 export type DeletionCause = 'deleted' | 'expired' | 'revoked';
 
-const causesByWireValue: readonly (DeletionCause | undefined)[] = [undefined, 'deleted', 'expired', 'revoked'];
+const causesByWireValue: Readonly<Record<number, DeletionCause>> = {
+  [Cause.DELETED]: 'deleted',
+  [Cause.EXPIRED]: 'expired',
+  [Cause.REVOKED]: 'revoked',
+};
 
 /** An event with its deletion cause, if known. */
 export interface EventWithCause extends WireEvent {
@@ -22,7 +27,7 @@ export function decodeWatchResponse(bytes: Uint8Array): WatchResponse {
   const { causes, endedLeases } = response;
   if (causes.length === 0) return response;
   const events = response.events.map((event, i): EventWithCause => {
-    const cause = causesByWireValue[causes[i] ?? 0];
+    const cause = causesByWireValue[causes[i] ?? Cause.UNKNOWN];
     return cause === undefined ? event : { ...event, cause, endedLease: endedLeases[i] || undefined };
   });
   return { ...response, events };

@@ -1,4 +1,5 @@
 /** Events of a watch. Values are decoded on first access, so an invalid value does not end the watch. */
+import { EventType } from '../../schema/generated/enums.ts';
 import { type DecodeOptions, KeyValue } from '../kv/results.ts';
 import { decodeUtf8 } from '../values.ts';
 import type { DeletionCause, EventWithCause } from './causes.ts';
@@ -88,9 +89,6 @@ export interface ProgressEvent {
   readonly revision: bigint;
 }
 
-/** The value of `Event.type` on the wire for a deletion. */
-const deleteType = 1;
-
 /** Converts a wire event. Returns undefined if it has no key, which no server sends. */
 export function toWatchEvent<T>(
   event: EventWithCause,
@@ -100,7 +98,7 @@ export function toWatchEvent<T>(
   if (kv === null || kv === undefined) return undefined;
   const decoded = new KeyValue(kv, decoding);
   const prev = prevKv ? new KeyValue(prevKv, decoding) : undefined;
-  return type === deleteType
+  return type === EventType.DELETE
     ? new DeleteEvent(decoded.key, prev, decoded.modRevision, event)
     : new PutEvent(decoded, prev);
 }

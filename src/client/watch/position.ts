@@ -3,8 +3,8 @@
  * breaks in between causes neither gaps nor duplicates.
  */
 
+import type { WatchResponse, Event as WireEvent } from '../../schema/generated/messages.ts';
 import { getHeader } from '../wire/codec.ts';
-import type { WatchResponse, Event as WireEvent } from '../wire/messages.ts';
 
 export class Position {
   /** For a watch without a start revision, 0 until the server has created it. */

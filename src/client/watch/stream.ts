@@ -2,10 +2,11 @@
  * One Watch RPC shared by many watches. It routes each response to its watch. Servers acknowledge creations in order, with ids valid only
  * on this stream. `Position` (client/watch/position.ts) tracks revisions, and `WatchStreamPool` (client/watch/stream-pool.ts) reconnects.
  */
+
+import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../schema/generated/messages.ts';
 import { CallFailure, grpcCodes, invalidArgument, type LeaseError, toLeaseError } from '../errors.ts';
 import type { StreamCall, StreamSink } from '../transport/channel.ts';
 import { encode, getHeader, type Sparse } from '../wire/codec.ts';
-import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../wire/messages.ts';
 import { decodeWatchResponse } from './causes.ts';
 
 /**

@@ -3,6 +3,8 @@
  * lists the current keys and yields them as a `resync`. Memory is bounded: if the consumer lags, the watch leaves the stream and resumes
  * once the consumer has caught up.
  */
+import { FilterType } from '../../schema/generated/enums.ts';
+import type { WatchCreateRequest, WatchResponse } from '../../schema/generated/messages.ts';
 import { onAbort } from '../abort.ts';
 import { sleep } from '../clock.ts';
 import { closedError, type LeaseError, needsNewToken, wrapError } from '../errors.ts';
@@ -11,7 +13,6 @@ import { type DecodeOptions, decodeOptions } from '../kv/results.ts';
 import { type Stoppable, stoppable } from '../stoppable.ts';
 import { type Codec, checkNonNegativeInt64, type KeyRange, type WireRange, wireRange } from '../values.ts';
 import type { Sparse } from '../wire/codec.ts';
-import type { WatchCreateRequest, WatchResponse } from '../wire/messages.ts';
 import { EventBuffer } from './event-buffer.ts';
 import { estimateBytes, toWatchEvent, type WatchEvent } from './events.ts';
 import { Position } from './position.ts';
@@ -119,7 +120,7 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
       fragment: true,
       // Progress advances the position of an idle watch, so that after a reconnection it is less likely to start at a compacted revision.
       progressNotify: true,
-      filters: only === undefined ? [] : [only === 'put' ? noDelete : noPut],
+      filters: only === undefined ? [] : [only === 'put' ? FilterType.NODELETE : FilterType.NOPUT],
     };
   }
 
@@ -231,7 +232,3 @@ export class Watch<T = Uint8Array> implements AsyncIterable<WatchEvent<T>>, Asyn
     for (const { reject } of this.#startWaiters.splice(0)) reject(reason);
   }
 }
-
-/** etcd's filters: the kind of event to leave out. */
-const noPut = 0;
-const noDelete = 1;

@@ -1,8 +1,13 @@
-/** Encodes and decodes the messages of `schema.ts` with protobufjs. */
+/**
+ * Encodes and decodes the messages of `proto/` with protobufjs. After decoding, a missing scalar has proto3's default,
+ * a missing message is null, and a missing field of a oneof is undefined.
+ */
 import protobuf from 'protobufjs/light.js';
+import { declarations, type MessageName, messageOf } from '../../schema/declarations.ts';
+import type { Messages, ResponseHeader } from '../../schema/generated/messages.ts';
+import { methods } from '../../schema/generated/methods.ts';
 import { CallFailure, grpcCodes } from '../errors.ts';
-import type { Messages, ResponseHeader } from './messages.ts';
-import { type CallName, calls, type MessageName, type RequestName, type ResponseName, schema } from './schema.ts';
+import { type CallName, calls } from './calls.ts';
 
 export type { Messages };
 
@@ -15,8 +20,9 @@ export type Sparse<T> = T extends bigint | Uint8Array | string | boolean | numbe
       ? { readonly [Field in keyof T]?: Sparse<T[Field]> | undefined }
       : T;
 
-export type RequestOf<N extends CallName> = Sparse<Messages[RequestName<N>]>;
-export type ResponseOf<N extends CallName> = Messages[ResponseName<N>];
+type MethodOf<N extends CallName> = (typeof methods)[(typeof calls)[N]];
+export type RequestOf<N extends CallName> = Sparse<Messages[MethodOf<N>['request']]>;
+export type ResponseOf<N extends CallName> = Messages[MethodOf<N>['response']];
 
 export interface WireCall<N extends CallName> {
   /** gRPC's name of the method: `/package.Service/Method`. */
@@ -29,7 +35,8 @@ export interface WireCall<N extends CallName> {
 let root: protobuf.Root | undefined;
 
 export function wireCall<N extends CallName>(name: N): WireCall<N> {
-  const [path, request, response] = calls[name];
+  const path = calls[name];
+  const { request, response } = methods[path];
   return {
     path,
     encode: (message) => encode(request, message),
@@ -63,35 +70,16 @@ function lookupType(name: MessageName): protobuf.Type {
   if (cached instanceof protobuf.Type) return cached;
   const type = new protobuf.Type(name);
   root.add(type);
-  const oneofFields: string[] = [];
-  for (const { label, id, rule, kind } of parseSchemaFields(name)) {
-    if (kind in schema) lookupType(kind as MessageName);
-    type.add(new protobuf.Field(label, id, kind, rule === '*' ? 'repeated' : undefined));
-    if (rule === '?') oneofFields.push(label);
+  const { fields, oneofs = {} } = declarations[name];
+  for (const [label, field] of Object.entries(fields)) {
+    const message = messageOf(field);
+    if (message !== undefined) lookupType(message);
+    // An enum is encoded as an int32.
+    const fieldType = message ?? (field.type in protobuf.types.basic ? field.type : 'int32');
+    type.add(new protobuf.Field(label, field.id, fieldType, field.rule));
   }
-  if (oneofFields.length > 0) type.add(new protobuf.OneOf('oneof', oneofFields));
+  for (const [label, { oneof }] of Object.entries(oneofs)) type.add(new protobuf.OneOf(label, oneof));
   return type;
-}
-
-export interface SchemaField {
-  /** The field's name and number in `proto/`. */
-  readonly label: string;
-  readonly id: number;
-  /** `*` for repeated, `?` for a field of a oneof. */
-  readonly rule: string;
-  /** Name of a scalar or of a message. */
-  readonly kind: string;
-}
-
-/** The fields of a message in the order of `proto/`. */
-export function parseSchemaFields(name: MessageName): readonly SchemaField[] {
-  const matches = schema[name].matchAll(/(\w+)=(\d+):([*?]?)(\w+)/g);
-  return Array.from(matches, ([, label = '', id = '', rule = '', kind = '']) => ({
-    label,
-    id: Number(id),
-    rule,
-    kind,
-  }));
 }
 
 /**

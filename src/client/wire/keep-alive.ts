@@ -3,7 +3,7 @@
  * takes many ids per message, etcd's takes one. A test compares both with protobufjs.
  */
 import { CallFailure, grpcCodes } from '../errors.ts';
-import { calls } from './schema.ts';
+import { calls } from './calls.ts';
 
 export interface RenewalProtocol {
   /** Full name of the streaming method. */
@@ -23,7 +23,7 @@ export interface RenewalProtocol {
 
 /** leasehold's protocol: many ids per message, up to the server's maximum. */
 export const batchProtocol: RenewalProtocol = {
-  path: calls.keepAlive[0],
+  path: calls.keepAlive,
   batchSizeMax: 1_000,
   inFlightMax: 10_000,
   encode(ids) {
@@ -55,7 +55,7 @@ export const batchProtocol: RenewalProtocol = {
 
 /** etcd's protocol: one id per message. */
 export const etcdProtocol: RenewalProtocol = {
-  path: calls.leaseKeepAlive[0],
+  path: calls.leaseKeepAlive,
   batchSizeMax: 100,
   inFlightMax: 500,
   encode: (ids) =>

@@ -2,8 +2,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { Client, LeaseError } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
+import { calls } from '../../../src/client/wire/calls.ts';
 import { encode } from '../../../src/client/wire/codec.ts';
-import { calls } from '../../../src/client/wire/schema.ts';
 import { FakeClock, FakeMembers } from '../fake-members.ts';
 
 let clock: FakeClock;
@@ -47,7 +47,7 @@ test('writes are sent once and fail with mayHaveApplied', async () => {
     .then((t) => t.get('k'))
     .else((t) => [t.txn((inner) => inner.else((u) => u.delete('k')))]);
   expect(await outcome(txn.commit())).toMatchObject({ mayHaveApplied: true });
-  expect(members.unaryCalls).toEqual([calls.put[0], calls.deleteRange[0], calls.txn[0]]);
+  expect(members.unaryCalls).toEqual([calls.put, calls.deleteRange, calls.txn]);
 });
 
 test('a read-only txn is retried', async () => {
@@ -56,7 +56,7 @@ test('a read-only txn is retried', async () => {
   );
   const txn = client.txn().then((t) => t.count({ all: true }));
   expect(await outcome(txn.commit())).toMatchObject({ succeeded: true, responses: [3] });
-  expect(members.unaryCalls).toEqual([calls.txn[0], calls.txn[0]]);
+  expect(members.unaryCalls).toEqual([calls.txn, calls.txn]);
 });
 
 test('compact succeeds if an earlier attempt was applied', async () => {

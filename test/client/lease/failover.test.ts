@@ -7,7 +7,7 @@ import { Client } from '../../../src/client/client.ts';
 import type { Lease } from '../../../src/client/lease/lease.ts';
 import type { Channel, Connect } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { calls } from '../../../src/client/wire/schema.ts';
+import { calls } from '../../../src/client/wire/calls.ts';
 import { until } from '../../api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
@@ -66,7 +66,7 @@ test('renews 10,000 leases on one stream, in the protocol that the members suppo
     leases.push(...(await Promise.all(Array.from({ length: 500 }, () => client.lease({ ttl: '20s' })))));
   await waitForRenewals(leases);
   const paths = streams.map(({ path }) => path);
-  expect(paths).toEqual(target.kind === 'etcd' ? [calls.keepAlive[0], calls.leaseKeepAlive[0]] : [calls.keepAlive[0]]);
+  expect(paths).toEqual(target.kind === 'etcd' ? [calls.keepAlive, calls.leaseKeepAlive] : [calls.keepAlive]);
   await Promise.all(leases.slice(0, 500).map((lease) => lease.close()));
   expect(leases.slice(500).every((lease) => lease.held())).toBe(true);
 });

@@ -2,8 +2,8 @@
 import type { Timer } from '../../../src/client/clock.ts';
 import { CallFailure, grpcCodes } from '../../../src/client/errors.ts';
 import type { Channel, Connect, StreamCall, StreamSink } from '../../../src/client/transport/channel.ts';
+import { calls } from '../../../src/client/wire/calls.ts';
 import { decode, encode } from '../../../src/client/wire/codec.ts';
-import { calls } from '../../../src/client/wire/schema.ts';
 import type { FakeTime } from './fake-time.ts';
 
 /** Renewals that came in one message. */
@@ -124,18 +124,18 @@ export class FakeMembers {
   #unary(member: FakeMember, path: string, bytes: Uint8Array): Uint8Array {
     this.calls.push(path);
     if (member.down) throw new CallFailure(grpcCodes.unavailable, 'no connection', false);
-    if (path === calls.leaseGrant[0]) {
+    if (path === calls.leaseGrant) {
       const { TTL, ID } = decode('LeaseGrantRequest', bytes);
       this.leases.set(ID, Number(TTL) * 1_000);
       this.deadlines.set(ID, this.#time.monotonicMs() + Number(TTL) * 1_000);
       return encode('LeaseGrantResponse', { ID, TTL });
     }
-    if (path === calls.leaseRevoke[0]) {
+    if (path === calls.leaseRevoke) {
       const { ID } = decode('LeaseRevokeRequest', bytes);
       if (!this.leases.delete(ID)) throw leaseNotFound();
       return encode('LeaseRevokeResponse', {});
     }
-    if (path === calls.status[0]) {
+    if (path === calls.status) {
       const memberId = (which: FakeMember | undefined): bigint =>
         BigInt(which === undefined ? 0 : this.members.indexOf(which) + 1);
       return encode('StatusResponse', {
@@ -144,7 +144,7 @@ export class FakeMembers {
         raftTerm: 1n,
       });
     }
-    if (path === calls.put[0]) {
+    if (path === calls.put) {
       if (!this.leases.has(decode('PutRequest', bytes).lease)) throw leaseNotFound();
       return encode('PutResponse', { header: { revision: 7n } });
     }
@@ -155,7 +155,7 @@ export class FakeMembers {
     member.opened++;
     const stream: FakeStream = { member, sink, closed: false, full: false, waiting: [], responses: new Set() };
     member.streams.add(stream);
-    const batch = path === calls.keepAlive[0];
+    const batch = path === calls.keepAlive;
     const rejection =
       batch && !member.batch ? new CallFailure(grpcCodes.unimplemented, 'unknown service', true) : member.rejection;
     if (rejection !== undefined) queueMicrotask(() => this.#end(stream, rejection));

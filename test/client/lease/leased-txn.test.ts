@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.ts';
 import { CallFailure, grpcCodes, toLeaseError } from '../../../src/client/errors.ts';
-import type { CallName } from '../../../src/client/wire/schema.ts';
+import type { CallName } from '../../../src/client/wire/calls.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
 async function check(cluster: TestCluster, client: Client): Promise<void> {

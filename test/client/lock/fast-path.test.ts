@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { CallPlan } from '../../../src/client/transport/calls.ts';
-import type { CallName } from '../../../src/client/wire/schema.ts';
+import type { CallName } from '../../../src/client/wire/calls.ts';
 import { TestCluster } from '../../../src/testing/test-cluster.ts';
 
 /** Replaces the attempts of the call. `send` delivers one without notifying the caller. */

@@ -7,7 +7,7 @@ import { Client, type WatchEvent } from '../../../src/client/client.ts';
 import { LeaseError } from '../../../src/client/errors.ts';
 import type { Channel } from '../../../src/client/transport/channel.ts';
 import { grpcConnect } from '../../../src/client/transport/grpc-channel.ts';
-import { calls } from '../../../src/client/wire/schema.ts';
+import { calls } from '../../../src/client/wire/calls.ts';
 import { until } from '../../api/wire-client.ts';
 import { type ClientTarget, startTarget } from '../target.ts';
 
@@ -29,7 +29,7 @@ function createTrackedClient(): { readonly client: Client; member(): number } {
   const connect = (to: string): Channel => {
     const channel = grpcConnect({ pingMs: 5_000 })(to);
     const stream: Channel['stream'] = (path, metadata, sink) => {
-      if (path === calls.watchCauses[0]) endpoint = to;
+      if (path === calls.watchCauses) endpoint = to;
       return channel.stream(path, metadata, sink);
     };
     return {

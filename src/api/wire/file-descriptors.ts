@@ -1,72 +1,50 @@
 /**
  * Builds a `google.protobuf.FileDescriptorProto` for each file in `proto/` from protobufjs's reflection. The result matches protoc's,
- * except that it omits comments and the `google.api.http` options and import, which only the JSON gateway needs. Maps and extensions are
- * unsupported and fail an assertion.
+ * except that it omits comments and the `google.api.http` options and import, which only the JSON gateway needs.
  */
 import protobuf from 'protobufjs';
 import descriptor from 'protobufjs/ext/descriptor.js';
-import { assert } from '../../../base/assert.ts';
+import { assert } from '../../base/assert.ts';
+import { protoFiles } from '../../schema/generated/descriptors.ts';
 
-/** The descriptors of all files, in a form that can be stored as JSON. */
-export interface SerializedDescriptors {
-  readonly files: readonly SerializedFile[];
+export interface FileDescriptors {
+  /** By path within `proto/`. */
+  readonly files: ReadonlyMap<string, FileDescriptor>;
   /** Path of the file that declares a symbol, by the symbol's full name without a leading dot. */
-  readonly symbols: Readonly<Record<string, string>>;
+  readonly symbols: ReadonlyMap<string, string>;
   /** Full names of the message types. */
-  readonly messages: readonly string[];
+  readonly messages: ReadonlySet<string>;
 }
 
-/** One file: its encoded descriptor in base64, and the files whose types it names. */
-export interface SerializedFile {
+/** One file: its encoded descriptor, and the files whose types it names. */
+export interface FileDescriptor {
   readonly path: string;
-  readonly encoded: string;
+  readonly encoded: Uint8Array;
   readonly imports: readonly string[];
 }
 
 /** A message of descriptor.proto as protobufjs takes it. */
 type DescriptorObject = Readonly<Record<string, unknown>>;
 
-interface FileBuilder {
-  readonly package: string;
-  readonly imports: Set<string>;
-  readonly messageType: DescriptorObject[];
-  readonly enumType: DescriptorObject[];
-  readonly service: DescriptorObject[];
-}
-
-/** `protoPath` turns a file name from protobufjs into its import path. */
-export function describeFiles(root: protobuf.Root, protoPath: (fileName: string) => string): SerializedDescriptors {
-  const builders = new Map<string, FileBuilder>();
+export function describeFiles(root: protobuf.Root): FileDescriptors {
+  const files = new Map<string, FileDescriptor>();
   const symbols = new Map<string, string>();
   const messages = new Set<string>();
-  visit(root);
-  const files = [...builders].map(([path, { imports, ...declarations }]) => {
-    const dependency = [...imports].filter((imported) => imported !== path).sort();
-    const file = { name: path, ...declarations, dependency, syntax: 'proto3' };
+  const referencedFiles = new Set<string>();
+  for (const { path, packageName, nested } of protoFiles) {
+    referencedFiles.clear();
+    const items = Object.keys(nested).map((name) => root.lookup(`.${packageName}.${name}`));
+    const contents = {
+      messageType: items.filter((item) => item instanceof protobuf.Type).map(message),
+      enumType: items.filter((item) => item instanceof protobuf.Enum).map(enumeration),
+      service: items.filter((item) => item instanceof protobuf.Service).map(service),
+    };
+    const imports = [...referencedFiles].filter((imported) => imported !== path).sort();
+    const file = { name: path, package: packageName, ...contents, dependency: imports, syntax: 'proto3' };
     const encoded = descriptor.FileDescriptorProto.encode(descriptor.FileDescriptorProto.fromObject(file)).finish();
-    return { path, encoded: Buffer.from(encoded).toString('base64'), imports: dependency };
-  });
-  return { files, symbols: Object.fromEntries(symbols), messages: [...messages] };
-
-  function visit(namespace: protobuf.NamespaceBase): void {
-    for (const item of namespace.nestedArray) {
-      if (item instanceof protobuf.Type) getBuilder(item).messageType.push(message(item));
-      else if (item instanceof protobuf.Enum) getBuilder(item).enumType.push(enumeration(item));
-      else if (item instanceof protobuf.Service) getBuilder(item).service.push(service(item));
-      else if (item instanceof protobuf.Namespace) visit(item);
-      else assert(false, `${item.fullName} must be a message, enum, service or package`);
-    }
+    files.set(path, { path, encoded, imports });
   }
-
-  function getBuilder(item: protobuf.ReflectionObject): FileBuilder {
-    const path = filePath(item);
-    const existing = builders.get(path);
-    if (existing !== undefined) return existing;
-    const packageName = item.parent?.fullName.slice(1) ?? '';
-    const builder = { package: packageName, imports: new Set<string>(), messageType: [], enumType: [], service: [] };
-    builders.set(path, builder);
-    return builder;
-  }
+  return { files, symbols, messages };
 
   function declare(item: protobuf.ReflectionObject): void {
     symbols.set(item.fullName.slice(1), filePath(item));
@@ -89,7 +67,6 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
   }
 
   function field(declared: protobuf.Field, parent: protobuf.Type): DescriptorObject {
-    assert(!declared.map, `${declared.fullName} must not be a map`);
     const name = declared.protoName ?? declared.name;
     symbols.set(`${parent.fullName.slice(1)}.${name}`, filePath(parent));
     const { resolvedType, partOf } = declared;
@@ -102,7 +79,7 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
         ? { type: `TYPE_${declared.type.toUpperCase()}` }
         : {
             type: resolvedType instanceof protobuf.Enum ? 'TYPE_ENUM' : 'TYPE_MESSAGE',
-            typeName: referenceType(resolvedType, filePath(parent)),
+            typeName: referenceType(resolvedType),
           }),
       ...(partOf === null ? {} : { oneofIndex: parent.oneofsArray.indexOf(partOf) }),
     };
@@ -125,8 +102,8 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
       symbols.set(each.fullName.slice(1), filePath(declared));
       return {
         name: each.name,
-        inputType: referenceType(resolvedRequestType, filePath(declared)),
-        outputType: referenceType(resolvedResponseType, filePath(declared)),
+        inputType: referenceType(resolvedRequestType),
+        outputType: referenceType(resolvedResponseType),
         ...(each.requestStream ? { clientStreaming: true } : {}),
         ...(each.responseStream ? { serverStreaming: true } : {}),
       };
@@ -134,19 +111,18 @@ export function describeFiles(root: protobuf.Root, protoPath: (fileName: string)
     return { name: declared.name, method };
   }
 
-  /** Name of a type in a descriptor. Also records that the file `from` imports the type's file. */
-  function referenceType(type: protobuf.ReflectionObject, from: string): string {
-    builders.get(from)?.imports.add(filePath(type));
+  /** Name of a type in a descriptor. Also records that the current file needs the type's file. */
+  function referenceType(type: protobuf.ReflectionObject): string {
+    referencedFiles.add(filePath(type));
     return type.fullName;
   }
+}
 
-  /** Only top-level items know their file. */
-  function filePath(item: protobuf.ReflectionObject): string {
-    for (let current: protobuf.ReflectionObject | null = item; current !== null; current = current.parent) {
-      if (current.filename !== null) return protoPath(current.filename);
-    }
-    throw new Error(`${item.fullName} is in no file`);
-  }
+function filePath({ name, parent }: protobuf.ReflectionObject): string {
+  if (parent instanceof protobuf.Type) return filePath(parent);
+  const file = protoFiles.find(({ packageName, nested }) => name in nested && parent?.fullName === `.${packageName}`);
+  assert(file !== undefined, 'every type must be declared in a file');
+  return file.path;
 }
 
 /** protobufjs keeps a oneof's name in camel case only. */

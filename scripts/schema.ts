@@ -1,0 +1,5 @@
+/** `npm run schema`: regenerates src/schema/generated from proto/. */
+import { writeFileSync } from 'node:fs';
+import { generateSchema } from './schema/generate.ts';
+
+for (const [path, text] of generateSchema()) writeFileSync(path, text);
