@@ -109,7 +109,7 @@ function sharedClient() {
 }
 
 /** The specifier of a source file's compiled module, as seen from another top-level folder. It uses `/` on Windows too. */
-export function siblingModule(sourceFile) {
+function siblingModule(sourceFile) {
   return `../${relative(join(root, 'src'), sourceFile).replaceAll(sep, '/').replace(/\.ts$/, '.js')}`;
 }
 

@@ -1,14 +1,16 @@
 /**
- * Bundles the programs of `dist/` from the compiled modules: one file for each program in `src/programs/` and for `npm start`, because
- * loading hundreds of modules takes three times as long. The server loads its dependencies from `node_modules`, where `npm update`
- * can patch them. Also builds the console and the library.
+ * Bundles the programs into `dist/programs`, because loading hundreds of modules is much slower. The server loads its
+ * dependencies from `node_modules`, where `npm update` can patch them. Also builds the console and the library.
+ *
+ * The bundles are not minified, so stack traces name functions and point to readable code. In a clone,
+ * `node --enable-source-maps` maps them to the sources.
  */
-import { copyFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { buildLibrary, siblingModule } from './library.mjs';
+import { buildLibrary } from './library.mjs';
 import { embeddedLicenses } from './licenses.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -38,27 +40,19 @@ const programOptions = {
   ...common,
   outdir: 'dist/programs',
   outExtension: { '.js': '.cjs' },
-  sourcemap: 'external',
+  sourcemap: true,
   sourcesContent: false,
   define: { 'import.meta.url': 'programUrl' },
   // The banner precedes esbuild's own `use strict` and disables it, so it must repeat the directive.
   banner: { js: `'use strict'; ${urlShim} ${cachedGlobals}` },
   packages: 'external',
-  // Programs run as scripts, which can require modules but not import them.
+  // With `require`, Node need not start its ES module loader.
   supported: { 'dynamic-import': false },
-  plugins: [loadLazily(lazyPackages), externalDynamicImports()],
+  plugins: [loadLazily(lazyPackages)],
 };
 
-// Remove the bundles, source maps and code caches of earlier builds.
+// Remove the bundles and source maps of earlier builds.
 for (const file of readdirSync(join(dist, 'programs'))) if (file.includes('.cjs')) rmSync(join(dist, 'programs', file));
-const packagePrograms = readdirSync(join(root, 'src', 'programs')).map((file) => [
-  file.replace(/\.ts$/, ''),
-  `src/programs/${file}`,
-]);
-/** Source files by program name. */
-const programs = { ...Object.fromEntries(packagePrograms), cluster: 'cluster/launcher/program.ts' };
-const names = Object.keys(programs);
-const { leasehold, ...tools } = programs;
 await Promise.all([
   build({
     absWorkingDir: root,
@@ -70,40 +64,30 @@ await Promise.all([
     loader: { '.html': 'copy', '.svg': 'copy' },
     logLevel: 'warning',
   }),
-  build({
-    ...common,
-    entryPoints: [...names, 'compiled'].map((name) => `src/bin/${name}.ts`),
-    outdir: 'dist/bin',
-  }),
-  build({ ...programOptions, entryPoints: { leasehold } }),
-  buildTools(),
-  build({ ...programOptions, entryPoints: { 'load-worker': 'src/storage/backend/load-worker.ts' }, sourcemap: false }),
+  build({ ...common, bundle: false, entryPoints: ['src/bin/*.ts'], outdir: 'dist/bin' }),
   build({
     ...programOptions,
-    entryPoints: { 'lock-supervisor': 'src/cli/lock/supervisor-process.ts' },
-    sourcemap: false,
+    entryPoints: {
+      leasehold: 'src/programs/leasehold.ts',
+      'load-worker': 'src/storage/backend/load-worker.ts',
+      'lock-supervisor': 'src/cli/lock/supervisor-process.ts',
+    },
+    plugins: [...programOptions.plugins, clientFromLibrary()],
   }),
+  buildTools(),
   buildLibrary(common),
 ]);
 writeFileSync(join(dist, 'bin', 'package.json'), '{ "type": "commonjs" }\n');
 // For cluster/three-nodes/install-package.sh. npm packs no package-lock.json, and a shrinkwrap file would also bind users of the library.
 copyFileSync(join(root, 'package-lock.json'), join(dist, 'lockfile.json'));
-const { compileWithCache } = require('../dist/bin/compiled.js');
-for (const name of names) {
-  const file = join(dist, 'programs', `${name}.cjs`);
-  // Not named .map: the published package has no .map files, as those of its modules would name missing sources.
-  renameSync(`${file}.map`, `${file}.sources`);
-  // Create the code cache now, because an installed package may not be writable.
-  compileWithCache(file);
-}
 
 /** The command-line tools embed their dependencies: loading gRPC file by file adds about 60 % to the CPU time of `leasectl put`. */
 async function buildTools() {
   const { metafile } = await build({
     ...programOptions,
-    entryPoints: tools,
+    entryPoints: { leasectl: 'src/programs/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
     packages: 'bundle',
-    external: ['yaml'],
+    external: ['yaml', 'level', 'msgpackr'],
     metafile: true,
   });
   writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));
@@ -130,15 +114,12 @@ function loadLazily(packages) {
   };
 }
 
-/** Keeps dynamically imported modules out of the bundle: most runs never need them, and skipping them in the file costs time. */
-function externalDynamicImports() {
+/** A member needs the client only to query a discovery service, and then loads it from the library. */
+function clientFromLibrary() {
   return {
-    name: 'external dynamic imports',
+    name: 'client from library',
     setup({ onResolve }) {
-      onResolve({ filter: /^\.{1,2}\/.*\.ts$/ }, ({ kind, path, resolveDir }) => {
-        if (kind !== 'dynamic-import') return undefined;
-        return { path: siblingModule(join(resolveDir, path)), external: true };
-      });
+      onResolve({ filter: /\/client\/client\.ts$/ }, () => ({ path: '../library/client.js', external: true }));
     },
   };
 }

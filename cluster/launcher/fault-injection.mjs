@@ -12,8 +12,7 @@
  */
 import dns from 'node:dns/promises';
 import fs from 'node:fs';
-import { syncBuiltinESMExports } from 'node:module';
-import { pathToFileURL } from 'node:url';
+import { Module, syncBuiltinESMExports } from 'node:module';
 import { getHeapCodeStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
@@ -103,7 +102,16 @@ if (fullPath !== undefined) {
 }
 
 if (corruptPath !== undefined) {
-  const { KvStore } = await import(new URL('../store/mvcc/kv-store.js', pathToFileURL(process.argv[1])).href);
+  // The bundle exports nothing, so append an export. It applies no entry before the event loop runs.
+  const { _compile: compile } = Module.prototype;
+  Module.prototype._compile = function (source, file, ...rest) {
+    if (!file.endsWith('leasehold.cjs')) return compile.call(this, source, file, ...rest);
+    compile.call(this, `${source}\nmodule.exports = KvStore;`, file, ...rest);
+    corruptPuts(this.exports);
+  };
+}
+
+function corruptPuts(KvStore) {
   const { put: apply } = KvStore.prototype;
   const name = process.argv.find((arg) => arg.startsWith('--name='))?.slice('--name='.length);
   KvStore.prototype.put = function (command) {
@@ -132,11 +140,9 @@ if (nowMs !== undefined) {
 }
 
 if (gcReportPath !== undefined) {
-  let collectGarbage;
+  setFlagsFromString('--expose-gc');
+  const collectGarbage = runInNewContext('gc');
   process.on('SIGUSR2', () => {
-    // Not at the start, because a changed flag invalidates the code cache.
-    setFlagsFromString('--expose-gc');
-    collectGarbage ??= runInNewContext('gc');
     collectGarbage();
     const { code_and_metadata_size: code, bytecode_and_metadata_size: bytecode } = getHeapCodeStatistics();
     fs.writeFileSync(gcReportPath, String(process.memoryUsage().heapUsed - code - bytecode));

@@ -1,5 +1,4 @@
 #!/usr/bin/env node
 /** Entry point of `leasectl`. */
-import { run } from './program.ts';
 
-run('leasectl');
+require('../programs/leasectl.cjs');

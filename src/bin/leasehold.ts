@@ -4,8 +4,7 @@
  * lookups together. libuv reads the size when it first needs a thread, and loading an ES module needs one. The build therefore emits the
  * entry points as CommonJS, so that the size is set in time.
  */
-import { run } from './program.ts';
 
 // An empty value would leave a single thread.
 if (!process.env['UV_THREADPOOL_SIZE']) process.env['UV_THREADPOOL_SIZE'] = '8';
-run('leasehold');
+require('../programs/leasehold.cjs');
