@@ -60,7 +60,7 @@ export type {
   TxnResult,
 } from './kv/txn.ts';
 export type { ClaimOptions } from './lease/claim.ts';
-export type { LeaseStory } from './lease/explain.ts';
+export type { LeaseExplanation, LeaseStory } from './lease/explain.ts';
 export type { Lease, LeaseLostEvent, LeaseOptions } from './lease/lease.ts';
 export type { Granted, GrantOptions, TimeToLive } from './lease/lease-calls.ts';
 export type { LeaseInfo, ScanLeasesOptions } from './lease/scan.ts';

@@ -10,7 +10,7 @@ export const log: Command = {
   summary: "Print the commands in a stopped member's write-ahead log",
   about: `Reads the data directory without changing it, and prints one entry per line. With -w json, entries include their values.
 Old entries are missing, because the log is truncated once the backend has stored their effects.`,
-  examples: ['log /var/lib/leasehold --last=20', 'log /var/lib/leasehold --from=1200 --to=1300 -w json'],
+  examples: ['log /var/lib/leasehold/data --last=20', 'log /var/lib/leasehold/data --from=1200 --to=1300 -w json'],
   flags: [
     valueFlag('from', '0', 'Index of the first entry', 'number'),
     valueFlag('to', '0', 'Index of the last entry', 'number'),

@@ -65,6 +65,7 @@ export const kinds: Readonly<Record<string, Kind>> = {
   settings: { expected: '{ timeout, signal }', accepts: (value) => typeof value !== 'function' },
   callback,
   gone: callback,
+  onError: callback,
   troubled: callback,
   work: ofType('a promise or an async function', 'object', 'function'),
   duration,

@@ -1,17 +1,16 @@
-/**
- * Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. The public field
- * `stoodStill` is the length of that pause.
- */
+/** Builds the result of `lease.explain()`: when the lease was last renewed, and whether this process was paused. */
 import type { LeaseError } from '../errors.ts';
 import type { LeaseLoss, LostReason } from './tracked-lease.ts';
 
 /** The result of `lease.explain()`. Times are in milliseconds, measured up to now or up to the loss of the lease. */
-export interface LeaseStory {
+export interface LeaseExplanation {
   /** Why the lease was lost; undefined while it is held. */
   readonly lost: LostReason | undefined;
   /** The time since the last successful renewal was sent. */
   readonly renewedAgo: number;
   /** How long this process was paused since the last successful renewal, or was too busy to renew; 0 if it was not. */
+  readonly pausedFor: number;
+  /** The earlier name of `pausedFor`. */
   readonly stoodStill: number;
   /** Why renewals failed, if they did. */
   readonly cause: LeaseError | undefined;
@@ -19,10 +18,13 @@ export interface LeaseStory {
   readonly text: string;
 }
 
+/** The earlier name of `LeaseExplanation`, with its original fields. */
+export type LeaseStory = Omit<LeaseExplanation, 'pausedFor'>;
+
 export interface RenewalTiming {
   readonly ttl: number;
   readonly renewedAgo: number;
-  readonly stoodStill: number;
+  readonly pausedFor: number;
 }
 
 /** A pause of at least this fraction of the TTL is reported as the cause of the loss. */
@@ -31,16 +33,16 @@ const pauseFractionMin = 0.5;
 export function explainLease(
   name: string,
   loss: LeaseLoss | undefined,
-  { ttl, renewedAgo, stoodStill }: RenewalTiming,
-): LeaseStory {
+  { ttl, renewedAgo, pausedFor }: RenewalTiming,
+): LeaseExplanation {
   const cause = loss?.cause;
-  return { lost: loss?.reason, renewedAgo, stoodStill, cause, text: `${name} ${describe()}` };
+  return { lost: loss?.reason, renewedAgo, pausedFor, stoodStill: pausedFor, cause, text: `${name} ${describe()}` };
 
   function describe(): string {
     if (loss === undefined) return `is held; it was renewed ${formatSeconds(renewedAgo)} ago`;
     if (loss.reason === 'closed') return 'was released by this process';
-    const pauseText = `this process was paused for ${formatSeconds(stoodStill)}; the TTL is ${formatSeconds(ttl)}`;
-    if (stoodStill >= pauseFractionMin * ttl) return `was lost: ${pauseText}`;
+    const pauseText = `this process was paused for ${formatSeconds(pausedFor)}; the TTL is ${formatSeconds(ttl)}`;
+    if (pausedFor >= pauseFractionMin * ttl) return `was lost: ${pauseText}`;
     if (loss.reason === 'revoked') return 'was revoked, by this process or another';
     const outageText = `no member responded to a renewal for ${formatSeconds(renewedAgo)}`;
     return `was lost: ${outageText}, though this process was running${cause === undefined ? '' : `: ${cause.message}`}`;

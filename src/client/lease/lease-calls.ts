@@ -30,7 +30,7 @@ export interface GrantOptions extends CallSettings {
 /** A new lease, which is not being renewed. */
 export interface Granted {
   readonly id: bigint;
-  /** Granted TTL in whole seconds; 0 if it is less than one. */
+  /** Granted TTL in whole **seconds**, unlike `Lease.ttl`, which is in milliseconds; 0 if it is less than one. */
   readonly ttl: bigint;
   /** Granted TTL in milliseconds; at least the requested one. */
   readonly ttlMs: number;

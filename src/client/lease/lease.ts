@@ -23,7 +23,7 @@ import {
 } from '../values.ts';
 import { getHeader } from '../wire/codec.ts';
 import { ChosenIdRevoker } from './chosen-id.ts';
-import { explainLease, type LeaseStory, type RenewalTiming } from './explain.ts';
+import { explainLease, type LeaseExplanation, type RenewalTiming } from './explain.ts';
 import type { Granted, LeaseCalls } from './lease-calls.ts';
 import type { Renewer } from './renewer.ts';
 import {
@@ -84,7 +84,7 @@ export async function createLease(context: LeaseContext, { ttl, label, ...option
  */
 export class Lease extends EventTarget implements AsyncDisposable {
   readonly id: bigint;
-  /** Granted TTL in milliseconds. */
+  /** Granted TTL in **milliseconds**, unlike `Granted.ttl`, which is in seconds. */
   readonly ttl: number;
   readonly #context: LeaseContext;
   readonly #name: string;
@@ -141,7 +141,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   }
 
   /** Reports when the lease was last renewed, and whether this process was paused. `leasectl why` gives the members' view. */
-  explain(): LeaseStory {
+  explain(): LeaseExplanation {
     this.held();
     return explainLease(this.#name, this.#loss, this.#timingAtLoss ?? this.#measureTiming());
   }
@@ -268,7 +268,7 @@ export class Lease extends EventTarget implements AsyncDisposable {
   #measureTiming(): RenewalTiming {
     const { core, renewer } = this.#context;
     const renewedAgo = elapsedMs(core.clock, this.#tracked.sent ?? this.#tracked.since);
-    return { ttl: this.ttl, renewedAgo, stoodStill: renewer.pausedMs(this.#tracked) };
+    return { ttl: this.ttl, renewedAgo, pausedFor: renewer.pausedMs(this.#tracked) };
   }
 
   #assertHeld(): void {

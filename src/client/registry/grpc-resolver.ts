@@ -73,8 +73,8 @@ export function registerGrpcResolver(client: HasRegistry, options: GrpcResolverO
         if (!hasResolved && !signal.aborted) this.#listener(resolutionFailure(this.#service, error), {}, null, '');
       };
       try {
-        // `troubled` is called for each failed attempt to list the instances, which the registry then retries.
-        for await (const instances of registry.watch(this.#service, { signal, troubled: onError })) {
+        // `onError` is called for each failed attempt to list the instances, which the registry then retries.
+        for await (const instances of registry.watch(this.#service, { signal, onError })) {
           if (signal.aborted) return;
           hasResolved = true;
           this.#publish(toEndpoints(instances));

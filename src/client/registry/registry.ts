@@ -34,6 +34,8 @@ export interface FollowOptions {
   /** Ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
   /** Called with the error of each failed attempt to read the first list of instances. The attempt is retried automatically. */
+  readonly onError?: ((error: LeaseError) => void) | undefined;
+  /** The earlier name of `onError`, which takes precedence. */
   readonly troubled?: ((error: LeaseError) => void) | undefined;
   /**
    * Called for each removed instance. The reason is `lost` if its lease expired, as after a crash or partition. It is `left` if the key was
@@ -101,7 +103,7 @@ export class Registry {
    */
   async *watch(
     service: string,
-    { signal, troubled: onError, gone: onRemoved }: FollowOptions = {},
+    { signal, troubled, onError = troubled, gone: onRemoved }: FollowOptions = {},
   ): AsyncGenerator<readonly Instance[], void, undefined> {
     const { closed } = this.#context.core;
     const stop = new AbortController();
@@ -151,7 +153,7 @@ export class Registry {
   }
 
   /** Opens a view of the service's keys, with retries. Returns undefined if the signal aborts first. */
-  async #openView(service: string, signal: AbortSignal, onError: FollowOptions['troubled']): Promise<View | undefined> {
+  async #openView(service: string, signal: AbortSignal, onError: FollowOptions['onError']): Promise<View | undefined> {
     const { watchPool, core } = this.#context;
     const range = { prefix: this.#servicePrefix(service) };
     for (let failures = 0; !signal.aborted; failures++) {
@@ -196,5 +198,5 @@ export class Registry {
 checkMethods(Registry.prototype, [
   'await registry.register(service, instance, { session, ttl, timeout, signal }?)',
   'await registry.instances(service, { timeout, signal }?)',
-  'for await (const instances of registry.watch(service, { gone, troubled, signal }?))',
+  'for await (const instances of registry.watch(service, { gone, onError, troubled, signal }?))',
 ]);

@@ -21,7 +21,8 @@ test('reports the length of a pause, and keeps reporting it later', async () => 
   time.stall(12_000);
   const explanation = lease.explain();
   expect(explanation).toMatchObject({ lost: 'unreachable', cause: undefined });
-  expect(explanation.stoodStill).toBeGreaterThan(10_000);
+  expect(explanation.pausedFor).toBeGreaterThan(10_000);
+  expect(explanation.stoodStill).toBe(explanation.pausedFor);
   expect(explanation.text).toMatch(
     /^lease job 0x5 was lost: this process was paused for 1[12](\.\d)? s; the TTL is 10 s$/,
   );
