@@ -87,7 +87,7 @@ async function buildTools() {
     ...programOptions,
     entryPoints: { leasectl: 'src/programs/leasectl.ts', cluster: 'cluster/launcher/program.ts' },
     packages: 'bundle',
-    external: ['yaml', 'level', 'msgpackr'],
+    external: ['yaml', 'msgpackr'],
     metafile: true,
   });
   writeFileSync(join(dist, 'THIRD-PARTY-LICENSES.txt'), embeddedLicenses(root, Object.keys(metafile.inputs)));

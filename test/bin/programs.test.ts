@@ -78,7 +78,7 @@ test.each([
     require('./dist/bin/leasectl.js');`;
   const argv = [...flags, '-e', script, 'leasectl', 'version'];
   const { stderr } = spawnSync(process.execPath, argv, { cwd: root, encoding: 'utf8' });
-  const [, file, line] = /at \S+ \((.+leasectl\.\w+):(\d+):\d+\)/.exec(stderr) ?? [];
+  const [, file, line] = /at [^(\n]+ \((.+leasectl\.\w+):(\d+):\d+\)/.exec(stderr) ?? [];
   expect(file, stderr).toBe(join(root, path));
   expect(readFileSync(file, 'utf8').split('\n')[Number(line) - 1]).toContain('process.stdout.write(');
 });

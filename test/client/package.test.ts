@@ -3,7 +3,7 @@
  * @module-tag slow
  */
 import { execFileSync, execSync, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -178,4 +178,19 @@ test.each([
 test('the installed leasectl finds its lock supervisor', () => {
   const leasectl = ['node_modules/leasehold/dist/bin/leasectl.js', `--endpoints=${target.endpoints[0]}`];
   expect(node(...leasectl, 'lock', 'job', '--', process.execPath, '-p', '"ran"')).toBe('ran\n');
+});
+
+test('the package contains each file that its code requires or locates', () => {
+  const folder = join(app, 'node_modules', 'leasehold');
+  const files = readdirSync(join(folder, 'dist'), { recursive: true }).filter((file) => /\.c?js$/.test(file));
+  const needed = files.flatMap((file) => {
+    const text = readFileSync(join(folder, 'dist', file), 'utf8');
+    return [
+      ...[...text.matchAll(/\brequire\("(\.[^"]+)"\)/g)].map(([, path]) => join(folder, 'dist', file, '..', path)),
+      ...[...text.matchAll(/\bpackageUrl\("([^"]+)"\)/g)].map(([, path]) => join(folder, path)),
+    ];
+  });
+  expect(needed).toContain(join(folder, 'dist/programs/load-worker.cjs'));
+  expect(needed).toContain(join(folder, 'dist/library/client.js'));
+  expect(needed.filter((path) => !existsSync(path))).toEqual([]);
 });
