@@ -7,6 +7,7 @@ import { freshness } from './bench/compare/freshness.ts';
 import { roundTrips } from './bench/compare/round-trips.ts';
 import { stock } from './bench/compare/stock.ts';
 import { failover } from './bench/failover.ts';
+import { LoadError } from './bench/go-load.ts';
 import { late } from './bench/late/late.ts';
 import { power } from './bench/late/power.ts';
 import { massExpiry } from './bench/mass-expiry.ts';
@@ -64,7 +65,8 @@ try {
     );
 } catch (error) {
   if (error instanceof UsageError) commandLine.fail(error.message);
-  if (!(error instanceof EtcdUnavailableError || error instanceof MissingPrerequisite)) throw error;
+  if (!(error instanceof EtcdUnavailableError || error instanceof MissingPrerequisite || error instanceof LoadError))
+    throw error;
   process.stderr.write(`bench: ${error.message}\n`);
   process.exitCode = 1;
 }

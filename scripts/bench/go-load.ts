@@ -39,6 +39,9 @@ interface Connections {
   readonly credentials?: Readonly<Record<'ca' | 'cert' | 'key' | 'user' | 'password', string>> | undefined;
 }
 
+/** The Go program failed. The message is its own. */
+export class LoadError extends Error {}
+
 const folder = fileURLToPath(new URL('go', import.meta.url));
 const timeoutMs = 300_000;
 
@@ -50,5 +53,8 @@ export async function runGoLoad<Spec extends Connections & (TimedLoad | BulkLoad
   const sources = readdirSync(folder).map((name) => join(folder, name));
   const program = join(await goPrograms('bench-load', { requires, sources, programs: { load: '.' } }), 'load');
   const job = JSON.stringify(spec);
-  return JSON.parse((await promisify(execFile)(program, [job], { timeout: timeoutMs })).stdout);
+  const { stdout } = await promisify(execFile)(program, [job], { timeout: timeoutMs }).catch((error) => {
+    throw new LoadError(error.stderr?.trim() || error.message);
+  });
+  return JSON.parse(stdout);
 }

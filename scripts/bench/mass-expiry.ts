@@ -12,7 +12,7 @@ const connectionsPerMember = 4;
 
 export const massExpiry: Benchmark = {
   summary: 'expiry delay when many leases, each with a key, expire together (needs Go)',
-  defaults: { leases: 100_000, ttl: 20 },
+  defaults: { leases: 100_000, ttl: 60 },
   async run({ leases, ttl }) {
     const lags = await withLeasehold(3, (cluster) => expireTogether(cluster, leases, ttl));
     progress(`the renewals took ${lags.renewalMs} ms`);

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -21,6 +22,8 @@ const (
 	renewalsPerStream = 64
 	expiryTimeout     = 2 * time.Minute
 )
+
+var errShortTTL = errors.New("leases ended before they were renewed: use a longer --ttl")
 
 // Creates leases without keys, and keys of 20 bytes with values of 100.
 func fill(spec loadSpec, all connections) {
@@ -46,6 +49,9 @@ func putAll(all connections, count int, put func(n int) clientv3.Op) {
 			puts = append(puts, put(n))
 		}
 		_, err := all.pick(txn).Txn(ctx).Then(puts...).Commit()
+		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			err = errShortTTL
+		}
 		must(err)
 	})
 }
@@ -113,7 +119,7 @@ func renewAll(all connections, ids []clientv3.LeaseID) (sent, received []time.Ti
 			response, err := stream.Recv()
 			must(err)
 			if response.TTL <= 0 {
-				must(errors.New("leases ended before they were renewed: use a longer --ttl"))
+				must(errShortTTL)
 			}
 			received[pending[response.ID]] = time.Now()
 			delete(pending, response.ID)
