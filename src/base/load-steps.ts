@@ -6,8 +6,6 @@
 /** An item is one array element that needs a little work, such as a key to compare. */
 export const itemsPerStep = 1_024;
 export const itemsPerWorkUnit = 32;
-/** Sequentially copying or testing this many numbers costs as much as one item. */
-export const numbersPerItem = 8;
 
 /** Visits [from, to) in subranges, and yields the work units of each. `perItem` indexes count as one item. */
 export function* visitInSteps(

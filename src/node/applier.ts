@@ -74,15 +74,6 @@ export class Applier {
     }
   }
 
-  /**
-   * Adds keys to the key hash table, which loading leaves empty for a faster start, until the turn's time is used up. Takes one step if the
-   * host does not measure time. Returns whether keys remain.
-   */
-  hashDeferredKeys(host: Pick<Ports, 'turnIsLong'>): boolean {
-    while (this.#machine?.hashMoreKeys() === true) if (host.turnIsLong?.() !== false) return true;
-    return false;
-  }
-
   /** Restores the normal step size after the last cold step. Short entries, which never yield, run other code and do not count. */
   #countColdStep(): void {
     if (--this.#coldStepsLeft === 0 && this.#machine !== undefined) this.#machine.changesPerStep = changesPerStep;

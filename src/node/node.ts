@@ -68,9 +68,6 @@ import { ClientRequests } from './requests/client-requests.ts';
 import { SnapshotInstaller } from './snapshot-installer.ts';
 import { Space } from './space/space.ts';
 
-/** The interval between batches of insertions into the key hash table, which is filled after startup (docs/decisions/0046). */
-const hashIntervalMs = 20;
-
 /** For Maintenance.Status, metrics, health checks and the simulator's traces. */
 export interface NodeStatus {
   readonly raft: RaftStatus;
@@ -118,8 +115,6 @@ export class Node {
   readonly queue = new InputQueue();
   #isTurnRequested = false;
   #ticks = 0;
-  /** When more keys are added to the key hash table, or infinity if none are known to remain. */
-  #nextHashMs = Number.POSITIVE_INFINITY;
 
   constructor(options: NodeOptions, restored: NodeInitialState, ports: Ports) {
     this.options = options;
@@ -210,7 +205,6 @@ export class Node {
     if (this.#decoder.hasPending) this.#handleDecoded(this.#decoder.decode());
     for (const input of busy ? this.queue.takeStateless() : this.queue.take()) this.#handleInput(input, nowMs);
     this.corruptionChecker.handleInvalidMessages(nowMs);
-    if (nowMs >= this.#nextHashMs) this.#hashDeferredKeys(nowMs);
     this.#syncLeadership(nowMs);
     this.#leaderTasks.continuePromotion();
     this.#clients.requestRound(this.raft, this.#leaderTasks, nowMs);
@@ -306,7 +300,6 @@ export class Node {
     const hasInput = this.queue.length > 0 || this.#decoder.hasPending || this.#installer.loading;
     if (hasInput || this.#leaderTasks.hasPendingWork || (didApply && this.#hasUnblockedWork())) this.#wake();
     else this.#leaderTasks.scheduleWake(this.#ports);
-    if (Number.isFinite(this.#nextHashMs)) this.#ports.wakeIn(this.#nextHashMs - nowMs);
   }
 
   /** Whether applying entries may have unblocked proposals, leader tasks or further entries. */
@@ -453,12 +446,7 @@ export class Node {
     }
   }
 
-  #hashDeferredKeys(nowMs: number): void {
-    this.#nextHashMs = this.#applier.hashDeferredKeys(this.#ports) ? nowMs + hashIntervalMs : Number.POSITIVE_INFINITY;
-  }
-
   #tick(nowMs: number): void {
-    this.#hashDeferredKeys(nowMs);
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();

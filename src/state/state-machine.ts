@@ -274,12 +274,6 @@ export class StateMachine {
     return true;
   }
 
-  /**
-   * Runs one step of filling the key hash table after loading (see `KeyLookup` in `mvcc/key-lookup.ts`). Returns whether more steps are
-   * needed.
-   */
-  readonly hashMoreKeys = (): boolean => this.#kv.index.hashMore(this.#kv.keysPerStep);
-
   readonly restoreKeys = (loaded: LoadedVersions, sum: RecordSum) => this.#kv.restore(loaded, sum);
 
   // ── apply ────────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -3,7 +3,6 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { TimingWheel } from '../../src/base/collections/timing-wheel.ts';
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../../src/base/steps.ts';
 import { Applier } from '../../src/node/applier.ts';
-import { StateMachine } from '../../src/state/state-machine.ts';
 import { del, makeEntry, put, txn } from '../state/support/commands.ts';
 import { NodeHarness } from './harness.ts';
 
@@ -19,25 +18,6 @@ test.each([
   applier.add([makeEntry(1, 1, [])]);
   applier.run(longFrom === undefined ? {} : { turnIsLong: () => stepCount >= longFrom });
   expect([stepCount, applier.busy]).toEqual([steps, true]);
-});
-
-test.each([
-  { host: 'has no clock', longFrom: undefined, steps: 1 },
-  { host: 'runs out of time after three steps', longFrom: 3, steps: 3 },
-  { host: 'never runs out of time', longFrom: 99, steps: 10 },
-])('if the host $host, a tick takes $steps of ten deferred hashing steps', ({ longFrom, steps }) => {
-  let stepCount = 0;
-  const applier = new Applier(() => expect.unreachable());
-  applier.attach(Object.assign(new StateMachine(), { hashMoreKeys: () => ++stepCount < 10 }));
-  applier.hashDeferredKeys(longFrom === undefined ? {} : { turnIsLong: () => stepCount >= longFrom });
-  expect(stepCount).toBe(steps);
-});
-
-test('deferred hashing continues on every tick, not only on Raft ticks', () => {
-  const harness = new NodeHarness({ ticksPerRaftTick: 5 });
-  const hashMoreKeys = vi.spyOn(harness.node.machine, 'hashMoreKeys');
-  harness.tick(3).turn();
-  expect(hashMoreKeys).toHaveBeenCalledTimes(3);
 });
 
 test('the first steps of a process are small, and later ones have the default size', () => {

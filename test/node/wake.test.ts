@@ -1,7 +1,7 @@
 /** Tests that an idle node requests a turn for work that must not wait for the next tick. */
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { PrimaryHarness } from '../lessor/primary/harness.ts';
-import { NodeHarness } from './harness.ts';
+import type { NodeHarness } from './harness.ts';
 
 /** Runs a turn after `ms`, and returns the delays that it requested. */
 function delaysAfter(harness: NodeHarness, ms: number): number[] {
@@ -9,14 +9,6 @@ function delaysAfter(harness: NodeHarness, ms: number): number[] {
   harness.wakeDelays.length = 0;
   return harness.turn().wakeDelays;
 }
-
-test('deferred hashing continues between ticks until it is complete', () => {
-  const harness = new NodeHarness();
-  const hashMoreKeys = vi.spyOn(harness.node.machine, 'hashMoreKeys').mockReturnValueOnce(true);
-  expect(delaysAfter(harness.tick(), 5)).toEqual([15]);
-  expect(delaysAfter(harness, 15)).toEqual([]);
-  expect(hashMoreKeys).toHaveBeenCalledTimes(2);
-});
 
 test('a clear is due immediately, unless the last one could not be proposed', () => {
   const harness = new PrimaryHarness().lead().grant(7n, 60_000).advance(31_000);

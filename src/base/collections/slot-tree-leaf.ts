@@ -18,10 +18,7 @@ export interface SlotKeys {
 
 export class Leaf {
   size = 0;
-  readonly #pool: Int32ArrayPool;
-  /** Allocated lazily. While undefined, the slots are consecutive from `#first`, as they are after loading. */
-  #slots: Int32Array | undefined = undefined;
-  #first = 0;
+  readonly slots: Int32Array;
   /** Whether the last insertion was at the end. */
   #isAscending = false;
   /** Index of the last insertion, and whether it was near the previous one. */
@@ -30,18 +27,7 @@ export class Leaf {
 
   /** `pool` must provide arrays of length `LEAF_MAX`. */
   constructor(pool: Int32ArrayPool) {
-    this.#pool = pool;
-  }
-
-  get slots(): Int32Array {
-    return this.#slots ?? this.#materialize();
-  }
-
-  #materialize(): Int32Array {
-    const slots = this.#pool.acquire();
-    for (let i = 0; i < this.size; i++) slots[i] = this.#first + i;
-    this.#slots = slots;
-    return slots;
+    this.slots = pool.acquire();
   }
 
   /** Lets the tree treat leaves like branches, whose width is their number of children. */
@@ -81,9 +67,7 @@ export class Leaf {
 
   append(from: number, to: number): void {
     const { size } = this;
-    if (size === 0) this.#first = from;
-    if (this.#slots !== undefined || from !== this.#first + size)
-      for (let i = 0; i < to - from; i++) this.slots[size + i] = from + i;
+    for (let i = 0; i < to - from; i++) this.slots[size + i] = from + i;
     this.#isAscending = true;
     this.size += to - from;
   }

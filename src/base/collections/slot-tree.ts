@@ -85,14 +85,6 @@ export class SlotTree {
     return found;
   }
 
-  /** Returns the key's slot, or -1 if not found. */
-  find(key: ByteString): number {
-    let node = this.#root;
-    while (node instanceof Branch) node = node.children[childIndex(node.separators, key)] as TreeNode;
-    const at = searchLeaf(this.#keys, node, key);
-    return at < 0 ? -1 : (node.slots[at] as number);
-  }
-
   /** Visits the slots of the keys in [from, to), ascending; without `to`, up to the end. */
   scan(from: ByteString, to: ByteString | undefined, visit: VisitSlot): void {
     this.#ascend(this.#root, from, to, visit);

@@ -75,7 +75,6 @@ export class KeyLoader {
       if (work === undefined) return false;
       yield work;
     }
-    this.#index.finishRestore();
     return true;
   }
 

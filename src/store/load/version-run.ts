@@ -8,7 +8,6 @@ import type { Blocks, VersionAddress } from '../mvcc/memory/blocks.ts';
 import type { Change } from '../mvcc/memory/key-version.ts';
 import type { SortedAddresses } from './key-merge.ts';
 import { KeySort } from './key-sort.ts';
-import { NaturalMergeSort } from './natural-merge-sort.ts';
 
 /** Plain data in shared memory, so passing it to another thread does not copy it. */
 export interface VersionRun extends SortedAddresses {
@@ -52,10 +51,8 @@ export class RunBuilder {
     const addresses = this.#addresses.subarray(0, count);
     const startsRevision = this.#startsRevision.subarray(0, count);
     const sorted = new Uint32Array(allocBlockMemory(4 * count), 0, count);
-    if (!(yield* new NaturalMergeSort(blocks, addresses).sort(sorted))) {
-      yield* visitInSteps(0, count, (from, to) => sorted.set(addresses.subarray(from, to), from));
-      yield* new KeySort(blocks, sorted, scratch).sort();
-    }
+    yield* visitInSteps(0, count, (from, to) => sorted.set(addresses.subarray(from, to), from));
+    yield* new KeySort(blocks, sorted, scratch).sort();
     return createRun({ addresses, startsRevision, contiguousFrom: this.#contiguousFrom, sorted }, 0);
   }
 

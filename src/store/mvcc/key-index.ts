@@ -5,12 +5,14 @@
  * The trees hold slots. A slot is a key's index in `KeyTable`, which stores the key's versions.
  * Invariants (docs/internals/invariants.md): K2 (one revision per modifying command), K6 (exact reads at retained revisions).
  */
+
 import { assert } from '../../base/assert.ts';
 import { type ByteString, byteString } from '../../base/bytes.ts';
+import { SlotHashTable } from '../../base/collections/slot-hash-table.ts';
 import { SlotTree } from '../../base/collections/slot-tree.ts';
 import { valueCost } from '../../base/steps.ts';
 import type { KeyBatch } from '../load/key-batch.ts';
-import { KeyLookup } from './key-lookup.ts';
+import { keyStartAt } from './memory/block.ts';
 import type { VersionAddress } from './memory/blocks.ts';
 import type { KeyTable } from './memory/key-table.ts';
 import type { KeySlot, KeyVersion, VersionContent } from './memory/key-version.ts';
@@ -64,7 +66,7 @@ export interface SeekResult {
 
 export class KeyIndex {
   readonly keys: KeyTable;
-  readonly #lookup: KeyLookup;
+  readonly #lookup: SlotHashTable;
   readonly #live: SlotTree;
   readonly #dead: SlotTree;
   /** The keys of locks and elections, by create revision. */
@@ -77,7 +79,7 @@ export class KeyIndex {
     this.keys = keys;
     this.#live = new SlotTree(keys);
     this.#dead = new SlotTree(keys);
-    this.#lookup = new KeyLookup(keys, this.#live, this.#dead, seed);
+    this.#lookup = new SlotHashTable(keys, seed);
   }
 
   get liveCount(): number {
@@ -122,12 +124,13 @@ export class KeyIndex {
     return address;
   }
 
-  /**
-   * Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. Lookups work only after
-   * `finishRestore`.
-   */
+  /** Adds the first `count` keys of a loaded batch. Keys must ascend, with slots consecutive from 0. */
   restore({ first, newest, dead }: KeyBatch, count: number): void {
     this.keys.restore(first, newest, count);
+    for (let slot = first; slot < first + count; slot++) {
+      const { block, at, keyLength } = this.keys.newest(slot);
+      this.#lookup.add(slot, this.#lookup.hashRange(block.bytes, keyStartAt(block, at), keyLength, block.view));
+    }
     let next = first;
     for (const slot of dead) {
       this.#live.append(next, slot);
@@ -135,15 +138,6 @@ export class KeyIndex {
       this.#dead.append(slot, next);
     }
     this.#live.append(next, first + count);
-  }
-
-  finishRestore(): void {
-    this.#lookup.finishRestore();
-  }
-
-  /** Adds up to `keysMax` loaded keys to the hash table, which is filled in the background. Returns whether any remain. */
-  hashMore(keysMax: number): boolean {
-    return this.#lookup.hashMore(keysMax);
   }
 
   /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */

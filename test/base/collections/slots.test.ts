@@ -80,7 +80,6 @@ describe('SlotTree', () => {
         const expected = [...model].filter((each) => each >= from && (to === undefined || each < to)).sort();
         expect(slots.between(from, to)).toEqual(expected);
         expect(slots.tree.count(from, to)).toBe(expected.length);
-        expect(slots.tree.find(from)).toBe(model.has(from) ? slots.keys.lastIndexOf(from) : -1);
       }),
       { numRuns: 200 },
     );
@@ -103,7 +102,6 @@ describe('SlotTree', () => {
       slots.checkShape();
       const all = [...keys].sort();
       expect(slots.between('', undefined)).toEqual(all);
-      expect(keys.filter((each, slot) => slots.tree.find(each) !== slot)).toEqual([]);
       for (let i = 0; i < 200; i++) {
         const [a, b] = [prng.below(count), prng.below(count)];
         expect(slots.tree.count(all[a] as string, all[b] as string)).toBe(Math.max(0, b - a));
@@ -178,7 +176,6 @@ describe('SlotTree', () => {
       const to = from + prng.pick([0, 1, 30, LEAF_MAX, 1_500]);
       slots.tree.append(from, to);
       for (; from < to; from++) model.add(slots.keys[from] as string);
-      if (prng.chance(0.2)) expect(slots.tree.find('9')).toBe(-1);
     }
     for (let slot = 5_000; slot < 15_000; slot++) {
       const key = slots.keys[slot] as string;

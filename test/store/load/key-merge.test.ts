@@ -1,30 +1,12 @@
-/** Mostly ascending keys are sorted by merging their segments. Other keys fall back to the radix sort. */
+/** Tests the sorting of runs and their merge. */
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { itemsPerStep } from '../../../src/base/load-steps.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
 import { addressAt, KeyMerge, KeyRanks, rankedBytesMax } from '../../../src/store/load/key-merge.ts';
 import { allocSortScratch } from '../../../src/store/load/key-sort.ts';
-import { NaturalMergeSort } from '../../../src/store/load/natural-merge-sort.ts';
 import { RunBuilder } from '../../../src/store/load/version-run.ts';
 import type { KeyVersion } from '../../../src/store/mvcc/memory/key-version.ts';
 import { expectedOrder, storeKeys } from './sort-fixture.ts';
-
-/** Returns the sorted indexes, or undefined if the sort aborted, and the number of version reads. */
-function sorted(keys: readonly string[]): { order: number[] | undefined; reads: number } {
-  const { blocks, addresses } = storeKeys(keys);
-  const blockAt = vi.spyOn(blocks, 'blockAt');
-  const into = new Uint32Array(keys.length);
-  const steps = new NaturalMergeSort(blocks, addresses).sort(into);
-  let step = steps.next();
-  let reads = 0;
-  for (; ; step = steps.next()) {
-    expect(blockAt.mock.calls.length - reads, 'reads per step').toBeLessThan(2.1 * itemsPerStep);
-    reads = blockAt.mock.calls.length;
-    if (step.done === true) break;
-  }
-  return { order: step.value ? Array.from(into, (address) => blocks.at(address).slot) : undefined, reads };
-}
 
 const numbered = (numberAt: (i: number) => number): string[] =>
   Array.from({ length: 8_192 }, (_, i) => `/shared/${String(numberAt(i)).padStart(5, '0')}`);
@@ -92,18 +74,6 @@ test.each([
   expect(merge.to - merge.from).toBe(count);
 });
 
-test.each([
-  ['ascend', (i: number) => i],
-  ['are all equal', () => 7],
-  ['ascend in batches that overtake each other', (i: number) => (((i >> 6) * 37) % 128) * 64 + (i % 64)],
-  ['ascend twice, each many times in a row', (i: number) => (i % 4_096) >> 7],
-])('keys that %s are sorted with about one comparison each', (_, numberAt) => {
-  const keys = numbered(numberAt);
-  const { order, reads } = sorted(keys);
-  expect(order).toEqual(expectedOrder(keys));
-  expect(reads).toBeLessThan(4 * keys.length);
-});
-
 test('the merge takes a range that precedes all other lists after one comparison', () => {
   const { blocks, addresses } = storeKeys(numbered((i) => i));
   const merge = new KeyMerge(blocks);
@@ -115,20 +85,9 @@ test('the merge takes a range that precedes all other lists after one comparison
 });
 
 test.each([
-  ['are scattered', numbered((i) => (i * 7_919) % 3_000), 0.1],
-  ['descend', numbered((i) => 9_999 - i), 0.1],
-  ['are too long for a step', ['a', 'b'.repeat(256)], 2],
-  ['ascend in segments that alternate at each key', numbered((i) => i % 1_024), 3],
-])('the sort aborts early on keys that %s', (_, keys, readsPerKeyMax) => {
-  const { order, reads } = sorted(keys);
-  expect(order).toBeUndefined();
-  expect(reads).toBeLessThan(readsPerKeyMax * keys.length);
-});
-
-test.each([
-  ['ascend', (i: number) => i, false],
-  ['descend', (i: number) => 9_999 - i, true],
-])('a run whose keys %s is sorted, and only the radix sort uses the scratch memory', (_, numberAt, usesScratch) => {
+  ['ascend', (i: number) => i],
+  ['descend', (i: number) => 9_999 - i],
+])('a run whose keys %s is sorted', (_, numberAt) => {
   const keys = numbered(numberAt);
   const { blocks, addresses } = storeKeys(keys);
   const [run, scratch] = [new RunBuilder(), allocSortScratch(keys.length)];
@@ -136,5 +95,4 @@ test.each([
   expect(Array.from(runToCompletion(run.build(blocks, scratch)).sorted, (address) => blocks.at(address).slot)).toEqual(
     expectedOrder(keys),
   );
-  expect(new Uint8Array(scratch).some((byte) => byte !== 0)).toBe(usesScratch);
 });

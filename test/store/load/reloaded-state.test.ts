@@ -1,8 +1,7 @@
-/** A loaded state serves requests before all its keys are in the hash table. */
+/** A loaded state behaves like the one that wrote it. */
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { SlotHashTable } from '../../../src/base/collections/slot-hash-table.ts';
-import { SlotTree } from '../../../src/base/collections/slot-tree.ts';
 import { runToCompletion } from '../../../src/base/steps.ts';
 import { loadStateInSteps } from '../../../src/state/state-loader.ts';
 import { StateMachine } from '../../../src/state/state-machine.ts';
@@ -12,7 +11,7 @@ import { takePackedRecords } from '../../state/support/packs.ts';
 
 afterEach(() => void vi.restoreAllMocks());
 
-const keyOf = (n: number, length = 0): string => String(n).padStart(5, '0').padEnd(length, '-');
+const keyOf = (n: number): string => String(n).padStart(5, '0');
 
 /** Returns a state built from these commands, and a copy loaded from its backend records. */
 function buildAndReload(commands: readonly Command[]): [MachineDriver, MachineDriver] {
@@ -24,14 +23,9 @@ function buildAndReload(commands: readonly Command[]): [MachineDriver, MachineDr
   ];
 }
 
-const sequentialPuts = (count: number, length?: number): Command[] =>
-  Array.from({ length: count }, (_, n) => put(keyOf(n, length), 'value'));
+const sequentialPuts = (count: number): Command[] => Array.from({ length: count }, (_, n) => put(keyOf(n), 'value'));
 
-function hashAll(machine: StateMachine): void {
-  for (let steps = 0; machine.hashMoreKeys(); steps++) expect(steps).toBeLessThan(1_000);
-}
-
-test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a member that never restarted', {
+test('K2, K6: any interleaving of writes and sweeps matches a member that never restarted', {
   tags: ['slow'],
 }, () => {
   const key = fc.nat(59).map((n) => keyOf(n));
@@ -40,7 +34,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
     key.map((each) => del(each)),
     fc.tuple(key, key).map(([from, to]) => del(from, to, true)),
   );
-  const step = fc.oneof(change, change, fc.constantFrom('hash' as const, 'sweep' as const));
+  const step = fc.oneof(change, change, fc.constant('sweep' as const));
   const trial = fc.property(
     fc.array(change, { maxLength: 5 }),
     fc.array(step, { maxLength: 40, size: 'max' }),
@@ -51,8 +45,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
       // Use small steps, and defragment blocks early.
       for (const { machine } of drivers) machine.stepSize = 7;
       for (const each of steps) {
-        if (each === 'hash') loaded.machine.hashMoreKeys();
-        else if (each !== 'sweep') both(each);
+        if (each !== 'sweep') both(each);
         else {
           both({ type: 'compact', revision: writer.machine.revision });
           const to = writer.machine.compaction.next(100, 300);
@@ -66,8 +59,6 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
         Array.from({ length: 60 }, (_, n) => machine.valueBytes(bytes(keyOf(n)))),
         machine.range(range('0', '1', { revision: Math.max(2, machine.compactRevision) })),
       ];
-      if (steps.length % 2 === 0) expect(observe(loaded)).toEqual(observe(writer));
-      hashAll(loaded.machine);
       expect(observe(loaded)).toEqual(observe(writer));
       expect(loaded.machine.startMemoryCheck()?.step(1_000)).toBe(true);
     },
@@ -75,7 +66,7 @@ test('K2, K6: any interleaving of writes, sweeps and hashing steps matches a mem
   fc.assert(trial, { numRuns: 200 });
 });
 
-test('K6: a sweep moves versions whose keys are not hashed yet', () => {
+test('K6: a sweep moves loaded versions', () => {
   const churn = Array.from({ length: 100 }, () => put('churn', 'old'));
   const [writer, loaded] = buildAndReload([...churn, ...sequentialPuts(50)]);
   const newest = (): unknown => loaded.machine.history.changeAt(loaded.machine.revision, 0).block;
@@ -92,38 +83,10 @@ test('K6: a sweep moves versions whose keys are not hashed yet', () => {
 
 test('a sweep does not look up keys that have a single version', () => {
   const [, loaded] = buildAndReload(sequentialPuts(1_000));
-  const find = vi.spyOn(SlotTree.prototype, 'find');
+  const find = vi.spyOn(SlotHashTable.prototype, 'find');
   loaded.do({ type: 'compact', revision: 900 });
   expect(loaded.do({ type: 'sweep', ...loaded.machine.compaction.next(1_000, 1)! })).toMatchObject({
     result: { touched: 0 },
   });
   expect([find.mock.calls.length, loaded.machine.compaction.position]).toEqual([0, undefined]);
-});
-
-test('loading hashes no keys, and the trees are searched only until the hash table is complete', () => {
-  const [add, find] = [vi.spyOn(SlotHashTable.prototype, 'add'), vi.spyOn(SlotTree.prototype, 'find')];
-  const [, loaded] = buildAndReload(sequentialPuts(5_000));
-  expect(add, 'by the writer').toHaveBeenCalledTimes(5_000);
-  // This put happens before the table's segments are allocated.
-  loaded.do(put(keyOf(5_000), 'value'));
-  const found = (): number =>
-    Array.from({ length: 5_002 }, (_, n) => loaded.machine.valueBytes(bytes(keyOf(n)))).filter(Boolean).length;
-  expect([found(), find.mock.calls.length > 5_000]).toEqual([5_001, true]);
-  hashAll(loaded.machine);
-  find.mockClear();
-  expect([found(), find.mock.calls.length, add.mock.calls.length]).toEqual([5_001, 0, 10_001]);
-});
-
-test.each([
-  [5, 256],
-  [16_384, 4],
-])('a step hashes keys of %i bytes, %i at most', (length, max) => {
-  const [, { machine }] = buildAndReload(sequentialPuts(300, length));
-  const add = vi.spyOn(SlotHashTable.prototype, 'add');
-  const keysPerStep: number[] = [];
-  for (let hasMore = true; hasMore; add.mockClear()) {
-    hasMore = machine.hashMoreKeys();
-    keysPerStep.push(add.mock.calls.length);
-  }
-  expect(Math.max(...keysPerStep)).toBe(max);
 });
