@@ -5,7 +5,9 @@
  * A turn is one iteration of the Raft loop, and a step is the work between two yields of a `Steps` generator.
  * Invariants (docs/internals/invariants.md): L19 (unrelated entries never delay renewals).
  */
+
 import { applyStepsPerTurnMax, changesPerColdStep, changesPerStep, type Steps } from '../base/steps.ts';
+import { type ActiveTime, TIME_ZERO } from '../lessor/primary/time.ts';
 import type { Entry } from '../raft/entry.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { NodeOptions, StepSizes } from './options.ts';
@@ -23,7 +25,7 @@ export class Applier {
   #steps: Steps<void> | undefined;
   /** The value of `#steps` at the last tick, and the time of that tick. */
   #stepsAtTick: Steps<void> | undefined;
-  #tickMs = 0;
+  #tickMs: ActiveTime = TIME_ZERO;
 
   /** `applyEntry` applies one entry and notifies everything that waits for it. */
   constructor(applyEntry: (entry: Entry) => Steps<void>, options: Pick<NodeOptions, 'steps' | 'coldSteps'> = {}) {
@@ -46,7 +48,7 @@ export class Applier {
   }
 
   /** Call at each tick. Returns the time since the previous tick if a single entry took all of it, and otherwise 0. */
-  tick(nowMs: number): number {
+  tick(nowMs: ActiveTime): number {
     const blockedMs = this.#steps !== undefined && this.#steps === this.#stepsAtTick ? nowMs - this.#tickMs : 0;
     this.#stepsAtTick = this.#steps;
     this.#tickMs = nowMs;

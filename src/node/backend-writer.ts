@@ -3,6 +3,7 @@
  * the log is compacted only up to a *completed* backend write. Invariants (docs/internals/invariants.md): S1 (acknowledged writes survive
  * power loss), D3 (replay is idempotent), V6 (pending work is bounded).
  */
+
 import { assert } from '../base/assert.ts';
 import {
   backendFlushBytesMax,
@@ -12,6 +13,7 @@ import {
   logWaitingBytesMax,
   logWaitingEntriesMax,
 } from '../base/limits.ts';
+import { type ActiveTime, TIME_ZERO } from '../lessor/primary/time.ts';
 import type { Index, MemberId } from '../raft/entry.ts';
 import type { Raft } from '../raft/raft.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -31,7 +33,7 @@ export class BackendWriter {
   readonly #trailingEntriesMax: number;
   #writing = false;
   /** When the last backend write began or, while idle, when the log was last compacted. */
-  #writtenAtMs = 0;
+  #writtenAtMs: ActiveTime = TIME_ZERO;
   /** Size of the state at the last write. */
   #stateBytes = 0;
   /** Whether the last compaction retained extra entries for a lagging member. */
@@ -77,7 +79,7 @@ export class BackendWriter {
    * Starts a backend write if none is in flight and one is due, which is after one second or 1 MiB of changes. When disk space is low it is
    * due immediately, because the log can be compacted only afterwards.
    */
-  flush(machine: StateMachine, nowMs: number, diskLow: boolean): void {
+  flush(machine: StateMachine, nowMs: ActiveTime, diskLow: boolean): void {
     if (this.#writing) return;
     if (this.#invalidation === 'wanted') {
       this.#invalidation = 'done';
@@ -149,7 +151,7 @@ export class BackendWriter {
   }
 
   /** Compacts the log while there are no writes, because lagging members may have caught up. */
-  #compactWhileIdle(nowMs: number, diskLow: boolean): void {
+  #compactWhileIdle(nowMs: ActiveTime, diskLow: boolean): void {
     if (!this.#isRetaining || nowMs - this.#writtenAtMs < backendFlushMsMax) return;
     this.#writtenAtMs = nowMs;
     this.#compactLog(diskLow);

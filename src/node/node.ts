@@ -37,11 +37,13 @@
  * A *round* is a ReadIndex heartbeat exchange that confirms the leader. A *boot* is one run of a member's process. A *freeze* is a period
  * in which an operator has suspended lease expiry. Ids such as L19 refer to docs/internals/invariants.md.
  */
+
 import { unreachable } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
 import type { Steps } from '../base/steps.ts';
 import { LessorClock } from '../lessor/primary/clock.ts';
 import type { PrimaryStats } from '../lessor/primary/primary.ts';
+import type { ActiveTime, LeaseTime } from '../lessor/primary/time.ts';
 import type { Entry, Index, Term } from '../raft/entry.ts';
 import { Raft } from '../raft/raft.ts';
 import type { RaftStatus } from '../raft/status.ts';
@@ -221,7 +223,7 @@ export class Node {
   }
 
   /** Queues a client's command, unless this member rejects all requests. */
-  #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: number): void {
+  #admitCommand({ command, caller, timeoutMs, reply }: Extract<Input, { type: 'propose' }>, nowMs: ActiveTime): void {
     const machine = this.#machine;
     const { proposals, rejectReason } = this.#clients;
     if (rejectReason !== undefined) reply({ type: 'unavailable', reason: rejectReason });
@@ -232,7 +234,7 @@ export class Node {
   }
 
   /** Proposes the waiting commands, or forwards them to the leader. */
-  #submit(nowMs: number): void {
+  #submit(nowMs: ActiveTime): void {
     const { leaderTerm, hasLatestState } = this.#leaderTasks;
     if (leaderTerm === undefined) this.#proposer.forward(nowMs);
     else {
@@ -247,7 +249,7 @@ export class Node {
   }
 
   /** Sends Raft's messages and snapshots, starts its WAL write, confirms reads and queues the committed entries. */
-  #processReady(ready: Ready, nowMs: number): void {
+  #processReady(ready: Ready, nowMs: ActiveTime): void {
     for (const message of ready.messages) {
       if (message.type === 'timeoutNow') this.#leaderTasks.sendTtls(message.to, this.#ports);
       this.#ports.peers.send(message.to, message);
@@ -292,7 +294,7 @@ export class Node {
   }
 
   /** Ends a turn that left no entry partly applied: completes reads, flushes the backend and schedules the next turn. */
-  #finishTurn(didApply: boolean, nowMs: number): void {
+  #finishTurn(didApply: boolean, nowMs: ActiveTime): void {
     this.#clients.onApplied(this.#machine, this.#backendWriter.backendIndex);
     this.#proposer.finishTurn(nowMs);
     if (!this.#installer.installing) this.#backendWriter.flush(this.#machine, nowMs, this.space.local.isDiskLow);
@@ -313,7 +315,7 @@ export class Node {
   }
 
   /** Returns the deadline of the lease in `slot`, its row in the lease table, or 0 if it is unknown. Only the primary knows deadlines. */
-  deadlineMsOf(slot: number): number {
+  deadlineMsOf(slot: number): LeaseTime {
     return this.#leaderTasks.primary.deadlineMsOf(slot);
   }
 
@@ -343,7 +345,7 @@ export class Node {
     this.#ports.wake();
   }
 
-  #handleInput(input: Input, nowMs: number): void {
+  #handleInput(input: Input, nowMs: ActiveTime): void {
     switch (input.type) {
       case 'tick':
         this.#tick(nowMs);
@@ -405,7 +407,7 @@ export class Node {
     }
   }
 
-  #handleMessage(message: PeerMessage, nowMs: number): void {
+  #handleMessage(message: PeerMessage, nowMs: ActiveTime): void {
     if (!this.health.admit(message)) return;
     switch (message.type) {
       case 'health':
@@ -446,7 +448,7 @@ export class Node {
     }
   }
 
-  #tick(nowMs: number): void {
+  #tick(nowMs: ActiveTime): void {
     this.health.tick(this.#applier.busy);
     if (++this.#ticks % this.options.ticksPerRaftTick !== 0) return;
     this.raft.tick();
@@ -459,26 +461,26 @@ export class Node {
   }
 
   /** Reacts to a change of role, term or leader: demotes the primary and redirects lease queries. */
-  #syncLeadership(nowMs: number): void {
+  #syncLeadership(nowMs: ActiveTime): void {
     this.#syncRole(nowMs);
     if (this.#leaderTasks.leaderTerm === undefined) this.#proposer.forwards.clear();
     if (this.#clients.syncLeader(this.raft, nowMs)) this.#proposer.forwards.clear();
   }
 
   /** Demotes the primary if leadership was lost, and has the queries that waited for it retried. */
-  #syncRole(nowMs: number): void {
+  #syncRole(nowMs: ActiveTime): void {
     this.#leaseResponder.sendUnavailable(this.#leaderTasks.syncRole(), this.raft.term, nowMs);
   }
 
   /** Sends the primary's responses, checking role and term immediately before. An entry may be partly applied (L19). */
-  #respondToLeaseQueries(nowMs: number): void {
+  #respondToLeaseQueries(nowMs: ActiveTime): void {
     this.#syncRole(nowMs);
     this.#leaderTasks.appliedTo(this.#machine.appliedIndex);
     this.#leaseResponder.send(this.#leaderTasks.takeResponses(), this.raft.term);
   }
 
   /** Switches to an installed snapshot (R11). The outcomes of skipped commands are unknown, and watchers continue from their revision. */
-  #finishInstall(nowMs: number): void {
+  #finishInstall(nowMs: ActiveTime): void {
     const machine = this.#installer.finishInstall();
     this.#backendWriter.onSnapshotInstalled(machine.appliedIndex);
     this.#clients.proposals.onSnapshotInstalled();
@@ -487,13 +489,13 @@ export class Node {
   }
 
   /** Frees the current state because memory cannot also hold the snapshot. Clients are rejected until it is installed. */
-  #dropStateForSnapshot(index: Index, nowMs: number): void {
+  #dropStateForSnapshot(index: Index, nowMs: ActiveTime): void {
     if (this.raft.role === 'leader' || this.raft.isHalted || index <= this.raft.commit) return;
     this.corruptionChecker.suspend('noLeader');
     this.#replaceMachine(new StateMachine(), nowMs);
   }
 
-  #replaceMachine(machine: StateMachine, nowMs: number): void {
+  #replaceMachine(machine: StateMachine, nowMs: ActiveTime): void {
     this.#machine = this.#applier.attach(machine);
     this.#syncRole(nowMs);
     this.#leaderTasks = this.#createLeaderTasks();

@@ -3,7 +3,9 @@
  * follower forwards commands and lease queries to the leader.
  * Invariants (docs/internals/invariants.md): L4 (timely expiry), L19 (unrelated entries never delay renewals).
  */
+
 import { entryPayloadBytesMax, leaderEntryBytesMax } from '../base/limits.ts';
+import type { ActiveTime } from '../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../raft/entry.ts';
 import { isMember } from '../raft/quorum.ts';
 import type { Raft } from '../raft/raft.ts';
@@ -78,7 +80,7 @@ export class Proposer {
    * Proposes the leader's own commands, then the forwarded ones, then those of local clients. Clients' commands enter the log only here,
    * so none gets ahead of an expiry that fell due during a long command, or takes the room that a refused one needs (L4).
    */
-  propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: number): void {
+  propose(leaderTerm: Term, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (!this.#proposeLeaderCommands(leaderTasks.decide(this.#ports.peers), leaderTasks)) return;
     if (leaderTasks.primary.term === leaderTerm && this.#raft.applyBacklog > applyBacklogEntriesMax) return;
     if (leaderTasks.awaitsCompaction) return;
@@ -93,7 +95,7 @@ export class Proposer {
    * Sends only what renewals need while an entry is applied in part: a leader's `clear` commands, which remove lease checkpoints, or a
    * follower's queries (L19).
    */
-  submitForRenewals(leaderTasks: LeaderTasks, nowMs: number): void {
+  submitForRenewals(leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (leaderTasks.leaderTerm === undefined) this.#forwardQueries(nowMs);
     else this.#proposeLeaderCommands(leaderTasks.primary.decideClears(), leaderTasks);
   }
@@ -115,14 +117,14 @@ export class Proposer {
     if (seq !== 0) this.#appliedCommands++;
   }
 
-  finishTurn(nowMs: number): void {
+  finishTurn(nowMs: ActiveTime): void {
     if (this.#appliedCommands === 0) return;
     this.#groupCommit.onResponded(this.#appliedCommands, this.waiting, nowMs);
     this.#appliedCommands = 0;
   }
 
   /** Forwards a follower's requests: the turn's commands in as few messages as possible, all queries in another. */
-  forward(nowMs: number): void {
+  forward(nowMs: ActiveTime): void {
     const to = this.#raft.leader;
     if (to === NO_MEMBER) return;
     const envelope = { from: this.#member, to, term: this.#raft.term, boot: this.#boot };
@@ -136,7 +138,7 @@ export class Proposer {
     this.#forwardQueries(nowMs);
   }
 
-  #forwardQueries(nowMs: number): void {
+  #forwardQueries(nowMs: ActiveTime): void {
     const { leader: to, term } = this.#raft;
     if (to === NO_MEMBER || this.#leaseQueries.unsentCount === 0) return;
     const queries = this.#leaseQueries.takeUnsent(term, nowMs);

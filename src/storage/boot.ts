@@ -16,7 +16,7 @@ import { BACKEND_FORMAT } from '../store/schema/meta-record.ts';
 import { activateBackend, chooseBackend } from './backend/choose.ts';
 import { peekMeta } from './backend/leveldb/peek-meta.ts';
 import { LoadThreads, type WorkerCountPolicy } from './backend/load-threads.ts';
-import { type MemoryCheck, readBackend } from './backend/open.ts';
+import { type CapacityCheck, readBackend } from './backend/open.ts';
 import { checkOwnerFormat } from './backend/owner-file.ts';
 import { BackendQuarantine } from './backend/quarantine.ts';
 import { DataDirError, fileSystemError, isSyscallError, rejoinRemedy } from './datadir/error.ts';
@@ -49,7 +49,7 @@ export interface BootOptions {
   readonly initial?: Membership | undefined;
   readonly walProvider?: WalProvider;
   /** Checks that the backend fits in memory before it is loaded. If it throws, startup fails without changing anything. */
-  readonly checkMemory?: MemoryCheck | undefined;
+  readonly checkMemory?: CapacityCheck | undefined;
   /** Chooses the number of worker threads that load the backend. The default is none. */
   readonly workerCount?: WorkerCountPolicy | undefined;
   /** Logs messages about damage and its repair. `urgent` means that the machine needs an operator's attention. */

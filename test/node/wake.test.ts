@@ -3,13 +3,6 @@ import { expect, test } from 'vitest';
 import { PrimaryHarness } from '../lessor/primary/harness.ts';
 import type { NodeHarness } from './harness.ts';
 
-/** Runs a turn after `ms`, and returns the delays that it requested. */
-function delaysAfter(harness: NodeHarness, ms: number): number[] {
-  harness.nowMs += ms;
-  harness.wakeDelays.length = 0;
-  return harness.turn().wakeDelays;
-}
-
 test('a clear is due immediately, unless the last one could not be proposed', () => {
   const harness = new PrimaryHarness().lead().grant(7n, 60_000).advance(31_000);
   const { primary } = harness;

@@ -10,15 +10,15 @@ const CHUNK_BITS = 14;
 const CHUNK_SLOTS = 1 << CHUNK_BITS;
 const CHUNK_MASK = CHUNK_SLOTS - 1;
 
-export class Float64Column {
+export class Float64Column<T extends number = number> {
   readonly #chunks: (Float64Array | undefined)[] = [];
 
-  get(slot: number): number {
+  get(slot: number): T {
     const chunk = this.#chunks[slot >>> CHUNK_BITS];
-    return chunk === undefined ? 0 : (chunk[slot & CHUNK_MASK] as number);
+    return (chunk === undefined ? 0 : chunk[slot & CHUNK_MASK]) as T;
   }
 
-  set(slot: number, value: number): void {
+  set(slot: number, value: T | 0): void {
     let chunk = this.#chunks[slot >>> CHUNK_BITS];
     if (chunk === undefined) {
       chunk = new Float64Array(allocStateMemory(8 * CHUNK_SLOTS));

@@ -110,7 +110,7 @@ export class Leaf {
 }
 
 /** Returns the index of `key`, or `~` of its insertion index if not found. That index must be in [from, to]. */
-export function searchLeaf(keys: SlotKeys, { slots, size }: Leaf, key: ByteString, from = 0, to = size): number {
+function searchLeaf(keys: SlotKeys, { slots, size }: Leaf, key: ByteString, from = 0, to = size): number {
   let low = from;
   let high = to;
   // All keys between the bounds share the prefix that both bounds share with `key`.

@@ -6,7 +6,7 @@
 import { assert } from '../assert.ts';
 import type { ByteString } from '../bytes.ts';
 import { Int32ArrayPool } from './int32-array-pool.ts';
-import { LEAF_MAX, Leaf, lowerBound, type SlotKeys, searchLeaf } from './slot-tree-leaf.ts';
+import { LEAF_MAX, Leaf, lowerBound, type SlotKeys } from './slot-tree-leaf.ts';
 
 export const BRANCH_MAX = 64;
 /** A smaller node is merged with a sibling if both fit into one. */

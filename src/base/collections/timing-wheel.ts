@@ -1,7 +1,7 @@
 /**
  * A lazy hierarchical timing wheel that tracks a due time for each slot (a small integer). It is built for a million slots that are
  * postponed repeatedly: postponing is one array write, and the slot moves only when the wheel reaches its old bucket. The caller supplies
- * the time: `nowMs`, `dueMs` and `untilMs` are instants on its clock, not durations. The wheel never moves backwards, and rounds up to
+ * the time. The wheel never moves backwards, and rounds up to
  * whole milliseconds so that no slot is returned early.
  *
  * There are four levels of 256 buckets (1 ms, 256 ms, 65.5 s and 4.66 h wide) and one list of due slots. Slots more than 2^32 ms ahead wait
@@ -23,9 +23,10 @@ const DUE = LEVELS + 1;
 const WIDTHS = [1, 256, 65_536, 16_777_216] as const;
 const HORIZON_MS = 4_294_967_296;
 
-export class TimingWheel {
+/** `Deadline` is the type of the slots' due times, and `Reading` that of the clock with which they are compared. */
+export class TimingWheel<Deadline extends number = number, Reading extends number = number> {
   /** Due time of each slot; 0 if it was never set or was removed. */
-  readonly #dueMs = new Float64Column();
+  readonly #deadlineMs = new Float64Column<Deadline>();
   readonly #level = new Uint8Column();
   readonly #next = new Int32Column();
   readonly #prev = new Int32Column();
@@ -34,8 +35,8 @@ export class TimingWheel {
   /** Number of slots with each value of `#level`, used to skip empty intervals. */
   readonly #counts = new Int32Array(DUE + 1);
 
-  constructor(nowMs: number) {
-    this.#cursor = Math.floor(nowMs);
+  constructor(clockMs: Reading) {
+    this.#cursor = Math.floor(clockMs);
     for (let head = 0; head < SENTINELS; head++) {
       this.#next.set(head, head);
       this.#prev.set(head, head);
@@ -48,8 +49,8 @@ export class TimingWheel {
   }
 
   /** Due time of the slot in milliseconds, also after it was taken out; 0 if it was never set or was removed. */
-  dueAt(slot: number): number {
-    return this.#dueMs.get(slot);
+  dueAt(slot: number): Deadline {
+    return this.#deadlineMs.get(slot);
   }
 
   /** True while the slot is in the wheel or in the list of due slots. */
@@ -58,16 +59,16 @@ export class TimingWheel {
   }
 
   /** Sets the slot's due time, whether or not it had one. */
-  set(slot: number, dueMs: number): void {
+  set(slot: number, deadlineMs: Deadline): void {
     this.#unlink(slot);
-    this.#dueMs.set(slot, dueMs);
+    this.#deadlineMs.set(slot, deadlineMs);
     this.#schedule(slot);
   }
 
-  /** Postpones a slot if `dueMs` is later than its due time; does not add a slot to the wheel. */
-  postpone(slot: number, dueMs: number): void {
-    if (dueMs <= this.#dueMs.get(slot)) return;
-    this.#dueMs.set(slot, dueMs);
+  /** Postpones a slot if `deadlineMs` is later than its due time; does not add a slot to the wheel. */
+  postpone(slot: number, deadlineMs: Deadline): void {
+    if (deadlineMs <= this.#deadlineMs.get(slot)) return;
+    this.#deadlineMs.set(slot, deadlineMs);
     if (this.#level.get(slot) !== DUE) return;
     this.#unlink(slot);
     this.#schedule(slot);
@@ -81,15 +82,15 @@ export class TimingWheel {
 
   remove(slot: number): void {
     this.#unlink(slot);
-    if (this.#dueMs.get(slot) !== 0) this.#dueMs.set(slot, 0);
+    if (this.#deadlineMs.get(slot) !== 0) this.#deadlineMs.set(slot, 0);
   }
 
   /**
-   * Moves slots due at `nowMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns false if
+   * Moves slots due at `clockMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns false if
    * work is left, and continues there at the next call.
    */
-  advance(nowMs: number, movesMax: number): boolean {
-    const end = Math.floor(nowMs);
+  advance(clockMs: Reading, movesMax: number): boolean {
+    const end = Math.floor(clockMs);
     let moves = 0;
     while (this.#cursor <= end) {
       // Cascade: move the slots of each bucket that starts now to lower levels, highest first. This can resume after any move.
@@ -101,7 +102,7 @@ export class TimingWheel {
           if (++moves > movesMax) return false;
           const slot = node - SENTINELS;
           this.#unlink(slot);
-          if (this.#dueMs.get(slot) <= this.#cursor) {
+          if (this.#deadlineMs.get(slot) <= this.#cursor) {
             this.#link(slot, DUE, this.#prev.get(DUE_HEAD), DUE_HEAD);
           } else this.#schedule(slot);
         }
@@ -112,12 +113,12 @@ export class TimingWheel {
   }
 
   /** Returns the earliest due slot, or -1. Reschedules any postponed slots that it finds. */
-  peekDue(nowMs: number): number {
+  peekDue(clockMs: Reading): number {
     for (;;) {
       const node = this.#next.get(DUE_HEAD);
       if (node === DUE_HEAD) return -1;
       const slot = node - SENTINELS;
-      if (this.#dueMs.get(slot) <= nowMs) return slot;
+      if (this.#deadlineMs.get(slot) <= clockMs) return slot;
       this.#unlink(slot);
       this.#schedule(slot);
     }
@@ -128,7 +129,7 @@ export class TimingWheel {
    * The search gives up after `scanMax` postponed slots, and then returns the time that it has reached plus `lateMsMax`, the delay that the
    * caller tolerates. Call it right after `advance` has returned true for the current time.
    */
-  nextDue(untilMs: number, scanMax: number, lateMsMax = 0): number | undefined {
+  nextDue(untilMs: Reading, scanMax: number, lateMsMax = 0): number | undefined {
     let scanned = 0;
     for (let ms = this.#cursor; ms <= untilMs; ms++) {
       if (ms % BUCKETS === 0 && this.#cascadesAt(ms)) return ms;
@@ -138,7 +139,7 @@ export class TimingWheel {
       }
       const head = ms % BUCKETS;
       for (let node = this.#next.get(head); node !== head; node = this.#next.get(node)) {
-        if (this.#dueMs.get(node - SENTINELS) <= ms) return ms;
+        if (this.#deadlineMs.get(node - SENTINELS) <= ms) return ms;
         if (++scanned === scanMax) return Math.min(untilMs, ms + lateMsMax);
       }
     }
@@ -172,7 +173,7 @@ export class TimingWheel {
   /** Inserts an unlinked slot into the bucket for its due time. */
   #schedule(slot: number): void {
     // Overdue slots go through the cursor's own bucket, which keeps the order in time.
-    const due = Math.max(Math.ceil(this.#dueMs.get(slot)), this.#cursor);
+    const due = Math.max(Math.ceil(this.#deadlineMs.get(slot)), this.#cursor);
     const ahead = due - this.#cursor;
     let level = 0;
     while (level < LEVELS - 1 && ahead >= (WIDTHS[level + 1] as number)) level++;

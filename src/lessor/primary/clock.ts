@@ -1,17 +1,15 @@
 /**
  * Derives three clocks from one reading of the host's monotonic clock per iteration (turn) of the Raft loop. They differ in how they treat
- * a stall of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`:
- *
- * - `leaseMs` follows the host's clock. It timestamps grants and renewals, so no deadline is ever early.
- * - `dueMs` decides which deadlines have passed. It counts a stall only later, so that renewals waiting in sockets are read first (L12).
- * - `nowMs` excludes stalls, and is used for timeouts.
+ * a stall of this process, which is the part of a gap between two readings that exceeds `lessorClockStepMsMax`. `time.ts` defines them.
  *
  * `dueMs` is `leaseMs` less the stalls that do not count yet. Each counts after at most `stallGraceMsMax` on the `nowMs` clock, so the lag
  * does not accumulate, however often the process stalls (L4). A freeze, in which an operator suspends expiry, stops `leaseMs` and `dueMs`,
  * so every lease keeps its remaining TTL. That is equivalent to a slow clock, which cannot expire a lease early (L1).
  * Invariants (docs/internals/invariants.md): L1 (no early expiry), L4 (timely expiry), L12 (renewed leases survive leader pauses).
  */
+
 import { lessorClockStepMsMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs, type DueTime, type LeaseTime, TIME_ZERO } from './time.ts';
 
 /** A stall counts towards expiry after this fraction of the gap between the readings, but after `stallGraceMsMax` at the latest. */
 const stallGraceRatio = 1 / 4;
@@ -20,16 +18,16 @@ const stallGraceMsMax = 1_000;
 interface Stall {
   readonly ms: number;
   /** The `nowMs` from which it counts towards expiry. */
-  readonly graceEndMs: number;
+  readonly graceEndMs: ActiveTime;
 }
 
 /** One per node; advanced once at the beginning of every turn, before any input is handled. */
 export class LessorClock {
   #lastMonoMs: number | undefined;
   #hostMs = 0;
-  #nowMs = 0;
-  #leaseMs = 0;
-  #dueMs = 0;
+  #nowMs: ActiveTime = TIME_ZERO;
+  #leaseMs: LeaseTime = TIME_ZERO;
+  #dueMs: DueTime = TIME_ZERO;
   /** The stalls that `dueMs` does not include yet. There are at most four, because each advances `nowMs` by `lessorClockStepMsMax`. */
   #stalls: Stall[] = [];
   /** The remaining duration of the freeze in the replicated state, and when this member first saw that value. */
@@ -42,23 +40,23 @@ export class LessorClock {
    * Advances to a reading of the monotonic clock, in fractional milliseconds, and returns `nowMs`. `frozenMs` is the replicated remaining
    * duration of a freeze.
    */
-  advance(monoMs: number, frozenMs = 0): number {
+  advance(monoMs: number, frozenMs = 0): ActiveTime {
     // A clock that goes back (it must not) only delays deadlines.
     const elapsedMs = this.#lastMonoMs === undefined ? 0 : Math.max(0, monoMs - this.#lastMonoMs);
     this.#lastMonoMs = monoMs;
     this.#hostMs += elapsedMs;
-    this.#nowMs += Math.min(elapsedMs, lessorClockStepMsMax);
+    this.#nowMs = addMs(this.#nowMs, Math.min(elapsedMs, lessorClockStepMsMax));
     if (frozenMs !== this.#freezeRemainingMs) this.#updateFreeze(frozenMs);
     if (frozenMs > 0) return this.#nowMs;
-    this.#leaseMs += elapsedMs;
+    this.#leaseMs = addMs(this.#leaseMs, elapsedMs);
     if (elapsedMs > lessorClockStepMsMax) this.#recordStall(elapsedMs);
-    this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());
+    this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs()) as DueTime;
     return this.#nowMs;
   }
 
   #recordStall(gapMs: number): void {
     const graceMs = Math.min(gapMs * stallGraceRatio, stallGraceMsMax);
-    this.#stalls.push({ ms: gapMs - lessorClockStepMsMax, graceEndMs: this.#nowMs + graceMs });
+    this.#stalls.push({ ms: gapMs - lessorClockStepMsMax, graceEndMs: addMs(this.#nowMs, graceMs) });
   }
 
   /** Forgets the stalls whose grace period has ended, and returns the total duration of the others. */
@@ -79,15 +77,15 @@ export class LessorClock {
     return this.#hostMs;
   }
 
-  get nowMs(): number {
+  get nowMs(): ActiveTime {
     return this.#nowMs;
   }
 
-  get leaseMs(): number {
+  get leaseMs(): LeaseTime {
     return this.#leaseMs;
   }
 
-  get dueMs(): number {
+  get dueMs(): DueTime {
     return this.#dueMs;
   }
 

@@ -1,9 +1,10 @@
 /**
- * All arithmetic on lease deadlines. Times are `LessorClock` (`clock.ts`) milliseconds, and TTLs are whole milliseconds. A clock may run
+ * All arithmetic on lease deadlines. TTLs are whole milliseconds. A clock may run
  * fast by up to ρ = 1/500, so deadlines are extended by that fraction. Reported remaining TTLs exclude the extension.
  * Invariants (docs/internals/invariants.md): L1 (no early expiry), L3 (only confirmed leaders expire leases), L6 (checkpoints never add
  * lease time).
  */
+import { addMs, type DueTime, type LeaseTime } from './time.ts';
 
 /** 1/ρ. */
 const DRIFT_DIVISOR = 500;
@@ -14,18 +15,21 @@ export function addDriftMs(ttlMs: number): number {
 }
 
 /** The earliest time at which a lease granted or renewed at `receiptMs` may expire. */
-export function renewalDeadlineMs(receiptMs: number, grantedMs: number): number {
-  return receiptMs + addDriftMs(grantedMs);
+export function renewalDeadlineMs(receiptMs: LeaseTime, grantedMs: number): LeaseTime {
+  return addMs(receiptMs, addDriftMs(grantedMs));
 }
 
 /** The remaining time reported to clients; negative once the deadline has passed. */
-export function timeToLiveMs(deadlineMs: number, nowMs: number): number {
-  return Math.floor(removeDriftMs(deadlineMs - nowMs));
+export function timeToLiveMs(deadlineMs: LeaseTime, leaseMs: LeaseTime): number {
+  return Math.floor(removeDriftMs(deadlineMs - leaseMs));
 }
 
-/** The remaining time for a checkpoint: rounded up, at least 1 ms, at most the granted TTL (L6). */
-export function checkpointRemainingMs(deadlineMs: number, nowMs: number, grantedMs: number): number {
-  return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - nowMs))));
+/**
+ * The remaining time for a checkpoint or a transfer: rounded up, at least 1 ms, at most the granted TTL (L6). Measured
+ * from a `DueTime`, it is longer by the stalls that do not count yet, which cannot expire a lease early.
+ */
+export function checkpointRemainingMs(deadlineMs: LeaseTime, fromMs: LeaseTime | DueTime, grantedMs: number): number {
+  return Math.min(grantedMs, Math.max(1, Math.ceil(removeDriftMs(deadlineMs - fromMs))));
 }
 
 function removeDriftMs(spanMs: number): number {

@@ -7,6 +7,7 @@
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  * A *decision* is a command for a lease that the primary has issued but not yet applied.
  */
+
 import { assert } from '../../base/assert.ts';
 import { TimingWheel } from '../../base/collections/timing-wheel.ts';
 import { deadlineScanSlotsMax, leaseMovesPerTurnMax } from '../../base/limits.ts';
@@ -15,6 +16,7 @@ import type { Expire } from '../../store/commands/command.ts';
 import type { PendingDecisions } from './decisions.ts';
 import type { LeaseTable } from './lease-table.ts';
 import type { PrimaryLimits } from './limits.ts';
+import { type DueTime, type LeaseTime, laterOf } from './time.ts';
 
 /** A renewed lease keeps its old position in the wheel. If `nextDueMs` has to skip too many of them, its result may be this late. */
 const lateMsMax = 20;
@@ -35,12 +37,12 @@ export class Expiry {
   readonly #table: LeaseTable;
   readonly #decisions: PendingDecisions;
   readonly #hasWaitingRenewal: (slot: number) => boolean;
-  readonly #wheel: TimingWheel;
+  readonly #wheel: TimingWheel<LeaseTime, DueTime>;
   /** Oldest first. */
   readonly #inFlight: CommandInFlight[] = [];
   #isBehind = false;
   /** Since when every `findExpiredLeases` has left due leases for a later call, or undefined if the last one left none. */
-  #throttledSinceMs: number | undefined;
+  #throttledSinceMs: DueTime | undefined;
   /** Slots whose pending decision was removed. The next `findExpiredLeases` puts them back in the wheel. */
   #requeued: number[] = [];
 
@@ -49,12 +51,12 @@ export class Expiry {
     table: LeaseTable,
     decisions: PendingDecisions,
     hasWaitingRenewal: (slot: number) => boolean,
-    nowMs: number,
+    dueMs: DueTime,
   ) {
     this.#table = table;
     this.#decisions = decisions;
     this.#hasWaitingRenewal = hasWaitingRenewal;
-    this.#wheel = new TimingWheel(nowMs);
+    this.#wheel = new TimingWheel(dueMs);
   }
 
   /** Whether more leases may be due than the last `findExpiredLeases` examined, so that it should be called again without delay. */
@@ -63,12 +65,12 @@ export class Expiry {
   }
 
   /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. */
-  nextDueMs(untilMs: number): number | undefined {
+  nextDueMs(untilMs: DueTime): number | undefined {
     return this.#wheel.nextDue(untilMs, deadlineScanSlotsMax, lateMsMax);
   }
 
   /** Deadline of a tracked lease; 0 without one. */
-  deadlineMsOf(slot: number): number {
+  deadlineMsOf(slot: number): LeaseTime {
     return this.#wheel.dueAt(slot);
   }
 
@@ -86,13 +88,13 @@ export class Expiry {
   }
 
   /** Schedules the lease for expiry. Never shortens an existing deadline. */
-  track(slot: number, deadlineMs: number): void {
+  track(slot: number, deadlineMs: LeaseTime): void {
     if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);
-    else this.#wheel.set(slot, Math.max(deadlineMs, this.#wheel.dueAt(slot)));
+    else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));
   }
 
   /** Extends the deadline of a lease, whether or not it is tracked yet. Costs one array write. */
-  extend(slot: number, deadlineMs: number): void {
+  extend(slot: number, deadlineMs: LeaseTime): void {
     this.#wheel.postpone(slot, deadlineMs);
   }
 
@@ -100,31 +102,31 @@ export class Expiry {
     this.#wheel.remove(slot);
   }
 
-  /** Examines a bounded number of leases, and collects those that are due at `nowMs` for `findExpiredLeases`. */
-  advance(nowMs: number): void {
-    this.#isBehind = !this.#wheel.advance(nowMs, leaseMovesPerTurnMax);
+  /** Examines a bounded number of leases, and collects those that are due at `dueMs` for `findExpiredLeases`. */
+  advance(dueMs: DueTime): void {
+    this.#isBehind = !this.#wheel.advance(dueMs, leaseMovesPerTurnMax);
   }
 
   /**
-   * Runs one iteration of the expiry loop. Returns commands for the leases that are due at `nowMs`, in deadline order and within `limits`.
+   * Runs one iteration of the expiry loop. Returns commands for the leases that are due at `dueMs`, in deadline order and within `limits`.
    * From now on, renewals of those leases are blocked until the command is applied or dropped.
    */
-  findExpiredLeases(term: Term, nowMs: number, limits: PrimaryLimits): Expire[] {
+  findExpiredLeases(term: Term, dueMs: DueTime, limits: PrimaryLimits): Expire[] {
     this.#restoreRequeued();
-    this.advance(nowMs);
+    this.advance(dueMs);
     const commandsMax = limits.expireCommandsInFlightMax;
-    const doublings = Math.floor((nowMs - (this.#throttledSinceMs ?? nowMs)) / limitDoublingMs);
+    const doublings = Math.floor((dueMs - (this.#throttledSinceMs ?? dueMs)) / limitDoublingMs);
     const commands: Expire[] = [];
     while (commands.length < commandsMax && this.#wheel.dueCount > 0) {
       if (this.#inFlight.reduce((sum, { weight }) => sum + weight, 0) >= commandsMax * 2 ** doublings) break;
-      const slots = this.#takeBatch(nowMs, limits);
+      const slots = this.#takeBatch(dueMs, limits);
       if (slots.length === 0) break;
       this.#inFlight.push({ leaseCount: slots.length, weight: this.#weigh(slots, limits) });
       const leases = slots.map((slot) => ({ id: this.#table.idAt(slot), stamp: this.#table.stampAt(slot) }));
       commands.push({ type: 'expire', term, leases });
     }
     const isThrottled = commandsMax > 0 && this.#wheel.dueCount > 0;
-    this.#throttledSinceMs = isThrottled ? (this.#throttledSinceMs ?? nowMs) : undefined;
+    this.#throttledSinceMs = isThrottled ? (this.#throttledSinceMs ?? dueMs) : undefined;
     return commands;
   }
 
@@ -160,11 +162,11 @@ export class Expiry {
   }
 
   /** Selects slots for one command, in deadline order; a lease with more keys than a command may delete gets its own. */
-  #takeBatch(nowMs: number, limits: PrimaryLimits): number[] {
+  #takeBatch(dueMs: DueTime, limits: PrimaryLimits): number[] {
     const slots: number[] = [];
     let keyCount = 0;
     while (slots.length < limits.leasesPerCommandMax) {
-      const slot = this.#wheel.peekDue(nowMs);
+      const slot = this.#wheel.peekDue(dueMs);
       if (slot < 0) break;
       if (!this.#decisions.mayClearOrExpire(slot) || this.#hasWaitingRenewal(slot)) {
         // `requeue` puts the slot back when the pending command is applied, and `track` when the renewal is acknowledged.
@@ -174,7 +176,7 @@ export class Expiry {
       keyCount += this.#table.keyCountAt(slot);
       if (slots.length > 0 && keyCount > limits.expireKeysPerCommandMax) break;
       const deadlineMs = this.#wheel.dueAt(slot);
-      assert(deadlineMs > 0 && deadlineMs <= nowMs, 'L1: a lease must not expire before its deadline');
+      assert(deadlineMs > 0 && deadlineMs <= dueMs, 'L1: a lease must not expire before its deadline');
       this.#wheel.take(slot);
       this.#decisions.add(slot, 'expire', this.#table.stampAt(slot));
       slots.push(slot);

@@ -3,7 +3,7 @@
  *
  * It only reads the replicated lease table, and discards its deadlines at demotion. On a follower it only maintains `remainingTtls`, from
  * which a promotion starts. The node supplies the time, confirmed quorum rounds and applied entries, and proposes the commands that
- * `decide` returns. A parameter named `nowMs` is a reading of `LessorClock.leaseMs` (`clock.ts`), not of `LessorClock.nowMs`.
+ * `decide` returns.
  *
  * Invariants (docs/internals/invariants.md): L1, L2, L3, L11, L12, L13 (it decides only while promoted, in its own term), L14 (a waiting
  * query delays no other lease), L19.
@@ -12,6 +12,7 @@
  * is one iteration of the Raft loop. A *query* is a renewal or a time-to-live request. A *slot* is a lease's row in the table, and a
  * *stamp* is its version number. A *key-bound* lease is revoked with its last key.
  */
+
 import { assert } from '../../base/assert.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { promotionSliceLeasesMax } from '../../base/limits.ts';
@@ -27,6 +28,7 @@ import { defaultPrimaryLimits, type PrimaryLimits } from './limits.ts';
 import { PendingWrites } from './pending-writes.ts';
 import { isCaughtUp, type LeaseQuery, QueryQueue } from './query-queue.ts';
 import { type LogEnd, type RemainingTtl, RemainingTtls } from './remaining-ttls.ts';
+import { addMs, type DueTime, type LeaseTime, TIME_ZERO } from './time.ts';
 
 export interface PrimaryOptions {
   /** How long a new leader expires no lease, so that clients can find it. No guarantee depends on this. */
@@ -75,7 +77,7 @@ interface LeaderState {
   readonly checkpoints: CheckpointScheduler;
   readonly clears: ClearBatcher;
   /** No lease expires before this time. */
-  readonly graceEndMs: number;
+  readonly graceEndMs: LeaseTime;
   /** The slots whose deadlines `continuePromotion` has yet to set. Higher slots were granted after the promotion. */
   readonly unvisited: { start: number; readonly end: number };
 }
@@ -94,16 +96,16 @@ export class Primary<Key> {
   #leaderState: LeaderState | undefined;
   #applied: Index = 0;
   /** The time passed to the last `decide`. */
-  #dueMs = 0;
+  #dueMs: DueTime = TIME_ZERO;
   /** The response to the last renewal, reused for renewals with the same TTL. */
   #renewResponse: LeaseResponse & { readonly type: 'alive' } = { type: 'alive', grantedMs: 0, remainingMs: 0 };
   /** The deadlines of the leases that expired since the last `appliedTo`. */
-  #expiredDeadlinesMs: number[] = [];
+  #expiredDeadlinesMs: LeaseTime[] = [];
 
-  constructor(options: PrimaryOptions, table: LeaseTable, nowMs = 0) {
+  constructor(options: PrimaryOptions, table: LeaseTable, leaseMs: LeaseTime = TIME_ZERO) {
     this.#options = options;
     this.#table = table;
-    this.remainingTtls = new RemainingTtls(table, nowMs);
+    this.remainingTtls = new RemainingTtls(table, leaseMs);
   }
 
   /** The term in which this member is the primary, or undefined if it is not promoted. */
@@ -114,9 +116,9 @@ export class Primary<Key> {
   /**
    * Makes this member the primary. Each lease continues with the TTL transferred by the previous leader, or else its checkpoint, or else
    * its full TTL. Call it when the first entry of the leader's own term is applied, not at the election (L3), and then call
-   * `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term, and `dueMs` is as in `decide`.
+   * `continuePromotion` every turn until it returns true. `before` is the last entry of an earlier term.
    */
-  promote(term: Term, before: LogEnd, nowMs: number, dueMs = nowMs): void {
+  promote(term: Term, before: LogEnd, leaseMs: LeaseTime, dueMs: DueTime): void {
     assert(this.#leaderState === undefined, 'L3: a primary must be demoted before it is promoted again');
     this.remainingTtls.validateTransfer(before);
     const decisions = new PendingDecisions();
@@ -127,17 +129,18 @@ export class Primary<Key> {
       expiry,
       checkpoints: new CheckpointScheduler(this.#table, decisions, expiry, dueMs),
       clears: new ClearBatcher(this.#table, decisions),
-      graceEndMs: nowMs + this.#options.graceMs,
+      graceEndMs: addMs(leaseMs, this.#options.graceMs),
       unvisited: { start: 0, end: this.#table.slotCount },
     };
     this.#revokes.beginTerm(term);
   }
 
   /** Sets the deadlines of the next slice of leases. Returns true once all have one; only then may leases expire. */
-  continuePromotion(nowMs: number): boolean {
+  continuePromotion(leaseMs: LeaseTime): boolean {
     const { unvisited } = this.#requirePromoted();
     const end = Math.min(unvisited.end, unvisited.start + promotionSliceLeasesMax);
-    for (let slot = unvisited.start; slot < end; slot++) if (this.#table.isLive(slot)) this.#initDeadline(slot, nowMs);
+    for (let slot = unvisited.start; slot < end; slot++)
+      if (this.#table.isLive(slot)) this.#initDeadline(slot, leaseMs);
     unvisited.start = end;
     if (this.#isPromoting()) return false;
     this.remainingTtls.discardTransfer();
@@ -150,17 +153,17 @@ export class Primary<Key> {
   }
 
   /** Sets a lease's deadline at promotion, unless a renewal or an earlier call has already set a later deadline. */
-  #initDeadline(slot: number, nowMs: number): void {
+  #initDeadline(slot: number, leaseMs: LeaseTime): void {
     const { expiry, checkpoints } = this.#requirePromoted();
     const transferredMs = this.remainingTtls.transferredDeadlineMs(slot);
-    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));
-    checkpoints.onPromoted(slot, nowMs, transferredMs);
+    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));
+    checkpoints.onPromoted(slot, leaseMs, transferredMs);
   }
 
   /** The deadline of a lease whose TTL was not transferred: from its checkpoint, or else its full TTL. */
-  #fallbackDeadlineMs(slot: number, nowMs: number): number {
+  #fallbackDeadlineMs(slot: number, leaseMs: LeaseTime): LeaseTime {
     if (this.#table.remainingMsAt(slot) > 0) return this.remainingTtls.checkpointDeadlineMs(slot);
-    return renewalDeadlineMs(nowMs + this.#options.graceMs, this.#table.grantedMsAt(slot));
+    return renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs), this.#table.grantedMsAt(slot));
   }
 
   /**
@@ -178,13 +181,13 @@ export class Primary<Key> {
   // ── notifications from the log and the lease table ──
 
   /** Starts the TTL of a new lease. */
-  onGranted(slot: number, nowMs: number): void {
-    if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, nowMs);
+  onGranted(slot: number, leaseMs: LeaseTime): void {
+    if (this.#leaderState !== undefined) this.#startTtl(this.#leaderState, slot, leaseMs);
     if (this.#queries.waiting > 0) this.#queries.onGranted(this.#table.idAt(slot));
   }
 
   /** Counts the lease's full TTL from `receiptMs`, the time of its grant or renewal. */
-  #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: number): void {
+  #startTtl({ expiry, checkpoints }: LeaderState, slot: number, receiptMs: LeaseTime): void {
     expiry.track(slot, renewalDeadlineMs(receiptMs, this.#table.grantedMsAt(slot)));
     checkpoints.onRenewed(slot, receiptMs);
   }
@@ -202,13 +205,13 @@ export class Primary<Key> {
   }
 
   /** Returns the lease's deadline, or 0 if this member does not know it. */
-  deadlineMsOf(slot: number): number {
-    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? 0;
+  deadlineMsOf(slot: number): LeaseTime {
+    return this.#leaderState?.expiry.deadlineMsOf(slot) ?? TIME_ZERO;
   }
 
   /** Records when a checkpoint was applied, to deduct the elapsed time at promotion. Call it on every member, promoted or not. */
-  onCheckpointed(slot: number, nowMs: number): void {
-    this.remainingTtls.onCheckpointed(slot, nowMs);
+  onCheckpointed(slot: number, leaseMs: LeaseTime): void {
+    this.remainingTtls.onCheckpointed(slot, leaseMs);
     const remainingMs = this.#table.remainingMsAt(slot);
     assert(remainingMs > 0 && remainingMs <= this.#table.grantedMsAt(slot), 'L6: 0 < remaining <= granted must hold');
   }
@@ -264,10 +267,10 @@ export class Primary<Key> {
   }
 
   /** Advances the applied index at the end of a turn. The table may also reflect part of the next entry. */
-  appliedTo(index: Index, nowMs: number): void {
+  appliedTo(index: Index, leaseMs: LeaseTime): void {
     this.#applied = index;
     this.#writes.appliedTo(index);
-    for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, nowMs - deadlineMs));
+    for (const deadlineMs of this.#expiredDeadlinesMs) this.#options.observeLag?.(Math.max(0, leaseMs - deadlineMs));
     if (this.#expiredDeadlinesMs.length > 0) this.#expiredDeadlinesMs = [];
   }
 
@@ -275,17 +278,17 @@ export class Primary<Key> {
    * Returns the remaining TTL of every lease, for a leadership transfer. After sending them, the member must acknowledge no renewal until
    * it has committed another entry, which invalidates the TTLs. The successor could otherwise use a TTL from before the renewal (L7).
    */
-  *exportTtls(nowMs: number): Generator<RemainingTtl> {
+  *exportTtls(leaseMs: LeaseTime): Generator<RemainingTtl> {
     for (let slot = 0; slot < this.#table.slotCount; slot++) {
-      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : 0;
+      const deadlineMs = this.#table.isLive(slot) ? this.deadlineMsOf(slot) : TIME_ZERO;
       if (deadlineMs === 0) continue;
-      const remainingMs = checkpointRemainingMs(deadlineMs, nowMs, this.#table.grantedMsAt(slot));
+      const remainingMs = checkpointRemainingMs(deadlineMs, leaseMs, this.#table.grantedMsAt(slot));
       yield { slot, stamp: this.#table.stampAt(slot), remainingMs };
     }
   }
 
   /** Repeats all checkpoints, because a restarted member has forgotten when it applied them and cannot deduct the elapsed time. */
-  repeatCheckpoints(dueMs: number): void {
+  repeatCheckpoints(dueMs: DueTime): void {
     this.#leaderState?.checkpoints.repeatAll(dueMs);
   }
 
@@ -322,12 +325,12 @@ export class Primary<Key> {
   }
 
   /** Returns the responses that can be sent now, in order. The caller must have just checked that it still leads in this term. */
-  takeResponses(nowMs: number): AddressedResponse<Key>[] {
+  takeResponses(leaseMs: LeaseTime): AddressedResponse<Key>[] {
     const leaderState = this.#leaderState;
     if (leaderState === undefined) return [];
     const responses: AddressedResponse<Key>[] = [];
     for (const query of this.#queries.takeReady(this.#applied)) {
-      const response = this.#tryRespond(leaderState, query, nowMs);
+      const response = this.#tryRespond(leaderState, query, leaseMs);
       if (response !== undefined) responses.push({ key: query.key, response });
     }
     return responses;
@@ -338,7 +341,7 @@ export class Primary<Key> {
    * quorum has already confirmed the leader after the query was sent. Returns undefined if the query must wait, in which case all
    * conditions are checked again later.
    */
-  #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, nowMs: number): LeaseResponse | undefined {
+  #tryRespond(leaderState: LeaderState, query: LeaseQuery<Key>, leaseMs: LeaseTime): LeaseResponse | undefined {
     const { id, kind, receiptMs } = query;
     const slot = this.#table.slotOf(id);
     if (!isCaughtUp(query, this.#applied) && this.#needsReadIndex(query, slot)) {
@@ -346,24 +349,24 @@ export class Primary<Key> {
       return undefined;
     }
     if (slot === NO_SLOT) return gone;
-    if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, nowMs);
+    if (slot >= leaderState.unvisited.start && slot < leaderState.unvisited.end) this.#initDeadline(slot, leaseMs);
     const grantedMs = this.#table.grantedMsAt(slot);
     if (kind === 'timeToLive' && !this.#queries.isBlocked(slot)) {
-      return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(leaderState.expiry.deadlineMsOf(slot), nowMs) };
+      return { type: 'alive', grantedMs, remainingMs: timeToLiveMs(leaderState.expiry.deadlineMsOf(slot), leaseMs) };
     }
     if (this.#queries.isBlocked(slot) || !this.#mayRenew(leaderState, slot, query)) {
       this.#queries.block(slot, query);
       return undefined;
     }
     // The wait for an entry may have used up the TTL, and the client may not renew again before it has this response (L12).
-    return this.#acknowledge(leaderState, slot, query.hasWaited === true ? nowMs : receiptMs, grantedMs);
+    return this.#acknowledge(leaderState, slot, query.hasWaited === true ? leaseMs : receiptMs, grantedMs);
   }
 
   /**
    * Acknowledges a renewal for which `#mayRenew` holds. Neither this leader nor a later one expires the lease until its full TTL has passed
    * since `receiptMs` (L1).
    */
-  #acknowledge(leaderState: LeaderState, slot: number, receiptMs: number, grantedMs: number): LeaseResponse {
+  #acknowledge(leaderState: LeaderState, slot: number, receiptMs: LeaseTime, grantedMs: number): LeaseResponse {
     this.#startTtl(leaderState, slot, receiptMs);
     if (this.#renewResponse.grantedMs !== grantedMs)
       this.#renewResponse = { type: 'alive', grantedMs, remainingMs: grantedMs };
@@ -407,7 +410,7 @@ export class Primary<Key> {
   }
 
   /** Returns the next deadline up to `untilMs`, ignoring leases that are already due. The node sets a timer for it. */
-  nextDueMs(untilMs: number): number | undefined {
+  nextDueMs(untilMs: DueTime): number | undefined {
     return this.#leaderState?.expiry.nextDueMs(untilMs);
   }
 
@@ -417,7 +420,7 @@ export class Primary<Key> {
    * Returns the commands to propose now: clears, then checkpoints, then expires for deadlines up to `dueMs`, which must not be in the
    * future. Call it every turn while promoted. Each command must be either proposed or passed to `onProposalDropped`.
    */
-  decide(dueMs: number, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
+  decide(dueMs: DueTime, limits: PrimaryLimits = defaultPrimaryLimits): PrimaryCommand[] {
     this.#dueMs = dueMs;
     const { term, checkpoints, expiry, graceEndMs } = this.#requirePromoted();
     const clears = this.decideClears(limits);
@@ -431,7 +434,7 @@ export class Primary<Key> {
    * Keeps the search for due leases up to date. Call it in the turns without a `decide`: each call does a bounded amount of work, and a
    * member that applies one long command after another decides too rarely to keep up with many leases (L4).
    */
-  findDueLeases(dueMs: number): void {
+  findDueLeases(dueMs: DueTime): void {
     if (!this.#isPromoting()) this.#leaderState?.expiry.advance(dueMs);
   }
 

@@ -5,10 +5,12 @@
  * confirmed renewals of one lease keep their order.
  * Invariants (docs/internals/invariants.md): L14 (expiry in bounded batches).
  */
+
 import { assert } from '../../base/assert.ts';
 import { inputsPerTurnMax, waitingRequestsMax } from '../../base/limits.ts';
 import type { Index } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
+import type { LeaseTime } from './time.ts';
 
 export interface LeaseQuery<Key> {
   /** Identifies the caller; opaque here. */
@@ -17,8 +19,8 @@ export interface LeaseQuery<Key> {
   readonly id: LeaseId;
   /** The number of a ReadIndex request made after the query arrived. It is never lower than that of an earlier query. */
   readonly ticket: number;
-  /** The arrival time, on the `LessorClock.leaseMs` (`clock.ts`) clock. */
-  readonly receiptMs: number;
+  /** The arrival time. */
+  readonly receiptMs: LeaseTime;
   /** The read index of its round, which the queue sets. A query that arrives with one needs no round, and its ticket is ignored. */
   readIndex?: Index | undefined;
   /** Its position in the order of arrival, from 1, which the queue sets. */

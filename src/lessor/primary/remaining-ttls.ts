@@ -13,10 +13,12 @@
  *
  * A slot is a lease's row in the table, and a stamp is its version number (see `../lessor.ts`).
  */
+
 import { Float64Column } from '../../base/collections/columns.ts';
 import type { Index, Term } from '../../raft/entry.ts';
 import { renewalDeadlineMs } from './deadlines.ts';
 import type { LeaseTable } from './lease-table.ts';
+import type { LeaseTime } from './time.ts';
 
 /** The last entry of a log, which identifies everything before it. */
 export interface LogEnd {
@@ -34,32 +36,32 @@ export interface RemainingTtl {
 export class RemainingTtls {
   readonly #table: LeaseTable;
   /** When the state was loaded. Checkpoints that it already contained count from this time. */
-  readonly #loadedAtMs: number;
-  readonly #checkpointedAtMs = new Float64Column();
+  readonly #loadedAtMs: LeaseTime;
+  readonly #checkpointedAtMs = new Float64Column<LeaseTime>();
   #transferEnd: LogEnd | undefined;
   /** The transferred deadline of each slot, and the stamp that it applies to. */
   #transferStamps = new Float64Column();
-  #transferDeadlinesMs = new Float64Column();
+  #transferDeadlinesMs = new Float64Column<LeaseTime>();
 
-  constructor(table: LeaseTable, nowMs: number) {
+  constructor(table: LeaseTable, leaseMs: LeaseTime) {
     this.#table = table;
-    this.#loadedAtMs = nowMs;
+    this.#loadedAtMs = leaseMs;
   }
 
   /** Starts the countdown from a checkpoint that was just applied. */
-  onCheckpointed(slot: number, nowMs: number): void {
-    this.#checkpointedAtMs.set(slot, nowMs);
+  onCheckpointed(slot: number, leaseMs: LeaseTime): void {
+    this.#checkpointedAtMs.set(slot, leaseMs);
   }
 
   /** Stores a chunk of TTLs from a leader whose log ends at `end`. */
-  receiveTransfer(end: LogEnd, leases: Iterable<RemainingTtl>, nowMs: number): void {
+  receiveTransfer(end: LogEnd, leases: Iterable<RemainingTtl>, leaseMs: LeaseTime): void {
     if (this.#transferEnd?.index !== end.index || this.#transferEnd.term !== end.term) {
       this.discardTransfer();
       this.#transferEnd = end;
     }
     for (const { slot, stamp, remainingMs } of leases) {
       this.#transferStamps.set(slot, stamp);
-      this.#transferDeadlinesMs.set(slot, renewalDeadlineMs(nowMs, remainingMs));
+      this.#transferDeadlinesMs.set(slot, renewalDeadlineMs(leaseMs, remainingMs));
     }
   }
 
@@ -76,18 +78,18 @@ export class RemainingTtls {
   discardTransfer(): void {
     this.#transferEnd = undefined;
     this.#transferStamps = new Float64Column();
-    this.#transferDeadlinesMs = new Float64Column();
+    this.#transferDeadlinesMs = new Float64Column<LeaseTime>();
   }
 
   /** Returns the deadline transferred by the previous leader, if any. Call it only after `validateTransfer`. */
-  transferredDeadlineMs(slot: number): number | undefined {
+  transferredDeadlineMs(slot: number): LeaseTime | undefined {
     if (this.#transferEnd === undefined || this.#transferStamps.get(slot) !== this.#table.stampAt(slot))
       return undefined;
     return this.#transferDeadlinesMs.get(slot);
   }
 
   /** Returns the deadline of a lease that has a checkpoint. */
-  checkpointDeadlineMs(slot: number): number {
+  checkpointDeadlineMs(slot: number): LeaseTime {
     return renewalDeadlineMs(this.#checkpointedAtMs.get(slot) || this.#loadedAtMs, this.#table.remainingMsAt(slot));
   }
 }

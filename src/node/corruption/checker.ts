@@ -8,7 +8,9 @@
  * copy of acknowledged writes. It raises no alarm in the log, so the other members keep serving.
  * Invariants (docs/internals/invariants.md): D6 (diverged members stop serving), R17 (conflicting histories are kept apart), S9.
  */
+
 import { digestCompareEveryMs, mismatchLogEveryMs } from '../../base/limits.ts';
+import { type ActiveTime, DISTANT_PAST } from '../../lessor/primary/time.ts';
 import type { MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { InvalidKind } from '../../raft/types.ts';
@@ -46,8 +48,8 @@ export class CorruptionChecker {
   #isMemoryCorrupt = false;
   /** The members whose CORRUPT alarm has yet to be raised. */
   readonly #alarms = new Map<MemberId, 'wanted' | 'inFlight'>();
-  #disputeLoggedAtMs = Number.NEGATIVE_INFINITY;
-  readonly #invalidLoggedAtMs = new Map<InvalidKind, number>();
+  #disputeLoggedAtMs: ActiveTime = DISTANT_PAST;
+  readonly #invalidLoggedAtMs = new Map<InvalidKind, ActiveTime>();
 
   constructor(
     raft: Raft,
@@ -69,7 +71,7 @@ export class CorruptionChecker {
     return this.#suspendReason;
   }
 
-  tick(machine: StateMachine, nowMs: number): void {
+  tick(machine: StateMachine, nowMs: ActiveTime): void {
     if (this.#ownReport !== undefined) this.#handleMismatches(this.#comparison.record(this.#raft.id, this.#ownReport));
     this.#ownReport = undefined;
     this.#raiseAlarms(machine, nowMs);
@@ -103,7 +105,7 @@ export class CorruptionChecker {
    * Reports the messages that Raft has dropped, and halts if one proves that our history has diverged. Only an authenticated member can
    * prove that. Call it after the inputs of a turn, before any read is confirmed or snapshot installed.
    */
-  handleInvalidMessages(nowMs: number): void {
+  handleInvalidMessages(nowMs: ActiveTime): void {
     for (let invalid = this.#raft.takeInvalid(); invalid !== undefined; invalid = this.#raft.takeInvalid()) {
       const { kind, from, reason } = invalid;
       if (this.#raft.isHalted) continue;
@@ -125,7 +127,7 @@ export class CorruptionChecker {
   }
 
   /** Whether this member's state is trusted enough to be sent as a snapshot. */
-  maySendSnapshot(nowMs: number): boolean {
+  maySendSnapshot(nowMs: ActiveTime): boolean {
     return this.#suspendReason === undefined && this.#comparison.maySendSnapshot(nowMs);
   }
 
@@ -194,7 +196,7 @@ export class CorruptionChecker {
    * Continues the memory check. It recomputes the checksums from the data, so a failure proves a local fault without a comparison. A
    * failure raises no alarm. The state is kept, even if corrupt, when no other member has one.
    */
-  #checkMemory(machine: StateMachine, nowMs: number): void {
+  #checkMemory(machine: StateMachine, nowMs: ActiveTime): void {
     if (!this.#isMemoryCorrupt) {
       if (this.#memoryCheck.step(machine, nowMs)) return;
       this.#isMemoryCorrupt = true;
@@ -232,7 +234,7 @@ export class CorruptionChecker {
   }
 
   /** Proposes the alarms through the current leader; retries until each is raised. */
-  #raiseAlarms(machine: StateMachine, nowMs: number): void {
+  #raiseAlarms(machine: StateMachine, nowMs: ActiveTime): void {
     this.#pruneRaisedAlarms(machine);
     for (const [member, state] of this.#alarms) {
       if (state === 'inFlight') continue;
@@ -248,7 +250,7 @@ export class CorruptionChecker {
   }
 
   /** Handles a comparison in which the digests differ and none has a majority. */
-  #handleDispute(nowMs: number): void {
+  #handleDispute(nowMs: ActiveTime): void {
     const dispute = this.#comparison.takeDispute(nowMs);
     if (dispute === undefined) return;
     const { index, digests } = dispute;

@@ -8,7 +8,9 @@
  * same entries have the same digest (D1).
  * Invariants (docs/internals/invariants.md): D1 (replicas have identical state), D6 (diverged members stop serving).
  */
+
 import { digestCompareEveryMs, digestCompareIdleMs, unverifiedSnapshotDelayMs } from '../../base/limits.ts';
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import type { Index, MemberId, Term } from '../../raft/entry.ts';
 import { hasQuorum, isMember } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -53,9 +55,9 @@ interface Round {
 interface TermState {
   readonly term: Term;
   /** The time of the first tick as leader of `term`. */
-  readonly sinceMs: number;
+  readonly sinceMs: ActiveTime;
   /** Start of the last round; undefined before the first. */
-  roundStartMs: number | undefined;
+  roundStartMs: ActiveTime | undefined;
   /** `agreed` if a majority has our digest, `contradicted` if digests differ and ours has no majority, and otherwise `open`. */
   ownStatus: 'open' | 'agreed' | 'contradicted';
   /** The members that have reported a different digest since ours became `contradicted`. */
@@ -73,7 +75,7 @@ export class DigestComparison {
   }
 
   /** Call once a tick. Returns the index to compare at, if a comparison is due. */
-  maybeBeginRound(nowMs: number): Index | undefined {
+  maybeBeginRound(nowMs: ActiveTime): Index | undefined {
     const { role, term, lastIndex, configuration, ownTermCommitted } = this.#raft;
     if (role !== 'leader') {
       this.#termState = undefined;
@@ -121,7 +123,7 @@ export class DigestComparison {
   }
 
   /** Returns, once, a round that still has no majority after `compareRetryMs`. Later reports still count. */
-  takeDispute(nowMs: number): Dispute | undefined {
+  takeDispute(nowMs: ActiveTime): Dispute | undefined {
     const round = this.#round;
     if (round === undefined || nowMs - (this.#termState?.roundStartMs ?? nowMs) < compareRetryMs) return undefined;
     if (round.disputed || isUnanimous(round) || this.#majorityDigest(round) !== undefined) return undefined;
@@ -135,7 +137,7 @@ export class DigestComparison {
    * sends no digests, and neither does a member that waits for a snapshot. While our digest is contradicted, the timeout counts only if
    * no competing state is left.
    */
-  maySendSnapshot(nowMs: number): boolean {
+  maySendSnapshot(nowMs: ActiveTime): boolean {
     const termState = this.#termState;
     if (termState === undefined || (termState.ownStatus === 'contradicted' && !this.#hasNoCompetingState(termState)))
       return false;

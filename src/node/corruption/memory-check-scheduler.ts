@@ -2,7 +2,9 @@
  * Schedules the verification of the in-memory state against its running checksums (`MemoryCheck`). It runs in small steps, periodically and
  * whenever members report different checksums.
  */
+
 import { memoryCheckEveryMs, memoryCheckVersionsMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { MemoryCheck } from '../../store/mvcc/memory-check.ts';
 
@@ -15,16 +17,16 @@ export interface MemoryCheckOptions {
 export class MemoryCheckScheduler {
   readonly #options: MemoryCheckOptions;
   #running: MemoryCheck | undefined;
-  #dueMs: number;
+  #nextCheckMs: ActiveTime;
 
   constructor(options: MemoryCheckOptions = { intervalMs: memoryCheckEveryMs, versionsMax: memoryCheckVersionsMax }) {
     this.#options = options;
-    this.#dueMs = options.intervalMs;
+    this.#nextCheckMs = addMs(TIME_ZERO, options.intervalMs);
   }
 
   /** Starts a check with the next step, or after the one that is running. */
   scheduleNow(): void {
-    this.#dueMs = 0;
+    this.#nextCheckMs = TIME_ZERO;
   }
 
   /** Abandons the running check, because the state was replaced. */
@@ -33,10 +35,10 @@ export class MemoryCheckScheduler {
   }
 
   /** Call once per tick. Returns false if the memory is corrupt. */
-  step(machine: StateMachine, nowMs: number): boolean {
+  step(machine: StateMachine, nowMs: ActiveTime): boolean {
     if (this.#running === undefined) {
-      if (nowMs < this.#dueMs) return true;
-      this.#dueMs = nowMs + this.#options.intervalMs;
+      if (nowMs < this.#nextCheckMs) return true;
+      this.#nextCheckMs = addMs(nowMs, this.#options.intervalMs);
       this.#running = machine.startMemoryCheck();
       if (this.#running === undefined) return false;
     }

@@ -1,4 +1,5 @@
 /** Measures the latency of a sequence of writes, including the unfinished one. `Health` (`health.ts`) samples it for each report. */
+import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 
 /** The disk counts as slow between writes if this many writes in a row were slow. */
 const recentWrites = 3;
@@ -7,8 +8,8 @@ const forgetAfterMs = 60_000;
 
 export class DiskLatency {
   /** When the unfinished write began, and when the last completed write ended. */
-  #startedMs: number | undefined;
-  #finishedMs = 0;
+  #startedMs: ActiveTime | undefined;
+  #finishedMs: ActiveTime = TIME_ZERO;
   /** The durations of the last writes, as a ring. */
   readonly #recentMs = new Float64Array(recentWrites);
   #writes = 0;
@@ -16,11 +17,11 @@ export class DiskLatency {
   #longestMs = 0;
 
   /** Does nothing while a write is unfinished. */
-  writeStarted(nowMs: number): void {
+  writeStarted(nowMs: ActiveTime): void {
     this.#startedMs ??= nowMs;
   }
 
-  writeFinished(nowMs: number): void {
+  writeFinished(nowMs: ActiveTime): void {
     const tookMs = this.pendingMs(nowMs);
     this.#recentMs[this.#writes++ % recentWrites] = tookMs;
     this.#longestMs = Math.max(this.#longestMs, tookMs);
@@ -29,7 +30,7 @@ export class DiskLatency {
   }
 
   /** The age of the unfinished write, or 0. */
-  pendingMs(nowMs: number): number {
+  pendingMs(nowMs: ActiveTime): number {
     return nowMs - (this.#startedMs ?? nowMs);
   }
 
@@ -43,7 +44,7 @@ export class DiskLatency {
    * the last `recentWrites` writes. The third keeps a consistently slow disk from appearing fast while it is idle. If the
    * unfinished write directly follows another, the third is that one's duration, so that a busy disk does not appear fast either.
    */
-  takeSample(nowMs: number): number {
+  takeSample(nowMs: ActiveTime): number {
     const isBackToBack = this.#startedMs === this.#finishedMs;
     const expectedMs = isBackToBack
       ? (this.#recentMs[(this.#writes - 1) % recentWrites] ?? 0)

@@ -6,7 +6,9 @@
  * requests, so that its clients try another. A slow or lagging leader gives up leadership. Followers replace a leader that does not
  * respond to them. Safety depends on none of them. Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
+
 import type { LessorClock } from '../../lessor/primary/clock.ts';
+import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -72,11 +74,11 @@ export class Health {
   readonly #peers = new Map<MemberId, PeerHealth>();
   #intervalEndMs = 0;
   /** Since when this member has known, as the leader of `term`, that a follower is ahead of it in applying. */
-  #behind = { term: 0, sinceMs: 0 };
+  #behind: { term: number; sinceMs: ActiveTime } = { term: 0, sinceMs: TIME_ZERO };
   #latency: Latency = { diskMs: 0, linkMs: 0 };
-  #cutOffSinceMs: number | undefined;
+  #cutOffSinceMs: ActiveTime | undefined;
   /** When this member stops being cut off, if its links stay slow but working. */
-  #recoveredAtMs = 0;
+  #recoveredAtMs: ActiveTime = TIME_ZERO;
 
   constructor(options: NodeOptions, raft: Raft, ports: Ports, clock: Clock, state: ReportedState) {
     this.#state = state;
@@ -226,7 +228,7 @@ export class Health {
     const { nowMs } = this.#clock;
     if (this.#isPartitioned() || this.#hasHungDisk()) {
       this.#cutOffSinceMs ??= nowMs;
-      this.#recoveredAtMs = nowMs + recoveryTimeouts * this.#timeoutMs;
+      this.#recoveredAtMs = addMs(nowMs, recoveryTimeouts * this.#timeoutMs);
     } else if (nowMs >= this.#recoveredAtMs || this.#hasFastLinks()) this.#cutOffSinceMs = undefined;
   }
 

@@ -4,6 +4,7 @@
  * Invariants (docs/internals/invariants.md): V13 (leases survive one faulty member).
  */
 
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -56,7 +57,7 @@ export class SlowLeaderDetector {
   }
 
   /** Call whenever this member sends its periodic health reports. */
-  check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>, nowMs: number): void {
+  check(own: Latency, isDiskIdle: boolean, peers: ReadonlyMap<MemberId, PeerHealth>, nowMs: ActiveTime): void {
     const raft = this.#raft;
     const commitDelayMs = this.#commitDelay.measureMs(raft, nowMs);
     if (this.#cooldown > 0) this.#cooldown--;

@@ -3,6 +3,7 @@
  * entry at a time.
  */
 
+import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Index } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 
@@ -12,12 +13,12 @@ const backlogBytesMin = 32 * 1024;
 export class CommitDelay {
   /** The entry that is being timed, and since when. */
   #index: Index = 0;
-  #sinceMs = 0;
+  #sinceMs: ActiveTime = TIME_ZERO;
   /** How long the previous one took. */
   #previousMs = 0;
 
   /** Returns the current delay, or 0 without a backlog. It is as precise as the calls are frequent. */
-  measureMs({ commit, lastIndex, uncommittedBytes }: Raft, nowMs: number): number {
+  measureMs({ commit, lastIndex, uncommittedBytes }: Raft, nowMs: ActiveTime): number {
     const hasBacklog = uncommittedBytes >= backlogBytesMin;
     if (!hasBacklog || commit >= this.#index) {
       this.#previousMs = hasBacklog && this.#index > 0 ? nowMs - this.#sinceMs : 0;

@@ -5,7 +5,9 @@
  * After responding, the leader therefore waits up to 1 ms for as many commands as it just completed or had queued, up to a limit. It waits
  * only if the expected commands arrived in most of the recent waits. A single client never waits, nor do the leader's own commands.
  */
+
 import { gatherCommandsMax, gatherFreshMsMax, gatherMsMax, gatherTurnsMax } from '../../base/limits.ts';
+import { type ActiveTime, DISTANT_PAST } from '../../lessor/primary/time.ts';
 import type { Ports } from '../ports.ts';
 
 /** Weight of the latest wait in `#successRate`, a moving average. */
@@ -15,7 +17,7 @@ const probeInterval = 32;
 
 export class GroupCommit {
   readonly #ports: Pick<Ports, 'wakeIn'>;
-  #respondedAtMs = Number.NEGATIVE_INFINITY;
+  #respondedAtMs: ActiveTime = DISTANT_PAST;
   /** The number of commands to wait for. */
   #expected = 0;
   /** Share of recent waits in which the expected commands arrived. */
@@ -23,7 +25,7 @@ export class GroupCommit {
   #responseBatches = 0;
   #isEnabled = true;
   /** Start of the current wait; undefined without one. */
-  #waitStartMs: number | undefined;
+  #waitStartMs: ActiveTime | undefined;
   /** Turns in the current wait. */
   #turns = 0;
 
@@ -32,14 +34,14 @@ export class GroupCommit {
   }
 
   /** Records that this turn applied `count` client commands while `waiting` others were queued. */
-  onResponded(count: number, waiting: number, nowMs: number): void {
+  onResponded(count: number, waiting: number, nowMs: ActiveTime): void {
     this.#respondedAtMs = nowMs;
     this.#expected = Math.min(count + waiting, gatherCommandsMax);
     this.#isEnabled = this.#successRate >= 0.5 || ++this.#responseBatches % probeInterval === 0;
   }
 
   /** Whether to propose the waiting commands in this turn. If not, schedules a turn for the end of the wait. */
-  shouldPropose(waiting: number, nowMs: number): boolean {
+  shouldPropose(waiting: number, nowMs: ActiveTime): boolean {
     const isComplete = waiting >= this.#expected;
     if (this.#waitStartMs === undefined) {
       if (isComplete || !this.#isEnabled || nowMs - this.#respondedAtMs > gatherFreshMsMax) return true;

@@ -9,6 +9,7 @@
  * A *query* is a renewal or a time-to-live request. Most wait for a *round* of ReadIndex heartbeats, and a *ticket* is the number of the
  * ReadIndex request. A *turn* is one iteration of the Raft loop. A *slot* is a lease's row in the table, and a *stamp* its version number.
  */
+
 import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { extrasDataFormat } from '../../base/data-format.ts';
@@ -18,6 +19,14 @@ import type { LessorClock } from '../../lessor/primary/clock.ts';
 import { defaultPrimaryLimits, type PrimaryLimits } from '../../lessor/primary/limits.ts';
 import { type AddressedResponse, isPrimaryCommand, Primary } from '../../lessor/primary/primary.ts';
 import type { LeaseQuery } from '../../lessor/primary/query-queue.ts';
+import {
+  type ActiveTime,
+  addMs,
+  DISTANT_PAST,
+  type DueTime,
+  type LeaseTime,
+  TIME_ZERO,
+} from '../../lessor/primary/time.ts';
 import { decodeMembership } from '../../raft/confchange/membership.ts';
 import type { Entry, Index, MemberId, Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -44,12 +53,12 @@ class ReceivedQuery implements QueryKey, LeaseQuery<QueryKey> {
   readonly kind: 'keepAlive' | 'timeToLive';
   readonly id: LeaseId;
   /** When the query reached the primary. A renewed TTL counts from this time. */
-  receiptMs: number;
+  receiptMs: LeaseTime;
   ticket = 0;
   readIndex: Index | undefined = undefined;
   arrival = 0;
 
-  constructor(member: MemberId, boot: number, { seq, kind, id }: PeerQuery, receiptMs: number) {
+  constructor(member: MemberId, boot: number, { seq, kind, id }: PeerQuery, receiptMs: LeaseTime) {
     this.member = member;
     this.boot = boot;
     this.seq = seq;
@@ -87,7 +96,7 @@ export class LeaderTasks {
   readonly #sweepScheduler: SweepScheduler;
   readonly #historyLimit: HistoryLimit;
   readonly #commitDelay = new CommitDelay();
-  #nextFormatCheckMs = Number.NEGATIVE_INFINITY;
+  #nextFormatCheckMs: ActiveTime = DISTANT_PAST;
   #nextFreezeCheckMs = Number.NEGATIVE_INFINITY;
   /** Queries that have no round yet, because they arrived before promotion or since the last turn. */
   #inbox: ReceivedQuery[] = [];
@@ -97,7 +106,7 @@ export class LeaderTasks {
   #ttlsSentAt: Index | undefined;
   /** `Raft.rejoinCount` at the last repeat of checkpoints, or undefined if they have not been repeated since the promotion. */
   #rejoinCount: number | undefined;
-  #nextRepeatMs = 0;
+  #nextRepeatMs: DueTime = TIME_ZERO;
   /**
    * `Lessor.lastStamp` before the current entry, so leases that the entry grants have a higher stamp. A transaction may name an existing
    * lease without granting it, and must not restart that lease's TTL (L4).
@@ -164,7 +173,7 @@ export class LeaderTasks {
   scheduleWake(ports: Pick<Ports, 'wakeIn'>): void {
     const { nowMs, dueMs } = this.#clock;
     if (this.primary.hasClearRequests) ports.wakeIn(0);
-    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(dueMs + this.#options.tickMs);
+    const deadlineMs = this.#isFrozen() ? undefined : this.primary.nextDueMs(addMs(dueMs, this.#options.tickMs));
     if (deadlineMs !== undefined) ports.wakeIn(Math.max(0, deadlineMs - dueMs));
     const sweepMs = this.#sweepScheduler.dueInMs(nowMs);
     if (sweepMs !== undefined) ports.wakeIn(sweepMs);
@@ -291,7 +300,7 @@ export class LeaderTasks {
     if (this.#raft.rejoinCount !== this.#rejoinCount && dueMs >= this.#nextRepeatMs) {
       this.primary.repeatCheckpoints(dueMs);
       this.#rejoinCount = this.#raft.rejoinCount;
-      this.#nextRepeatMs = dueMs + repeatIntervalMs;
+      this.#nextRepeatMs = addMs(dueMs, repeatIntervalMs);
     }
     const maintenance =
       this.#checkpointFreeze() ??
@@ -332,11 +341,11 @@ export class LeaderTasks {
    * Returns the command that upgrades a new cluster to this release's data format, once all members are connected and support it. An
    * existing cluster is upgraded only by the first command that needs the format, and can be downgraded until then (docs/decisions/0037).
    */
-  #upgradeFormat(peers: Ports['peers'], nowMs: number): Command | undefined {
+  #upgradeFormat(peers: Ports['peers'], nowMs: ActiveTime): Command | undefined {
     const format = extrasDataFormat;
     if (this.#options.isNew !== true || nowMs < this.#nextFormatCheckMs) return undefined;
     if (this.#machine.scalars.get('format') >= format) return undefined;
-    this.#nextFormatCheckMs = nowMs + retryMs;
+    this.#nextFormatCheckMs = addMs(nowMs, retryMs);
     const members = decodeMembership(this.#machine.configuration)?.members ?? [];
     const supportsFormat = (id: MemberId): boolean =>
       id === this.#raft.id || peers.supportedFormat === undefined || (peers.supportedFormat(id) ?? 0) >= format;

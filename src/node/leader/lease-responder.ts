@@ -3,7 +3,9 @@
  *
  * A response names the boot (process run) that sent the query, because sequence numbers start again after a restart.
  */
+
 import type { AddressedResponse, LeaseResponse } from '../../lessor/primary/primary.ts';
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import type { MemberId, Term } from '../../raft/entry.ts';
 import type { NodeOptions } from '../options.ts';
 import type { PeerResponse } from '../peer-message.ts';
@@ -25,7 +27,7 @@ export class LeaseResponder {
   }
 
   /** Rejects queries so that they are retried, because leadership was lost before they were served. */
-  sendUnavailable(keys: readonly QueryKey[], term: Term, nowMs: number): void {
+  sendUnavailable(keys: readonly QueryKey[], term: Term, nowMs: ActiveTime): void {
     if (keys.length === 0) return;
     const batches: Batch[] = [];
     for (const key of keys) {

@@ -2,7 +2,9 @@
  * Schedules `sweep` commands, each of which removes a bounded part of the versions that a compaction made obsolete. They are proposed one
  * at a time, with pauses for other work. Sweeps are idempotent, and a new leader continues from the replicated position of the last one.
  */
+
 import { sweepBytesMax, sweepChangesMax, sweepEveryMs } from '../../base/limits.ts';
+import { type ActiveTime, DISTANT_PAST } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { Sweep } from '../../store/commands/command.ts';
@@ -13,14 +15,14 @@ export class SweepScheduler {
   #term: Term = 0;
   /** The last sweep proposed in `#term`, possibly not yet applied. */
   #proposed: Sweep | undefined;
-  #proposedAtMs = Number.NEGATIVE_INFINITY;
+  #proposedAtMs: ActiveTime = DISTANT_PAST;
 
   constructor(machine: StateMachine) {
     this.#machine = machine;
   }
 
   /** Returns the command to propose, if one is due. */
-  decide(term: Term, nowMs: number): Sweep | undefined {
+  decide(term: Term, nowMs: ActiveTime): Sweep | undefined {
     const { position } = this.#machine.compaction;
     if (position === undefined) return undefined;
     if (term !== this.#term) this.reset();
@@ -35,7 +37,7 @@ export class SweepScheduler {
   }
 
   /** Time until the next sweep is due; undefined if none is left, or the last one is not applied yet. */
-  dueInMs(nowMs: number): number | undefined {
+  dueInMs(nowMs: ActiveTime): number | undefined {
     if (this.#machine.compaction.position === undefined || this.#proposed !== undefined) return undefined;
     const remainingMs = this.#proposedAtMs + sweepEveryMs - nowMs;
     // An overdue sweep could not be proposed, and waits for the next tick.

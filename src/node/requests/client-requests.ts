@@ -4,6 +4,7 @@
  * Every request gets a response. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import { type Index, NO_MEMBER, type Term } from '../../raft/entry.ts';
 import type { Raft } from '../../raft/raft.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
@@ -48,7 +49,7 @@ export class ClientRequests {
   }
 
   /** Queues or rejects a request other than a command. */
-  submit(input: NonCommandInput, nowMs: number): void {
+  submit(input: NonCommandInput, nowMs: ActiveTime): void {
     if (input.type === 'leaseQueries') this.leaseQueries.submitBatch(input, this.#rejectReason, nowMs);
     else if (this.#rejectReason !== undefined) input.reply({ type: 'unavailable', reason: this.#rejectReason });
     else if (input.type === 'barrier') this.reads.submit(input.timeoutMs, input.reply, nowMs);
@@ -58,7 +59,7 @@ export class ClientRequests {
   }
 
   /** Redirects lease queries if the leader has changed since the last call. Returns whether it has. */
-  syncLeader({ term, leader }: Raft, nowMs: number): boolean {
+  syncLeader({ term, leader }: Raft, nowMs: ActiveTime): boolean {
     if (term === this.#term && leader === this.#leader) return false;
     this.#term = term;
     this.#leader = leader;
@@ -67,7 +68,7 @@ export class ClientRequests {
   }
 
   /** Makes one ReadIndex request for all new read barriers and lease queries, and gives them its number (the ticket). */
-  requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: number): void {
+  requestRound(raft: Raft, leaderTasks: LeaderTasks, nowMs: ActiveTime): void {
     if (leaderTasks.leaderTerm !== undefined)
       for (const query of this.leaseQueries.takeUnsent(leaderTasks.leaderTerm, nowMs))
         leaderTasks.submitQuery(raft.id, this.#boot, query);
@@ -79,7 +80,7 @@ export class ClientRequests {
   }
 
   /** Handles the leader's reply to forwarded requests, unless they were sent before this process started. */
-  handleLeaderResponse(message: ForwardRejection | ForwardReplies, nowMs: number): void {
+  handleLeaderResponse(message: ForwardRejection | ForwardReplies, nowMs: ActiveTime): void {
     if (message.boot !== this.#boot) return;
     if (message.type === 'forwardRejection') this.proposals.reject(message.seqs, message.term, message.reason);
     else for (const response of message.responses) this.leaseQueries.onResponse(response, nowMs);
@@ -92,7 +93,7 @@ export class ClientRequests {
   }
 
   /** Fails requests that have timed out. */
-  expire(nowMs: number, { leader, role }: Raft, machine: StateMachine): void {
+  expire(nowMs: ActiveTime, { leader, role }: Raft, machine: StateMachine): void {
     const hasLeader = leader !== NO_MEMBER;
     this.proposals.expire(nowMs, hasLeader, machine.commandsInProgress);
     this.reads.expire(nowMs, hasLeader);
@@ -101,7 +102,7 @@ export class ClientRequests {
   }
 
   /** Fails the requests that clients can safely retry elsewhere, because this member has been unable to serve for `cutOffMs`. */
-  failWhileCutOff(cutOffMs: number, nowMs: number): void {
+  failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     this.reads.failWhileCutOff(nowMs);
     this.leaseQueries.failWhileCutOff(cutOffMs, nowMs);
   }

@@ -2,14 +2,16 @@
  * Holds requests with etcd's `CompactionRequest.physical` until the compacted versions are gone from this member's memory and backend.
  * Other members may lag, and LevelDB shrinks its files later. Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
+
 import { waitingRequestsMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { Index } from '../../raft/entry.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { BarrierResponse, RejectReason } from './response.ts';
 
 interface Waiter {
   readonly revision: number;
-  deadlineMs: number;
+  deadlineMs: ActiveTime;
   readonly reply: (response: BarrierResponse) => void;
   /** The applied index at which the versions were gone from memory. The backend must reach it. */
   index: Index | undefined;
@@ -22,9 +24,9 @@ export class CompactionWaits {
     return this.#waiting.length;
   }
 
-  submit(revision: number, timeoutMs: number, reply: (response: BarrierResponse) => void, nowMs: number): void {
+  submit(revision: number, timeoutMs: number, reply: (response: BarrierResponse) => void, nowMs: ActiveTime): void {
     if (this.#waiting.length >= waitingRequestsMax) reply({ type: 'unavailable', reason: 'overloaded' });
-    else this.#waiting.push({ revision, deadlineMs: nowMs + timeoutMs, reply, index: undefined });
+    else this.#waiting.push({ revision, deadlineMs: addMs(nowMs, timeoutMs), reply, index: undefined });
   }
 
   /** Responds to the requests whose compaction is complete. */
@@ -37,10 +39,10 @@ export class CompactionWaits {
   }
 
   extendDeadlines(ms: number): void {
-    for (const waiter of this.#waiting) waiter.deadlineMs += ms;
+    for (const waiter of this.#waiting) waiter.deadlineMs = addMs(waiter.deadlineMs, ms);
   }
 
-  expire(nowMs: number): void {
+  expire(nowMs: ActiveTime): void {
     this.#complete(({ deadlineMs }) => (nowMs < deadlineMs ? undefined : { type: 'unavailable', reason: 'timedOut' }));
   }
 

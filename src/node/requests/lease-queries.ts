@@ -8,6 +8,7 @@ import { append } from '../../base/collections/append.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { waitingRequestsMax } from '../../base/limits.ts';
 import type { LeaseResponse } from '../../lessor/primary/primary.ts';
+import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { PeerQuery, PeerResponse } from '../peer-message.ts';
@@ -45,22 +46,22 @@ export class LeaseQueries {
     id: LeaseId,
     timeoutMs: number,
     reply: (response: ClientLeaseResponse) => void,
-    nowMs: number,
+    nowMs: ActiveTime,
   ): void {
     const query = new ClientLeaseQuery(kind, id, { onResponse: (_query, response) => reply(response) });
-    this.#add(query, nowMs + timeoutMs, nowMs);
+    this.#add(query, addMs(nowMs, timeoutMs), nowMs);
   }
 
   /** Queues a batch of queries, or fails them all if `rejectReason` is set. */
-  submitBatch(batch: LeaseQueryBatch, rejectReason: RejectReason | undefined, nowMs: number): void {
-    const deadlineMs = nowMs + batch.timeoutMs;
+  submitBatch(batch: LeaseQueryBatch, rejectReason: RejectReason | undefined, nowMs: ActiveTime): void {
+    const deadlineMs = addMs(nowMs, batch.timeoutMs);
     for (const query of batch.take()) {
       if (rejectReason !== undefined) query.source.onResponse(query, { type: 'unavailable', reason: rejectReason });
       else this.#add(query, deadlineMs, nowMs);
     }
   }
 
-  #add(query: ClientLeaseQuery, deadlineMs: number, nowMs: number): void {
+  #add(query: ClientLeaseQuery, deadlineMs: ActiveTime, nowMs: ActiveTime): void {
     if (this.#pending.size >= waitingRequestsMax) {
       query.source.onResponse(query, { type: 'unavailable', reason: 'overloaded' });
       return;
@@ -73,7 +74,7 @@ export class LeaseQueries {
   }
 
   /** Returns all unsent queries in arrival order, and marks them as sent to the leader of `term`. */
-  takeUnsent(term: Term, nowMs: number): readonly PeerQuery[] {
+  takeUnsent(term: Term, nowMs: ActiveTime): readonly PeerQuery[] {
     const unsent = this.#unsent;
     this.#unsent = [];
     let anyDone = false;
@@ -86,7 +87,7 @@ export class LeaseQueries {
   }
 
   /** Handles a leader's response. Ignores late and duplicate ones. */
-  onResponse(response: PeerResponse, nowMs: number): void {
+  onResponse(response: PeerResponse, nowMs: ActiveTime): void {
     const { seq, type } = response;
     if (type === 'unavailable') this.retryLater(seq, nowMs);
     else if (type === 'gone') this.resolve(seq, { type });
@@ -100,7 +101,7 @@ export class LeaseQueries {
   }
 
   /** Schedules a retry of a query whose receiver was not the leader. */
-  retryLater(seq: number, nowMs: number): void {
+  retryLater(seq: number, nowMs: ActiveTime): void {
     const query = this.#pending.get(seq);
     if (query === undefined || query.sentTerm === 0) return;
     query.sentTerm = 0;
@@ -109,7 +110,7 @@ export class LeaseQueries {
   }
 
   /** Requeues the queries that were not sent in `leaderTerm`, which is undefined if no leader is known. */
-  onLeaderChanged(leaderTerm: Term | undefined, nowMs: number): void {
+  onLeaderChanged(leaderTerm: Term | undefined, nowMs: ActiveTime): void {
     this.#unsent.push(...this.#rejected.splice(0));
     for (const query of this.#pending.values())
       if (query.sentTerm !== 0 && query.sentTerm !== leaderTerm) this.#requeue(query, nowMs);
@@ -120,7 +121,7 @@ export class LeaseQueries {
    * Fails queries that have timed out. Queries to a remote leader can be lost, so those without a response are resent after a quarter of
    * an election timeout, or a whole one under load.
    */
-  expire(nowMs: number, hasLeader: boolean, isLeaderRemote: boolean): void {
+  expire(nowMs: ActiveTime, hasLeader: boolean, isLeaderRemote: boolean): void {
     const resendMs = this.#pending.size <= lightLoadQueriesMax ? this.#electionTimeoutMs / 4 : this.#electionTimeoutMs;
     let unchanged = true;
     for (const query of this.#pending.values()) {
@@ -144,7 +145,7 @@ export class LeaseQueries {
    * cluster for `cutOffMs`. As in etcd, renewals fail with "no leader" only after three election timeouts, because that error ends the
    * sessions of Go clients that require a leader.
    */
-  failWhileCutOff(cutOffMs: number, nowMs: number): void {
+  failWhileCutOff(cutOffMs: number, nowMs: ActiveTime): void {
     const reason = cutOffMs < 3 * this.#electionTimeoutMs ? 'timedOut' : 'noLeader';
     for (const query of this.#pending.values())
       if (nowMs - query.sinceMs >= this.#electionTimeoutMs / 10)
@@ -154,7 +155,7 @@ export class LeaseQueries {
 
   /** Extends the timeouts. Lost queries are still resent on time. */
   extendDeadlines(ms: number): void {
-    for (const query of this.#pending.values()) query.deadlineMs += ms;
+    for (const query of this.#pending.values()) query.deadlineMs = addMs(query.deadlineMs, ms);
   }
 
   failAll(reason: RejectReason): void {
@@ -163,7 +164,7 @@ export class LeaseQueries {
     this.#rejected = [];
   }
 
-  #requeue(query: ClientLeaseQuery, nowMs: number): void {
+  #requeue(query: ClientLeaseQuery, nowMs: ActiveTime): void {
     query.sentTerm = 0;
     query.sinceMs = nowMs;
     this.#unsent.push(query);

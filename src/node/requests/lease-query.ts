@@ -2,7 +2,9 @@
  * A client's renewal or time-to-live query, and batches of them. Callers subclass the query to add their own state, so that a renewal
  * allocates only one object.
  */
+
 import { append } from '../../base/collections/append.ts';
+import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
 import type { PeerQuery } from '../peer-message.ts';
@@ -20,11 +22,11 @@ export class ClientLeaseQuery implements PeerQuery {
   /** The fields from here on belong to `LeaseQueries` (`lease-queries.ts`). */
   seq = 0;
   /** When the request times out. This is not the lease's deadline. */
-  deadlineMs = 0;
+  deadlineMs: ActiveTime = TIME_ZERO;
   /** The term of the leader that the query was sent to, or 0 if it is unsent. */
   sentTerm: Term = 0;
   /** When the query was last queued or sent. The waits for a leader and for a response count from this time. */
-  sinceMs = 0;
+  sinceMs: ActiveTime = TIME_ZERO;
   isDone = false;
 
   constructor(kind: 'keepAlive' | 'timeToLive', id: LeaseId, source: QuerySource) {

@@ -11,6 +11,7 @@
 import { assert } from '../../base/assert.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { waitingBytesMax, waitingRequestsMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { MemberId, Term } from '../../raft/entry.ts';
 import type { Caller } from '../../store/commands/caller.ts';
 import { encodeCommand } from '../../store/commands/codec.ts';
@@ -30,12 +31,12 @@ export interface Proposal {
   /** The size counted against `waitingBytesMax`. The encoded size is capped, so that one huge command does not fill the queue. */
   readonly countedBytes: number;
   readonly reply: (response: ProposalResponse) => void;
-  deadlineMs: number;
+  deadlineMs: ActiveTime;
   sentTerm: Term;
   /** The term in which this member, as the leader, last found space for the command. */
   spaceTerm: Term | undefined;
   /** When the command last became unsent. `extendDeadlines` moves it forward. */
-  queuedAtMs: number;
+  queuedAtMs: ActiveTime;
 }
 
 export class Proposals {
@@ -68,7 +69,7 @@ export class Proposals {
     command: Command,
     timeoutMs: number,
     reply: (response: ProposalResponse) => void,
-    nowMs: number,
+    nowMs: ActiveTime,
     caller?: Caller,
     rewrittenBytes = 0,
   ): void {
@@ -85,7 +86,7 @@ export class Proposals {
       encoded,
       countedBytes: Math.min(encoded.length, waitingBytesMax / 4) + rewrittenBytes,
       reply,
-      deadlineMs: nowMs + timeoutMs,
+      deadlineMs: addMs(nowMs, timeoutMs),
       sentTerm: UNSENT,
       spaceTerm: undefined,
       queuedAtMs: nowMs,
@@ -139,7 +140,7 @@ export class Proposals {
   }
 
   /** Requeues the commands sent in terms before `term`. Now that an entry of `term` is applied, they can never commit. */
-  onTermApplied(term: Term, nowMs: number): void {
+  onTermApplied(term: Term, nowMs: ActiveTime): void {
     for (const proposal of this.#waiting.values()) {
       if (proposal.sentTerm === UNSENT || proposal.sentTerm >= term) continue;
       proposal.sentTerm = UNSENT;
@@ -156,13 +157,13 @@ export class Proposals {
 
   extendDeadlines(ms: number): void {
     for (const proposal of this.#waiting.values()) {
-      proposal.deadlineMs += ms;
-      proposal.queuedAtMs += ms;
+      proposal.deadlineMs = addMs(proposal.deadlineMs, ms);
+      proposal.queuedAtMs = addMs(proposal.queuedAtMs, ms);
     }
   }
 
   /** Fails commands that have timed out, except those being applied, whose outcome is certain to come. */
-  expire(nowMs: number, hasLeader: boolean, applying: readonly OriginatedCommand[] = []): void {
+  expire(nowMs: ActiveTime, hasLeader: boolean, applying: readonly OriginatedCommand[] = []): void {
     const exempt = new Set<number>();
     for (const { origin } of applying) if (this.#isLocal(origin)) exempt.add(origin.seq);
     for (const proposal of this.#waiting.values()) {

@@ -3,15 +3,17 @@
  * round of heartbeats that began after the request, *and* this member has applied the round's read index (see `ReadState`).
  * Invariants (docs/internals/invariants.md): R12 (a quorum confirms linearizable reads), K1 (strict serializability).
  */
+
 import { waitingRequestsMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs } from '../../lessor/primary/time.ts';
 import type { Index, Term } from '../../raft/entry.ts';
 import type { ReadState } from '../../raft/types.ts';
 import type { BarrierResponse, RejectReason } from './response.ts';
 
 interface Barrier {
   readonly reply: (response: BarrierResponse) => void;
-  deadlineMs: number;
-  queuedAtMs: number;
+  deadlineMs: ActiveTime;
+  queuedAtMs: ActiveTime;
 }
 interface TicketedBarriers {
   readonly ticket: number;
@@ -42,13 +44,13 @@ export class ReadBarriers {
     return this.#count;
   }
 
-  submit(timeoutMs: number, reply: (response: BarrierResponse) => void, nowMs: number): void {
+  submit(timeoutMs: number, reply: (response: BarrierResponse) => void, nowMs: ActiveTime): void {
     if (this.#count >= waitingRequestsMax) {
       reply({ type: 'unavailable', reason: 'overloaded' });
       return;
     }
     this.#count++;
-    this.#queued.push({ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs });
+    this.#queued.push({ reply, deadlineMs: addMs(nowMs, timeoutMs), queuedAtMs: nowMs });
   }
 
   /** Adds a barrier that needs no round. It is not refused at the limit, because it times out at the next heartbeat. */
@@ -56,10 +58,14 @@ export class ReadBarriers {
     index: Index,
     term: Term,
     { timeoutMs, reply }: { readonly timeoutMs: number; readonly reply: () => void },
-    nowMs: number,
+    nowMs: ActiveTime,
   ): void {
     this.#count++;
-    this.#confirmed.push({ index, term, barriers: [{ reply, deadlineMs: nowMs + timeoutMs, queuedAtMs: nowMs }] });
+    this.#confirmed.push({
+      index,
+      term,
+      barriers: [{ reply, deadlineMs: addMs(nowMs, timeoutMs), queuedAtMs: nowMs }],
+    });
   }
 
   get needsTicket(): boolean {
@@ -79,7 +85,7 @@ export class ReadBarriers {
   }
 
   /** Requeues the unconfirmed barriers, whose tickets a leader change has invalidated. */
-  onRoundsLost(nowMs: number): void {
+  onRoundsLost(nowMs: ActiveTime): void {
     const lost = this.#inFlight.flatMap((group) => group.barriers);
     for (const barrier of lost) barrier.queuedAtMs = nowMs;
     this.#queued = [...lost, ...this.#queued];
@@ -98,12 +104,12 @@ export class ReadBarriers {
 
   extendDeadlines(ms: number): void {
     for (const barrier of this.#all()) {
-      barrier.deadlineMs += ms;
-      barrier.queuedAtMs += ms;
+      barrier.deadlineMs = addMs(barrier.deadlineMs, ms);
+      barrier.queuedAtMs = addMs(barrier.queuedAtMs, ms);
     }
   }
 
-  expire(nowMs: number, hasLeader: boolean): void {
+  expire(nowMs: ActiveTime, hasLeader: boolean): void {
     const timeout: FailureCheck = ({ deadlineMs }) => (nowMs < deadlineMs ? undefined : 'timedOut');
     this.#queued = this.#failSome(this.#queued, (barrier) =>
       !hasLeader && nowMs - barrier.queuedAtMs >= this.#electionTimeoutMs ? 'noLeader' : timeout(barrier),
@@ -112,7 +118,7 @@ export class ReadBarriers {
   }
 
   /** Call while this member is cut off from the cluster. Fails barriers after an election timeout, so that clients try another member. */
-  failWhileCutOff(nowMs: number): void {
+  failWhileCutOff(nowMs: ActiveTime): void {
     this.#failTicketed(({ queuedAtMs }) => (nowMs - queuedAtMs < this.#electionTimeoutMs ? undefined : 'noLeader'));
   }
 

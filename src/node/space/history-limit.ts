@@ -3,7 +3,9 @@
  * revision, and *history* is the rest of the state. The leader begins when history fills 90 % of the room that live data leaves, and
  * compacts in small steps until it fills 80 %. Invariants (docs/internals/invariants.md): S12 (history never stops writes).
  */
+
 import { sweepChangesMax } from '../../base/limits.ts';
+import { type ActiveTime, addMs, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { Compact } from '../../store/commands/command.ts';
 import type { Ports } from '../ports.ts';
@@ -34,7 +36,7 @@ export class HistoryLimit {
   #quotaBytes = Number.POSITIVE_INFINITY;
   #capacityBytes = Number.POSITIVE_INFINITY;
   #isStopped = false;
-  #period = { endMs: 0, capacityBytes: Number.POSITIVE_INFINITY };
+  #period: { endMs: ActiveTime; capacityBytes: number } = { endMs: TIME_ZERO, capacityBytes: Number.POSITIVE_INFINITY };
   /** Set while history is being reduced. Above `sizeBytesMax`, clients' commands wait for that. */
   #run: { readonly sizeBytesMax: number } | undefined;
   #isCommandInFlight = false;
@@ -45,15 +47,15 @@ export class HistoryLimit {
   }
 
   /** Call on every Raft tick. Without that, nothing is compacted. */
-  setBounds({ quotaBytes, capacityBytes, isStopped }: HistoryBounds, nowMs: number): void {
+  setBounds({ quotaBytes, capacityBytes, isStopped }: HistoryBounds, nowMs: ActiveTime): void {
     this.#quotaBytes = quotaBytes;
     this.#isStopped = isStopped;
     this.#capacityBytes = Math.max(this.#capacityBytes, capacityBytes);
     this.#period.capacityBytes = Math.max(this.#period.capacityBytes, capacityBytes);
-    if (this.#run !== undefined) this.#period.endMs = nowMs + capacityPeriodMs;
+    if (this.#run !== undefined) this.#period.endMs = addMs(nowMs, capacityPeriodMs);
     if (nowMs < this.#period.endMs) return;
     this.#capacityBytes = this.#period.capacityBytes;
-    this.#period = { endMs: nowMs + capacityPeriodMs, capacityBytes };
+    this.#period = { endMs: addMs(nowMs, capacityPeriodMs), capacityBytes };
   }
 
   /** Whether clients write faster than history is removed, so that their commands must wait. */

@@ -2,7 +2,9 @@
  * This member's own disk space and memory, as the host measures them. It keeps a *reserve* of each for deletes, revokes and expiry, and has
  * a *shortage* when less than that is free. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
+
 import { shortageEndMs, walSegmentBytes } from '../../base/limits.ts';
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import type { SpaceReport } from '../input.ts';
 import type { Shortage } from '../peer-message.ts';
 
@@ -26,9 +28,9 @@ export class LocalSpace {
   isDiskExhausted = false;
   /** The shortage according to the last measurement alone. */
   #measured: Shortage | undefined;
-  #hasMarginSinceMs: number | undefined;
+  #hasMarginSinceMs: ActiveTime | undefined;
 
-  onReport(report: SpaceReport, sizeBytes: number, nowMs: number): void {
+  onReport(report: SpaceReport, sizeBytes: number, nowMs: ActiveTime): void {
     const { freeBytes, reserveBytes, memoryLow = false, memorySpareBytes = Number.POSITIVE_INFINITY } = report;
     const spareBytes = Math.min(freeBytes - reserveBytes, memorySpareBytes);
     const marginBytes = marginRatio * reserveBytes;
@@ -44,7 +46,7 @@ export class LocalSpace {
     else this.#hasMarginSinceMs = undefined;
   }
 
-  tick(nowMs: number): void {
+  tick(nowMs: ActiveTime): void {
     if (nowMs - (this.#hasMarginSinceMs ?? nowMs) >= shortageEndMs) this.shortage = undefined;
   }
 

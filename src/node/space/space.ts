@@ -6,7 +6,9 @@
  * grow the state only if no majority has room, or the quota is full. Members then show a NOSPACE alarm. Deletes, revokes and expiry always
  * pass. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out), S12 (history never stops writes).
  */
+
 import { shortageEndMs } from '../../base/limits.ts';
+import type { ActiveTime } from '../../lessor/primary/time.ts';
 import { type MemberId, NO_MEMBER } from '../../raft/entry.ts';
 import { hasQuorum, isVoter } from '../../raft/quorum.ts';
 import type { Raft } from '../../raft/raft.ts';
@@ -55,7 +57,7 @@ export class Space {
   /** The tick of the last command that did not fit, or of this member's election if that is later. */
   #rejectionTick = 0;
   /** Since when this leader's alarm for the quota has had no cause. */
-  #freedSinceMs: number | undefined;
+  #freedSinceMs: ActiveTime | undefined;
   /** No leadership transfer starts before this tick. */
   #nextTransferTick = 0;
 
@@ -107,7 +109,7 @@ export class Space {
     return this.local.shortage !== undefined && this.#hasMajorityRoom && this.#raft.role !== 'leader';
   }
 
-  onSpaceReport(report: SpaceReport, nowMs: number): void {
+  onSpaceReport(report: SpaceReport, nowMs: ActiveTime): void {
     const { shortage } = this.local;
     this.local.onReport(report, this.#machine().sizeBytes, nowMs);
     this.#updateMajority();
@@ -128,7 +130,7 @@ export class Space {
     this.#setRejectedBytes(0);
   }
 
-  tick(nowMs: number): void {
+  tick(nowMs: ActiveTime): void {
     this.#ticks++;
     if (this.#raft.role !== 'leader') this.#rejectionTick = this.#ticks;
     this.local.tick(nowMs);
@@ -166,7 +168,7 @@ export class Space {
   }
 
   /** The delay lets a script that compacts and then disarms find the alarm, as it does on etcd. */
-  #clearQuotaAlarm(nowMs: number): void {
+  #clearQuotaAlarm(nowMs: ActiveTime): void {
     const isFreed = this.#raft.role === 'leader' && this.#rejectedBytes > 0 && this.#isQuotaFreed();
     this.#freedSinceMs = isFreed ? (this.#freedSinceMs ?? nowMs) : undefined;
     if (nowMs - (this.#freedSinceMs ?? nowMs) >= shortageEndMs) this.#setRejectedBytes(0);

@@ -13,7 +13,7 @@ import type { Identity } from '../datadir/identity.ts';
 import { pathExists } from '../fs/durable.ts';
 import { DiskBackend } from './backend.ts';
 import type { LoadedState } from './load.ts';
-import { type BackendReadResult, createBackend, type MemoryCheck, readBackend } from './open.ts';
+import { type BackendReadResult, type CapacityCheck, createBackend, readBackend } from './open.ts';
 import type { BackendQuarantine } from './quarantine.ts';
 
 /** A decision that `activateBackend` has yet to apply to the disk. */
@@ -31,7 +31,7 @@ export async function chooseBackend(
   log: LoadedLog,
   identity: WalIdentity,
   quarantine: BackendQuarantine,
-  checkMemory?: MemoryCheck,
+  checkMemory?: CapacityCheck,
 ): Promise<BackendChoice> {
   const reason = found.type === 'lost' ? found.reason : findLogMismatch(found.machine, log);
   if (reason === undefined) return found;

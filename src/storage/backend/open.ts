@@ -32,7 +32,7 @@ export interface LostBackend {
 }
 
 /** Throws if the backend does not fit into this process's memory. */
-export type MemoryCheck = (backend: DiskBackend) => Promise<void>;
+export type CapacityCheck = (backend: DiskBackend) => Promise<void>;
 
 export type BackendReadResult = IntactBackend | LostBackend;
 
@@ -57,7 +57,7 @@ export async function createBackend(directory: string, identity: WalIdentity): P
 export async function readBackend(
   directory: string,
   identity: WalIdentity,
-  checkMemory?: MemoryCheck,
+  checkMemory?: CapacityCheck,
   threads = new LoadThreads(),
 ): Promise<BackendReadResult> {
   try {
@@ -74,7 +74,7 @@ export async function readBackend(
 
 async function openBackend(
   directory: string,
-  checkMemory: MemoryCheck | undefined,
+  checkMemory: CapacityCheck | undefined,
   threads: LoadThreads,
 ): Promise<BackendReadResult> {
   let backend: DiskBackend | undefined;

@@ -32,7 +32,7 @@ export class PrimaryHarness {
 
   /** Promotes the primary in a new term. */
   lead(finishPromotion = true): this {
-    this.primary.promote(++this.term, { index: this.index, term: this.term - 1 }, this.nowMs);
+    this.primary.promote(++this.term, { index: this.index, term: this.term - 1 }, this.nowMs, this.nowMs);
     while (finishPromotion && !this.primary.continuePromotion(this.nowMs));
     this.primary.appliedTo(++this.index, this.nowMs);
     return this;

@@ -251,7 +251,7 @@ test('a transferred TTL is used only if the last log entry and the stamp match',
     harness.primary.remainingTtls.receiveTransfer(end, ttls, harness.nowMs);
     harness.nowMs += 100;
     harness.term = 9;
-    harness.primary.promote(9, before, harness.nowMs);
+    harness.primary.promote(9, before, harness.nowMs, harness.nowMs);
     expect(harness.primary.continuePromotion(harness.nowMs)).toBe(true);
     harness.nowMs += 301;
     expect(expiredIds(harness.decide())).toEqual(isUsed ? [1n] : []);
@@ -686,5 +686,5 @@ test('the commands of a turn are ordered as clears, checkpoints, expires', () =>
 test('dropping a client command or promoting twice fails an assertion', () => {
   const harness = new PrimaryHarness().lead();
   expect(() => harness.primary.onProposalDropped({ type: 'revoke', id: 1n })).toThrow('L13');
-  expect(() => harness.primary.promote(2, { index: 0, term: 0 }, 0)).toThrow('L3');
+  expect(() => harness.primary.promote(2, { index: 0, term: 0 }, 0, 0)).toThrow('L3');
 });

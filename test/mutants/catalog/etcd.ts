@@ -94,7 +94,11 @@ export const etcdMutants: readonly Mutant[] = [
         '    if (term === undefined) return [];\n    const mayExpire',
       ),
       edit('src/node/node.ts', 'this.#proposer.forward(nowMs);', 'this.#proposer.forward(nowMs, this.#leaderTasks);'),
-      edit(proposer, 'forward(nowMs: number): void {', 'forward(nowMs: number, leaderTasks: LeaderTasks): void {'),
+      edit(
+        proposer,
+        'forward(nowMs: ActiveTime): void {',
+        'forward(nowMs: ActiveTime, leaderTasks: LeaderTasks): void {',
+      ),
       edit(
         proposer,
         '    while (this.#proposals.unsent().length > 0) {\n',
@@ -127,8 +131,8 @@ export const etcdMutants: readonly Mutant[] = [
       edit(leaderTasks, '    if (this.#areResponsesPaused()) return [];\n', ''),
       edit(
         'src/lessor/primary/primary.ts',
-        'renewalDeadlineMs(nowMs + this.#options.graceMs,',
-        'renewalDeadlineMs(nowMs + 0 * this.#options.graceMs,',
+        'renewalDeadlineMs(addMs(leaseMs, this.#options.graceMs),',
+        'renewalDeadlineMs(leaseMs + 0 * this.#options.graceMs,',
       ),
     ],
     caughtBy: ['L1', 'R12', 'L2'],
@@ -161,7 +165,7 @@ export const etcdMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '  takeResponses(nowMs',
+        '  takeResponses(leaseMs',
         `  /** etcd's lessor.Renew, after the clear has failed. */
   blockedRenewals(): AddressedResponse<Key>[] {
     return this.#queries.blockedRenewals().map(({ key, id }) => {
@@ -170,7 +174,7 @@ export const etcdMutants: readonly Mutant[] = [
     });
   }
 
-  takeResponses(nowMs`,
+  takeResponses(leaseMs`,
       ),
       edit(
         'src/lessor/primary/query-queue.ts',

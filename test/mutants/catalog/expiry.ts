@@ -12,11 +12,11 @@ const proposer = 'src/node/proposer.ts';
 
 /** Stops the expiry clock during a long command. */
 const heldClock = [
-  edit(clock, '  #dueMs = 0;\n', '  #dueMs = 0;\n  isHeld = false;\n'),
+  edit(clock, '  #dueMs: DueTime = TIME_ZERO;\n', '  #dueMs: DueTime = TIME_ZERO;\n  isHeld = false;\n'),
   edit(
     clock,
-    'this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs());',
-    'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs());',
+    'this.#dueMs = Math.max(this.#dueMs, this.#leaseMs - this.#uncountedStallsMs()) as DueTime;',
+    'if (!this.isHeld) this.#dueMs = Math.min(this.#dueMs + 5 * elapsedMs, this.#leaseMs - this.#uncountedStallsMs()) as DueTime;',
   ),
   edit(
     'src/node/node.ts',
@@ -38,9 +38,9 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
+        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
         `    const grantedAtMs = (this.#table as unknown as { wallMs: number[] }).wallMs[slot] ?? Date.now();
-    expiry.track(slot, Math.max(1, this.#fallbackDeadlineMs(slot, nowMs) + grantedAtMs - Date.now()));
+    expiry.track(slot, Math.max(1, this.#fallbackDeadlineMs(slot, leaseMs) + grantedAtMs - Date.now()));
 `,
       ),
     ],
@@ -58,7 +58,7 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         expiry,
-        'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, Math.max(deadlineMs, this.#wheel.dueAt(slot)));',
+        'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));',
         `const dueMs = Math.max(deadlineMs, this.#wheel.dueAt(slot));
     this.#wheel.set(slot, Math.max(dueMs, 2 ** 46));
     clearTimeout(this.#timers.get(slot));
@@ -70,7 +70,7 @@ export const expiryMutants: readonly Mutant[] = [
     );`,
       ),
       edit(expiry, '  track(slot: number', '  #readMs = 0;\n  track(slot: number'),
-      edit(expiry, '    this.#restoreRequeued();\n', '    this.#readMs = nowMs;\n    this.#restoreRequeued();\n'),
+      edit(expiry, '    this.#restoreRequeued();\n', '    this.#readMs = dueMs;\n    this.#restoreRequeued();\n'),
     ],
     caughtBy: ['L1', 'L11'],
     searches: ['sim:leases', 'sim:usual'],
@@ -185,7 +185,11 @@ export const expiryMutants: readonly Mutant[] = [
     id: 'M45',
     what: 'deadlines outlive a demotion and are used again at the next promotion of the same member',
     edits: [
-      edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  #kept: LeaderState | undefined;\n'),
+      edit(
+        primary,
+        '  #dueMs: DueTime = TIME_ZERO;\n',
+        '  #dueMs: DueTime = TIME_ZERO;\n  #kept: LeaderState | undefined;\n',
+      ),
       edit(
         primary,
         '    this.#expiredDeadlinesMs = [];\n    this.#leaderState = undefined;\n',
@@ -193,8 +197,8 @@ export const expiryMutants: readonly Mutant[] = [
       ),
       edit(
         primary,
-        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs));\n',
-        '    expiry.track(slot, this.#kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, nowMs)));\n',
+        '    expiry.track(slot, transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs));\n',
+        '    expiry.track(slot, this.#kept?.expiry.deadlineMsOf(slot) || (transferredMs ?? this.#fallbackDeadlineMs(slot, leaseMs)));\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'L11'],
@@ -271,7 +275,7 @@ export const expiryMutants: readonly Mutant[] = [
   {
     id: 'E5',
     what: 'the TTL of a renewal that waited for an entry counts from its arrival',
-    edits: [edit(primary, 'query.hasWaited === true ? nowMs : receiptMs', 'receiptMs')],
+    edits: [edit(primary, 'query.hasWaited === true ? leaseMs : receiptMs', 'receiptMs')],
     caughtBy: ['L12'],
     searches: ['scenario:renewal-outwaits-ttl'],
   },

@@ -7,13 +7,13 @@ const leaseApply = 'src/lessor/apply.ts';
 const noRescheduleAfterSkip = [
   edit(
     checkpoints,
-    '      this.#wheel.set(slot, nowMs + checkpointIntervalMs(grantedMs));\n',
+    '      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));\n',
     '      this.#wheel.take(slot);\n',
   ),
   edit(
     checkpoints,
     "      this.#decisions.add(slot, 'checkpoint', stamp);\n",
-    "      this.#decisions.add(slot, 'checkpoint', stamp);\n      this.#wheel.set(slot, nowMs + checkpointIntervalMs(grantedMs));\n",
+    "      this.#decisions.add(slot, 'checkpoint', stamp);\n      this.#wheel.set(slot, addMs(dueMs, checkpointIntervalMs(grantedMs)));\n",
   ),
 ];
 
@@ -113,12 +113,12 @@ export const leaseStateMutants: readonly Mutant[] = [
       ),
       edit(
         checkpoints,
-        '    this.#schedule(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));\n',
-        '    if (this.#wheel.dueAt(slot) === 0) this.#schedule(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));\n',
+        '    this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));\n',
+        '    if (this.#wheel.dueAt(slot) === 0) this.#schedule(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));\n',
       ),
       edit(
         checkpoints,
-        'this.#wheel.postpone(slot, receiptMs + firstCheckpointDelayMs(this.#table.grantedMsAt(slot)));',
+        'this.#wheel.postpone(slot, addMs(receiptMs, firstCheckpointDelayMs(this.#table.grantedMsAt(slot))));',
         'if (receiptMs < 0) this.#wheel.postpone(slot, receiptMs);',
       ),
     ],

@@ -40,7 +40,7 @@ export const modelMutants: readonly Mutant[] = [
       edit(
         leaderTasks,
         '  syncRole(): readonly QueryKey[] {\n',
-        '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs);\n      this.#isPromoting = true;\n    }\n',
+        '  syncRole(): readonly QueryKey[] {\n    if (this.leaderTerm !== undefined && this.primary.term === undefined) {\n      this.primary.promote(this.leaderTerm, { index: 0, term: 0 }, this.#clock.leaseMs, this.#clock.dueMs);\n      this.#isPromoting = true;\n    }\n',
       ),
     ],
     caughtBy: ['L1', 'L3', 'R12', 'L13'],

@@ -65,7 +65,7 @@ export const regressionMutants: readonly Mutant[] = [
     bug(
       'a member that was cut off serves again as soon as one slow round trip succeeds',
       'V13',
-      edit('src/node/health/health.ts', 'nowMs + recoveryTimeouts * this.#timeoutMs', 'nowMs'),
+      edit('src/node/health/health.ts', 'addMs(nowMs, recoveryTimeouts * this.#timeoutMs)', 'nowMs'),
     ),
   ),
   pair(

@@ -46,17 +46,17 @@ export const remainingTtlMutants: readonly Mutant[] = [
       edit(
         remainingTtls,
         'this.#checkpointedAtMs.get(slot) || this.#loadedAtMs, this',
-        'Math.max(nowMs, this.#checkpointedAtMs.get(slot)), this',
+        'Math.max(leaseMs, this.#checkpointedAtMs.get(slot)), this',
       ),
       edit(
         remainingTtls,
-        'checkpointDeadlineMs(slot: number): number {',
-        'checkpointDeadlineMs(slot: number, nowMs: number): number {',
+        'checkpointDeadlineMs(slot: number): LeaseTime {',
+        'checkpointDeadlineMs(slot: number, leaseMs: LeaseTime): LeaseTime {',
       ),
       edit(
         primary,
         'this.remainingTtls.checkpointDeadlineMs(slot)',
-        'this.remainingTtls.checkpointDeadlineMs(slot, nowMs)',
+        'this.remainingTtls.checkpointDeadlineMs(slot, leaseMs)',
       ),
     ],
     caughtBy: ['L4', 'L7'],

@@ -11,7 +11,7 @@ const proposer = 'src/node/proposer.ts';
 const decreasingDeadline = [
   edit(
     expiry,
-    'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, Math.max(deadlineMs, this.#wheel.dueAt(slot)));',
+    'if (this.#wheel.has(slot)) this.#wheel.postpone(slot, deadlineMs);\n    else this.#wheel.set(slot, laterOf(deadlineMs, this.#wheel.dueAt(slot)));',
     'this.#wheel.set(slot, deadlineMs);',
   ),
 ];
@@ -23,7 +23,11 @@ const noPostpone = edit(
 );
 /** Acknowledges a renewal once its clear is applied, without checking the conditions again. */
 const noRecheckAfterClear = [
-  edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  readonly #permitted = new Set<number>();\n'),
+  edit(
+    primary,
+    '  #dueMs: DueTime = TIME_ZERO;\n',
+    '  #dueMs: DueTime = TIME_ZERO;\n  readonly #permitted = new Set<number>();\n',
+  ),
   edit(
     primary,
     "    assert(this.#table.remainingMsAt(slot) === 0, 'L6: a cleared lease must have no checkpoint');\n",
@@ -126,7 +130,11 @@ export const renewalMutants: readonly Mutant[] = [
         '    const to = this.#raft.leader;\n    if (to === NO_MEMBER) return;\n    const envelope',
         '    const to = this.#raft.leader;\n    this.#waiting = [];\n    if (to === NO_MEMBER) return;\n    const envelope',
       ),
-      edit(primary, '  #dueMs = 0;\n', '  #dueMs = 0;\n  waiting: Set<LeaseId> = new Set();\n'),
+      edit(
+        primary,
+        '  #dueMs: DueTime = TIME_ZERO;\n',
+        '  #dueMs: DueTime = TIME_ZERO;\n  waiting: Set<LeaseId> = new Set();\n',
+      ),
       edit(
         primary,
         'if (!leaderState.decisions.mayClearOrExpire(slot)) return false;',
