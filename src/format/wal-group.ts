@@ -14,6 +14,7 @@
 import { assert } from '../base/assert.ts';
 import { crc32Range } from '../base/binary/crc.ts';
 import { write64LE } from '../base/binary/int64.ts';
+import { defineLayout } from '../base/binary/layout.ts';
 import type { ScratchBuffer } from '../base/binary/scratch-buffer.ts';
 import { asBuffer } from '../base/bytes.ts';
 import type { Entry, HardState, LogBase, MemberId, Term } from '../raft/entry.ts';
@@ -21,10 +22,42 @@ import { readUint53, roundUpToPage, roundUpToSector, SECTOR_BYTES, writeUint53 }
 
 const GROUP_MAGIC = 0x70_75_72_47;
 const VOTE_MAGIC = 0x65_74_6f_56;
-const GROUP_HEADER_BYTES = 88;
-const CHAINED_HEADER_BYTES = 80;
-const RECORD_HEADER_BYTES = 28;
-const VOTE_COPY_BYTES = 48;
+
+/** Little-endian. `crc` covers the rest of the header, and the chain covers [`crcStart`, `chainEnd`). */
+const groupHeader = defineLayout({
+  magic: 4,
+  crc: 4,
+  crcStart: 0,
+  recordBytes: 4,
+  flags: 4,
+  number: 8,
+  segment: 4,
+  firstSegment: 4,
+  entryCount: 4,
+  chainBefore: 4,
+  term: 8,
+  vote: 8,
+  commit: 8,
+  baseIndex: 8,
+  baseTerm: 8,
+  chainEnd: 0,
+  chainAfter: 4,
+  offset: 4,
+});
+/** The entry's payload follows, and `crc` covers it too. */
+const recordHeader = defineLayout({ crc: 4, crcStart: 0, payloadBytes: 4, index: 8, term: 8, kind: 4 });
+const voteRecord = defineLayout({
+  magic: 4,
+  crc: 4,
+  crcStart: 0,
+  number: 8,
+  chainBefore: 4,
+  padding: 4,
+  term: 8,
+  vote: 8,
+  reserved: 8,
+});
+
 const FLAG_SEAL = 1;
 const FLAG_VOTE_COPY = 2;
 const FLAG_FILLED = 4;
@@ -80,8 +113,8 @@ export interface VoteCopy {
 
 /** Bytes that a group of these entries takes in a segment. */
 export function groupSizeBytes(entries: readonly Entry[], voteCopy: boolean): number {
-  let size = GROUP_HEADER_BYTES;
-  for (const entry of entries) size += RECORD_HEADER_BYTES + entry.payload.length;
+  let size = groupHeader.size;
+  for (const entry of entries) size += recordHeader.size + entry.payload.length;
   return roundUpToSector(size) + (voteCopy ? SECTOR_BYTES : 0);
 }
 
@@ -100,26 +133,26 @@ export function encodeGroup(fields: GroupFields, entries: readonly Entry[], buff
   const writeBytes = fields.filled ? roundUpToPage(fields.offset + sizeBytes) - fields.offset : sizeBytes;
   const bytes = buffer?.take(writeBytes) ?? Buffer.allocUnsafe(writeBytes);
   encodeHeader(bytes, 0, fields);
-  bytes.writeUInt32LE(entries.length, 32);
+  bytes.writeUInt32LE(entries.length, groupHeader.entryCount);
 
-  let end = GROUP_HEADER_BYTES;
+  let end = groupHeader.size;
   for (const entry of entries) {
-    bytes.writeUInt32LE(entry.payload.length, end + 4);
-    writeUint53(bytes, entry.index, end + 8);
-    writeUint53(bytes, entry.term, end + 16);
-    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + 24);
-    bytes.set(entry.payload, end + RECORD_HEADER_BYTES);
-    end += RECORD_HEADER_BYTES + entry.payload.length;
+    bytes.writeUInt32LE(entry.payload.length, end + recordHeader.payloadBytes);
+    writeUint53(bytes, entry.index, end + recordHeader.index);
+    writeUint53(bytes, entry.term, end + recordHeader.term);
+    bytes.writeUInt32LE(ENTRY_KINDS.indexOf(entry.kind) + 1, end + recordHeader.kind);
+    bytes.set(entry.payload, end + recordHeader.size);
+    end += recordHeader.size + entry.payload.length;
   }
   bytes.fill(0, end);
-  bytes.writeUInt32LE(end - GROUP_HEADER_BYTES, 8);
+  bytes.writeUInt32LE(end - groupHeader.size, groupHeader.recordBytes);
 
-  let chain = crc32Range(bytes, 8, CHAINED_HEADER_BYTES, fields.chainBefore);
-  let start = GROUP_HEADER_BYTES;
+  let chain = crc32Range(bytes, groupHeader.crcStart, groupHeader.chainEnd, fields.chainBefore);
+  let start = groupHeader.size;
   for (const entry of entries) {
-    const next = start + RECORD_HEADER_BYTES + entry.payload.length;
-    chain = crc32Range(bytes, start + 4, next, chain);
-    bytes.writeUInt32LE(chain, start);
+    const next = start + recordHeader.size + entry.payload.length;
+    chain = crc32Range(bytes, start + recordHeader.crcStart, next, chain);
+    bytes.writeUInt32LE(chain, start + recordHeader.crc);
     start = next;
   }
   writeHeaderChecksums(bytes, 0, chain, fields.key);
@@ -139,13 +172,13 @@ export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields,
   for (let next = start; start < bytes.length; start = next) {
     next = Math.min(start + 2 * SECTOR_BYTES, bytes.length);
     if (number === fields.number) encodeHeader(bytes, start, fields);
-    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + GROUP_HEADER_BYTES);
+    else bytes.copyWithin(start, start - 2 * SECTOR_BYTES, start - 2 * SECTOR_BYTES + groupHeader.size);
     const voteCopy = next - start > SECTOR_BYTES ? FLAG_VOTE_COPY : 0;
-    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + 12);
-    writeUint53(bytes, number, start + 16);
-    bytes.writeUInt32LE(chain, start + 36);
-    bytes.writeUInt32LE(offset + start, start + 84);
-    chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, chain);
+    bytes.writeUInt32LE(voteCopy + (start / SECTOR_BYTES) * 2 ** FILLER_DISTANCE_SHIFT, start + groupHeader.flags);
+    writeUint53(bytes, number, start + groupHeader.number);
+    bytes.writeUInt32LE(chain, start + groupHeader.chainBefore);
+    bytes.writeUInt32LE(offset + start, start + groupHeader.offset);
+    chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, chain);
     writeHeaderChecksums(bytes, start, chain, fields.key);
     number += 1;
   }
@@ -155,59 +188,70 @@ export function encodeFillers(bytes: Buffer, start: number, fields: GroupFields,
 /** Writes the header of a group without records, except for its checksums. */
 function encodeHeader(bytes: Buffer, start: number, fields: GroupFields): void {
   const { seal, voteCopy, filled, hardState, base } = fields;
-  bytes.writeUInt32LE(GROUP_MAGIC, start);
-  bytes.writeUInt32LE(0, start + 8);
+  bytes.writeUInt32LE(GROUP_MAGIC, start + groupHeader.magic);
+  bytes.writeUInt32LE(0, start + groupHeader.recordBytes);
   const flags = (seal ? FLAG_SEAL : 0) | (voteCopy ? FLAG_VOTE_COPY : 0) | (filled ? FLAG_FILLED : 0);
-  bytes.writeUInt32LE(flags, start + 12);
-  writeUint53(bytes, fields.number, start + 16);
-  bytes.writeUInt32LE(fields.segment, start + 24);
-  bytes.writeUInt32LE(fields.firstSegment, start + 28);
-  bytes.writeUInt32LE(0, start + 32);
-  bytes.writeUInt32LE(fields.chainBefore, start + 36);
-  writeUint53(bytes, hardState.term, start + 40);
-  write64LE(bytes, hardState.vote, start + 48);
-  writeUint53(bytes, hardState.commit, start + 56);
-  writeUint53(bytes, base.index, start + 64);
-  writeUint53(bytes, base.term, start + 72);
-  bytes.writeUInt32LE(fields.offset, start + 84);
+  bytes.writeUInt32LE(flags, start + groupHeader.flags);
+  writeUint53(bytes, fields.number, start + groupHeader.number);
+  bytes.writeUInt32LE(fields.segment, start + groupHeader.segment);
+  bytes.writeUInt32LE(fields.firstSegment, start + groupHeader.firstSegment);
+  bytes.writeUInt32LE(0, start + groupHeader.entryCount);
+  bytes.writeUInt32LE(fields.chainBefore, start + groupHeader.chainBefore);
+  writeUint53(bytes, hardState.term, start + groupHeader.term);
+  write64LE(bytes, hardState.vote, start + groupHeader.vote);
+  writeUint53(bytes, hardState.commit, start + groupHeader.commit);
+  writeUint53(bytes, base.index, start + groupHeader.baseIndex);
+  writeUint53(bytes, base.term, start + groupHeader.baseTerm);
+  bytes.writeUInt32LE(fields.offset, start + groupHeader.offset);
 }
 
 /** Writes the two checksums of a header, after the rest of the group. */
 function writeHeaderChecksums(bytes: Buffer, start: number, chainAfter: number, key: number): void {
-  bytes.writeUInt32LE(chainAfter, start + 80);
-  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key), start + 4);
+  bytes.writeUInt32LE(chainAfter, start + groupHeader.chainAfter);
+  bytes.writeUInt32LE(
+    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key),
+    start + groupHeader.crc,
+  );
 }
 
 /** Decodes the group header at `start`, if its magic and CRC are valid for this segment and the group fits in the file. */
 export function decodeGroupHeader(file: Uint8Array, start: number, key: number): GroupHeader | undefined {
   const bytes = asBuffer(file);
-  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== GROUP_MAGIC) return undefined;
-  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + GROUP_HEADER_BYTES, key)) return undefined;
-  const recordBytes = bytes.readUInt32LE(start + 8);
-  const flags = bytes.readUInt32LE(start + 12);
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + groupHeader.magic) !== GROUP_MAGIC)
+    return undefined;
+  if (
+    bytes.readUInt32LE(start + groupHeader.crc) !==
+    crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.size, key)
+  )
+    return undefined;
+  const recordBytes = bytes.readUInt32LE(start + groupHeader.recordBytes);
+  const flags = bytes.readUInt32LE(start + groupHeader.flags);
   const voteCopy = (flags & FLAG_VOTE_COPY) !== 0;
-  const sizeBytes = roundUpToSector(GROUP_HEADER_BYTES + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
+  const sizeBytes = roundUpToSector(groupHeader.size + recordBytes) + (voteCopy ? SECTOR_BYTES : 0);
   if (start + sizeBytes > bytes.length) return undefined;
-  const offset = bytes.readUInt32LE(start + 84);
+  const offset = bytes.readUInt32LE(start + groupHeader.offset);
   return {
     key,
-    segment: bytes.readUInt32LE(start + 24),
+    segment: bytes.readUInt32LE(start + groupHeader.segment),
     offset,
     writeOffset: offset - (flags >>> FILLER_DISTANCE_SHIFT) * SECTOR_BYTES,
-    firstSegment: bytes.readUInt32LE(start + 28),
-    number: readUint53(bytes, start + 16),
-    chainBefore: bytes.readUInt32LE(start + 36),
-    base: { index: readUint53(bytes, start + 64), term: readUint53(bytes, start + 72) },
+    firstSegment: bytes.readUInt32LE(start + groupHeader.firstSegment),
+    number: readUint53(bytes, start + groupHeader.number),
+    chainBefore: bytes.readUInt32LE(start + groupHeader.chainBefore),
+    base: {
+      index: readUint53(bytes, start + groupHeader.baseIndex),
+      term: readUint53(bytes, start + groupHeader.baseTerm),
+    },
     hardState: {
-      term: readUint53(bytes, start + 40),
-      vote: bytes.readBigUInt64LE(start + 48),
-      commit: readUint53(bytes, start + 56),
+      term: readUint53(bytes, start + groupHeader.term),
+      vote: bytes.readBigUInt64LE(start + groupHeader.vote),
+      commit: readUint53(bytes, start + groupHeader.commit),
     },
     seal: (flags & FLAG_SEAL) !== 0,
     voteCopy,
     filled: (flags & FLAG_FILLED) !== 0,
-    chainAfter: bytes.readUInt32LE(start + 80),
-    entryCount: bytes.readUInt32LE(start + 32),
+    chainAfter: bytes.readUInt32LE(start + groupHeader.chainAfter),
+    entryCount: bytes.readUInt32LE(start + groupHeader.entryCount),
     recordBytes,
     sizeBytes,
   };
@@ -216,23 +260,23 @@ export function decodeGroupHeader(file: Uint8Array, start: number, key: number):
 /** Decodes the entries of the group at `start`. Returns undefined if any record is damaged. Payloads are views of `file`. */
 export function decodeEntries(file: Uint8Array, start: number, header: GroupHeader): Entry[] | undefined {
   const bytes = asBuffer(file);
-  let chain = crc32Range(bytes, start + 8, start + CHAINED_HEADER_BYTES, header.chainBefore);
-  const records = bytes.subarray(start + GROUP_HEADER_BYTES, start + GROUP_HEADER_BYTES + header.recordBytes);
+  let chain = crc32Range(bytes, start + groupHeader.crcStart, start + groupHeader.chainEnd, header.chainBefore);
+  const records = bytes.subarray(start + groupHeader.size, start + groupHeader.size + header.recordBytes);
   const entries: Entry[] = [];
   let recordStart = 0;
   while (recordStart < records.length) {
-    if (recordStart + RECORD_HEADER_BYTES > records.length) return undefined;
-    const end = recordStart + RECORD_HEADER_BYTES + records.readUInt32LE(recordStart + 4);
+    if (recordStart + recordHeader.size > records.length) return undefined;
+    const end = recordStart + recordHeader.size + records.readUInt32LE(recordStart + recordHeader.payloadBytes);
     if (end > records.length) return undefined;
-    chain = crc32Range(records, recordStart + 4, end, chain);
-    if (records.readUInt32LE(recordStart) !== chain) return undefined;
-    const kind = ENTRY_KINDS[records.readUInt32LE(recordStart + 24) - 1];
+    chain = crc32Range(records, recordStart + recordHeader.crcStart, end, chain);
+    if (records.readUInt32LE(recordStart + recordHeader.crc) !== chain) return undefined;
+    const kind = ENTRY_KINDS[records.readUInt32LE(recordStart + recordHeader.kind) - 1];
     if (kind === undefined) return undefined;
     entries.push({
-      index: readUint53(records, recordStart + 8),
-      term: readUint53(records, recordStart + 16),
+      index: readUint53(records, recordStart + recordHeader.index),
+      term: readUint53(records, recordStart + recordHeader.term),
       kind,
-      payload: records.subarray(recordStart + RECORD_HEADER_BYTES, end),
+      payload: records.subarray(recordStart + recordHeader.size, end),
     });
     recordStart = end;
   }
@@ -242,22 +286,30 @@ export function decodeEntries(file: Uint8Array, start: number, header: GroupHead
 /** Decodes the vote copy in the sector at `start`, if its magic and CRC are valid for this segment. */
 export function decodeVoteCopy(file: Uint8Array, start: number, key: number): VoteCopy | undefined {
   const bytes = asBuffer(file);
-  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start) !== VOTE_MAGIC) return undefined;
-  if (bytes.readUInt32LE(start + 4) !== crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, key)) return undefined;
+  if (start + SECTOR_BYTES > bytes.length || bytes.readUInt32LE(start + voteRecord.magic) !== VOTE_MAGIC)
+    return undefined;
+  if (
+    bytes.readUInt32LE(start + voteRecord.crc) !==
+    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, key)
+  )
+    return undefined;
   return {
-    number: readUint53(bytes, start + 8),
-    chainBefore: bytes.readUInt32LE(start + 16),
-    term: readUint53(bytes, start + 24),
-    vote: bytes.readBigUInt64LE(start + 32),
+    number: readUint53(bytes, start + voteRecord.number),
+    chainBefore: bytes.readUInt32LE(start + voteRecord.chainBefore),
+    term: readUint53(bytes, start + voteRecord.term),
+    vote: bytes.readBigUInt64LE(start + voteRecord.vote),
   };
 }
 
 /** Writes the vote copy of a group into the otherwise empty sector at `start`. */
 export function encodeVoteCopy(bytes: Buffer, start: number, fields: GroupFields): void {
-  bytes.writeUInt32LE(VOTE_MAGIC, start);
-  writeUint53(bytes, fields.number, start + 8);
-  bytes.writeUInt32LE(fields.chainBefore, start + 16);
-  writeUint53(bytes, fields.hardState.term, start + 24);
-  bytes.writeBigUInt64LE(fields.hardState.vote, start + 32);
-  bytes.writeUInt32LE(crc32Range(bytes, start + 8, start + VOTE_COPY_BYTES, fields.key), start + 4);
+  bytes.writeUInt32LE(VOTE_MAGIC, start + voteRecord.magic);
+  writeUint53(bytes, fields.number, start + voteRecord.number);
+  bytes.writeUInt32LE(fields.chainBefore, start + voteRecord.chainBefore);
+  writeUint53(bytes, fields.hardState.term, start + voteRecord.term);
+  bytes.writeBigUInt64LE(fields.hardState.vote, start + voteRecord.vote);
+  bytes.writeUInt32LE(
+    crc32Range(bytes, start + voteRecord.crcStart, start + voteRecord.size, fields.key),
+    start + voteRecord.crc,
+  );
 }

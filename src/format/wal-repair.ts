@@ -9,7 +9,9 @@
  *
  * `wal-group.ts` defines groups (one per synced write), fillers (padding) and seals (the end of a segment).
  */
+
 import { crc32 } from '../base/binary/crc.ts';
+import { defineLayout } from '../base/binary/layout.ts';
 import type { HardState } from '../raft/entry.ts';
 import { encodeVoteCopy, type GroupHeader } from './wal-group.ts';
 import type { Vote } from './wal-scan.ts';
@@ -54,8 +56,9 @@ export interface RecoveredEnd {
 
 const JOURNAL_SEGMENT = 999_999_999_999;
 const JOURNAL_MAGIC = Buffer.from('leaseFIX', 'latin1');
-const JOURNAL_HEADER_BYTES = 16;
-const WRITE_HEADER_BYTES = 24;
+/** Little-endian. `crc` covers the rest of the file, which holds a `writeHeader` and the bytes of each write. */
+const journalHeader = defineLayout({ magic: 8, crc: 4, crcStart: 0, reserved: 4 });
+const writeHeader = defineLayout({ segment: 8, offset: 8, length: 8 });
 
 export const repairJournalName = segmentName(JOURNAL_SEGMENT);
 const removeJournal: RepairStep = { type: 'remove', segment: JOURNAL_SEGMENT };
@@ -89,14 +92,15 @@ export function lacksFillersOnly({ group }: LastWrite, segment: number, position
 
 /** Decodes the repairs in a journal, which must be applied before recovery. An incomplete journal means that no repair had begun. */
 export function decodeRepairJournal(file: Buffer): RepairStep[] {
-  if (file.length < JOURNAL_HEADER_BYTES || !file.subarray(0, 8).equals(JOURNAL_MAGIC)) return [removeJournal];
-  if (file.readUInt32LE(8) !== crc32(file.subarray(12))) return [removeJournal];
+  if (file.length < journalHeader.size || !file.subarray(0, JOURNAL_MAGIC.length).equals(JOURNAL_MAGIC))
+    return [removeJournal];
+  if (file.readUInt32LE(journalHeader.crc) !== crc32(file.subarray(journalHeader.crcStart))) return [removeJournal];
   const repairs: RepairStep[] = [];
-  for (let position = JOURNAL_HEADER_BYTES; position < file.length; ) {
-    const segment = readUint53(file, position);
-    const offset = readUint53(file, position + 8);
-    const dataStart = position + WRITE_HEADER_BYTES;
-    position = dataStart + readUint53(file, position + 16);
+  for (let position = journalHeader.size; position < file.length; ) {
+    const segment = readUint53(file, position + writeHeader.segment);
+    const offset = readUint53(file, position + writeHeader.offset);
+    const dataStart = position + writeHeader.size;
+    position = dataStart + readUint53(file, position + writeHeader.length);
     repairs.push({ type: 'write', segment, offset, bytes: file.subarray(dataStart, position) });
   }
   return [...repairs, removeJournal];
@@ -119,17 +123,16 @@ function planRewrite({ group, file, end }: LastWrite): WriteStep {
   return { type: 'write', segment: group.segment, offset, bytes };
 }
 
-/** Magic 8, CRC 4 (of everything after it), zeros 4; then for each write its segment 8, offset 8, length 8, and bytes. */
 function planJournal(writes: readonly WriteStep[]): WalStep {
-  const parts: Buffer[] = [JOURNAL_MAGIC, Buffer.alloc(JOURNAL_HEADER_BYTES - JOURNAL_MAGIC.length)];
+  const parts: Buffer[] = [JOURNAL_MAGIC, Buffer.alloc(journalHeader.size - JOURNAL_MAGIC.length)];
   for (const { segment, offset, bytes } of writes) {
-    const header = Buffer.alloc(WRITE_HEADER_BYTES);
-    writeUint53(header, segment, 0);
-    writeUint53(header, offset, 8);
-    writeUint53(header, bytes.length, 16);
+    const header = Buffer.alloc(writeHeader.size);
+    writeUint53(header, segment, writeHeader.segment);
+    writeUint53(header, offset, writeHeader.offset);
+    writeUint53(header, bytes.length, writeHeader.length);
     parts.push(header, bytes);
   }
   const file = Buffer.concat(parts);
-  file.writeUInt32LE(crc32(file.subarray(12)), 8);
+  file.writeUInt32LE(crc32(file.subarray(journalHeader.crcStart)), journalHeader.crc);
   return { type: 'create', segment: JOURNAL_SEGMENT, sizeBytes: file.length, header: file };
 }

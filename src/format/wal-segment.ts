@@ -11,8 +11,10 @@
  * boundary and is padded to the next boundary, so that it never shares a page with an earlier write. The exception is a segment's first
  * write, which follows the header; the header can be recomputed.
  */
+
 import { assert } from '../base/assert.ts';
 import { crc32 } from '../base/binary/crc.ts';
+import { defineLayout } from '../base/binary/layout.ts';
 import { asBuffer } from '../base/bytes.ts';
 import type { MemberId } from '../raft/entry.ts';
 
@@ -60,6 +62,19 @@ export type CreateStep = Readonly<{ type: 'create'; segment: number; sizeBytes: 
 /** Overwrites bytes within an existing file. */
 export type WriteStep = Readonly<{ type: 'write'; segment: number; offset: number; bytes: Buffer }>;
 
+/** Little-endian. Zeros fill the rest of sector 0, and `crc` covers them too. */
+const segmentHeader = defineLayout({
+  magic: 8,
+  crc: 4,
+  crcStart: 0,
+  format: 4,
+  clusterId: 8,
+  memberId: 8,
+  generation: 8,
+  salt: 8,
+  number: 8,
+  sizeBytes: 8,
+});
 const HEADER_MAGIC = Buffer.from('leaseWAL', 'latin1');
 const SUFFIX = '.wal';
 const NAME_DIGITS = 12;
@@ -88,7 +103,6 @@ export function roundUpToSector(size: number): number {
   return Math.ceil(size / SECTOR_BYTES) * SECTOR_BYTES;
 }
 
-/** Sector 0: magic 8, CRC 4 (of everything after it), format 4, cluster 8, member 8, generation 8, salt 8, number 8, size 8, zeros. */
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   assert(
     header.sizeBytes % SECTOR_BYTES === 0 && header.sizeBytes >= 4 * SECTOR_BYTES,
@@ -96,21 +110,23 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   );
   const sector = Buffer.alloc(SECTOR_BYTES);
   HEADER_MAGIC.copy(sector);
-  sector.writeUInt32LE(WAL_FORMAT, 12);
-  sector.writeBigUInt64LE(header.clusterId, 16);
-  sector.writeBigUInt64LE(header.memberId, 24);
-  writeUint53(sector, header.generation, 32);
-  sector.writeBigUInt64LE(header.salt, 40);
-  writeUint53(sector, header.number, 48);
-  writeUint53(sector, header.sizeBytes, 56);
-  sector.writeUInt32LE(crc32(sector.subarray(12)), 8);
+  sector.writeUInt32LE(WAL_FORMAT, segmentHeader.format);
+  sector.writeBigUInt64LE(header.clusterId, segmentHeader.clusterId);
+  sector.writeBigUInt64LE(header.memberId, segmentHeader.memberId);
+  writeUint53(sector, header.generation, segmentHeader.generation);
+  sector.writeBigUInt64LE(header.salt, segmentHeader.salt);
+  writeUint53(sector, header.number, segmentHeader.number);
+  writeUint53(sector, header.sizeBytes, segmentHeader.sizeBytes);
+  sector.writeUInt32LE(segmentKey(sector), segmentHeader.crc);
   return sector;
 }
 
 /** Returns the format number in sector 0, even an unknown one, or undefined if that sector is damaged. */
 export function decodeSegmentFormat(file: Buffer): number | undefined {
-  const hasMagic = file.length >= SECTOR_BYTES && file.subarray(0, 8).equals(HEADER_MAGIC);
-  return hasMagic && file.readUInt32LE(8) === segmentKey(file) ? file.readUInt32LE(12) : undefined;
+  const hasMagic = file.length >= SECTOR_BYTES && file.subarray(0, HEADER_MAGIC.length).equals(HEADER_MAGIC);
+  return hasMagic && file.readUInt32LE(segmentHeader.crc) === segmentKey(file)
+    ? file.readUInt32LE(segmentHeader.format)
+    : undefined;
 }
 
 /** The decoded header, or a sentence saying why it is invalid. */
@@ -118,17 +134,17 @@ export function decodeSegmentHeader(file: Uint8Array): SegmentHeader | string {
   const bytes = asBuffer(file);
   if (bytes.length < SECTOR_BYTES) return `the file is cut short: ${bytes.length} bytes`;
   const sector = bytes.subarray(0, SECTOR_BYTES);
-  if (!sector.subarray(0, 8).equals(HEADER_MAGIC)) return 'this is not a WAL segment';
+  if (!sector.subarray(0, HEADER_MAGIC.length).equals(HEADER_MAGIC)) return 'this is not a WAL segment';
   const format = decodeSegmentFormat(sector);
   if (format === undefined) return 'the segment header is damaged';
   if (format !== WAL_FORMAT) return `format ${format} is not known to this version (it knows ${WAL_FORMAT})`;
   return {
-    clusterId: sector.readBigUInt64LE(16),
-    memberId: sector.readBigUInt64LE(24),
-    generation: readUint53(sector, 32),
-    salt: sector.readBigUInt64LE(40),
-    number: readUint53(sector, 48),
-    sizeBytes: readUint53(sector, 56),
+    clusterId: sector.readBigUInt64LE(segmentHeader.clusterId),
+    memberId: sector.readBigUInt64LE(segmentHeader.memberId),
+    generation: readUint53(sector, segmentHeader.generation),
+    salt: sector.readBigUInt64LE(segmentHeader.salt),
+    number: readUint53(sector, segmentHeader.number),
+    sizeBytes: readUint53(sector, segmentHeader.sizeBytes),
   };
 }
 
@@ -154,7 +170,7 @@ export function findSegmentMismatch(
 
 /** The CRC of a segment's header: the seed of all group header CRCs in the file. */
 export function segmentKey(header: Uint8Array): number {
-  return crc32(header.subarray(12, SECTOR_BYTES));
+  return crc32(header.subarray(segmentHeader.crcStart, SECTOR_BYTES));
 }
 
 /** A safe integer as a little-endian uint64. */

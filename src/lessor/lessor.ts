@@ -46,10 +46,10 @@ import { RecordSum } from '../store/schema/record-sum.ts';
 import {
   decodeGrantedMs,
   KEY_BOUND_FLAG,
-  LEASE_BYTES,
-  LEASE_PAGE_HEADER_BYTES,
   LEASES_PER_PAGE,
   type LeasePage,
+  leaseLayout,
+  leasePageHeader,
   writeLease,
 } from '../store/schema/records.ts';
 import { AttachedKeys } from './attached-keys.ts';
@@ -74,7 +74,7 @@ export class Lessor implements LeaseAttachments {
   /** The running checksum of all live leases. It is part of the state digest, which members compare to detect corruption. */
   readonly sum = new RecordSum();
   /** A buffer for encoding one lease for the checksum. */
-  readonly #scratch = Buffer.alloc(LEASE_BYTES);
+  readonly #scratch = Buffer.alloc(leaseLayout.size);
 
   /**
    * `seed` randomizes the id hash table and may differ between members. It must be secret from clients, which could otherwise choose
@@ -254,11 +254,11 @@ export class Lessor implements LeaseAttachments {
 
   /** Loads a page from the backend. Pages must come in ascending order. Returns false if a lease is invalid or a duplicate. */
   restore({ firstSlot, slots, bytes }: LeasePage): boolean {
-    let offset = LEASE_PAGE_HEADER_BYTES;
+    let offset = leasePageHeader.size;
     for (let i = 0; i < LEASES_PER_PAGE; i++) {
       if ((slots & (1 << i)) === 0) continue;
       if (!this.#restoreAt(firstSlot + i, bytes, offset)) return false;
-      offset += LEASE_BYTES;
+      offset += leaseLayout.size;
     }
     return true;
   }
@@ -274,10 +274,11 @@ export class Lessor implements LeaseAttachments {
   // ── internals ──
 
   #restoreAt(slot: number, bytes: Buffer, offset: number): boolean {
-    const [hi, lo] = [bytes.readInt32BE(offset), bytes.readInt32BE(offset + 4)];
-    const stamp = readUint64(bytes, offset + 8);
-    const grantedMs = readUint64(bytes, offset + 16);
-    const remainingMs = readUint64(bytes, offset + 24);
+    const hi = bytes.readInt32BE(offset + leaseLayout.idHigh);
+    const lo = bytes.readInt32BE(offset + leaseLayout.idLow);
+    const stamp = readUint64(bytes, offset + leaseLayout.stamp);
+    const grantedMs = readUint64(bytes, offset + leaseLayout.grantedMs);
+    const remainingMs = readUint64(bytes, offset + leaseLayout.remainingMs);
     if ((hi | lo) === 0 || stamp < 1 || grantedMs < 1 || remainingMs > decodeGrantedMs(grantedMs)) return false;
     if (!this.#ids.restoreHalves(slot, hi, lo)) return false;
     this.#fill(slot, stamp, grantedMs, remainingMs);
@@ -294,12 +295,12 @@ export class Lessor implements LeaseAttachments {
 
   #addToChecksum(slot: number): void {
     this.#write(slot, this.#scratch, 0);
-    this.sum.add(this.#scratch, 0, LEASE_BYTES);
+    this.sum.add(this.#scratch, 0, leaseLayout.size);
   }
 
   #subtractFromChecksum(slot: number): void {
     this.#write(slot, this.#scratch, 0);
-    this.sum.subtract(this.#scratch, 0, LEASE_BYTES);
+    this.sum.subtract(this.#scratch, 0, leaseLayout.size);
   }
 
   #update(slot: number, stamp: number, remainingMs: number): void {

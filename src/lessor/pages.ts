@@ -8,17 +8,16 @@ import { Uint8Column } from '../base/collections/columns.ts';
 import type { BackendOp, BackendRecord } from '../store/backend.ts';
 import { CRC_BYTES } from '../store/schema/fields.ts';
 import {
-  LEASE_BYTES,
-  LEASE_PAGE_HEADER_BYTES,
-  LEASE_PAGE_KEY_BYTES,
   LEASES_PER_PAGE,
+  leaseLayout,
+  leasePageHeader,
   leasePageKey,
   sealRecord,
   writeChecksum,
   writeLeasePageHeader,
 } from '../store/schema/records.ts';
 
-const EMPTY_PAGE_BYTES = LEASE_PAGE_HEADER_BYTES + CRC_BYTES;
+const EMPTY_PAGE_BYTES = leasePageHeader.size + CRC_BYTES;
 
 /** Writes the lease in a slot, or returns false if there is none. */
 type WriteLease = (slot: number, bytes: Buffer, offset: number) => boolean;
@@ -53,7 +52,7 @@ export class LeasePages {
     for (const save of this.#savers) save(page);
     this.#addToCount(page, added);
     if (this.#isDirty.get(page) === 1) {
-      this.#pendingBytes += added * LEASE_BYTES;
+      this.#pendingBytes += added * leaseLayout.size;
       return;
     }
     this.#isDirty.set(page, 1);
@@ -79,7 +78,7 @@ export class LeasePages {
       }
       const end = this.#writePage(page, write, bytes, start);
       writeChecksum(bytes, start, end);
-      const keyEnd = start + LEASE_PAGE_KEY_BYTES;
+      const keyEnd = start + leasePageHeader.keyEnd;
       ops.push({ key: bytes.subarray(start, keyEnd), value: bytes.subarray(keyEnd, end) });
       start = end;
     }
@@ -108,17 +107,17 @@ export class LeasePages {
     if (this.#counts.get(page) === 0) return undefined;
     const bytes = Buffer.allocUnsafe(this.#pageBytes(page));
     this.#writePage(page, write, bytes, 0);
-    return sealRecord({ bytes, keyLength: LEASE_PAGE_KEY_BYTES });
+    return sealRecord({ bytes, keyLength: leasePageHeader.keyEnd });
   }
 
   /** Writes a page except for its checksum, and returns its end. */
   #writePage(page: number, write: WriteLease, bytes: Buffer, start: number): number {
     let slots = 0;
-    let offset = start + LEASE_PAGE_HEADER_BYTES;
+    let offset = start + leasePageHeader.size;
     for (let i = 0; i < LEASES_PER_PAGE; i++) {
       if (!write(page * LEASES_PER_PAGE + i, bytes, offset)) continue;
       slots |= 1 << i;
-      offset += LEASE_BYTES;
+      offset += leaseLayout.size;
     }
     const end = offset + CRC_BYTES;
     assert(end === start + this.#pageBytes(page), 'D3: a page must hold as many leases as were counted');
@@ -132,7 +131,7 @@ export class LeasePages {
   }
 
   #pageBytes(page: number): number {
-    return EMPTY_PAGE_BYTES + this.#counts.get(page) * LEASE_BYTES;
+    return EMPTY_PAGE_BYTES + this.#counts.get(page) * leaseLayout.size;
   }
 }
 

@@ -10,9 +10,9 @@ import {
   countLeases,
   decodeGrantedMs,
   KEY_BOUND_FLAG,
-  LEASE_BYTES,
-  LEASE_PAGE_HEADER_BYTES,
   type LeasePage,
+  leaseLayout,
+  leasePageHeader,
 } from '../../store/schema/records.ts';
 import type { VersionRecord } from '../../store/schema/version-record.ts';
 import { encodeKeyValue, encodeLease, encodeRevisionKey, messageLength, revisionKeyBytes } from './records.ts';
@@ -58,7 +58,7 @@ export function metaItems(meta: BackendMeta): readonly BucketItem[] {
 
 /** Returns the first ID in a lease page, a backend record that holds many leases. The ID is unsigned, as in etcd's order. */
 export function firstLeaseId(page: LeasePage): bigint {
-  return page.bytes.readBigUInt64BE(LEASE_PAGE_HEADER_BYTES);
+  return page.bytes.readBigUInt64BE(leasePageHeader.size + leaseLayout.idHigh);
 }
 
 /** The length of a lease's key, and the maximum length of its value. */
@@ -82,15 +82,15 @@ export class LeaseRange {
 
   /** Adds those leases of the page that are in the range. */
   add(page: LeasePage): void {
-    const end = LEASE_PAGE_HEADER_BYTES + countLeases(page) * LEASE_BYTES;
-    for (let offset = LEASE_PAGE_HEADER_BYTES; offset < end; offset += LEASE_BYTES) {
-      const id = page.bytes.readBigUInt64BE(offset);
+    const end = leasePageHeader.size + countLeases(page) * leaseLayout.size;
+    for (let offset = leasePageHeader.size; offset < end; offset += leaseLayout.size) {
+      const id = page.bytes.readBigUInt64BE(offset + leaseLayout.idHigh);
       if (id < this.#from || id >= this.#to) continue;
       const i = this.#count++;
-      this.#highs.set(i, page.bytes.readInt32BE(offset));
-      this.#lows.set(i, page.bytes.readInt32BE(offset + 4));
-      this.#grantedMs.set(i, readUint64(page.bytes, offset + 16));
-      this.#remainingMs.set(i, readUint64(page.bytes, offset + 24));
+      this.#highs.set(i, page.bytes.readInt32BE(offset + leaseLayout.idHigh));
+      this.#lows.set(i, page.bytes.readInt32BE(offset + leaseLayout.idLow));
+      this.#grantedMs.set(i, readUint64(page.bytes, offset + leaseLayout.grantedMs));
+      this.#remainingMs.set(i, readUint64(page.bytes, offset + leaseLayout.remainingMs));
     }
   }
 

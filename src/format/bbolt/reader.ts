@@ -3,7 +3,18 @@
  * `EtcdFileError` and never an endless loop.
  */
 import { type ByteString, byteString, compareBytes } from '../../base/bytes.ts';
-import { bucketBytes, bucketFlag, elementBytes, type Meta, pageFlags, pageHeaderBytes, readMeta } from './pages.ts';
+import {
+  branchElement,
+  bucketFlag,
+  bucketHeader,
+  elementBytes,
+  leafElement,
+  type Meta,
+  metaBody,
+  pageFlags,
+  pageHeader,
+  readMeta,
+} from './pages.ts';
 
 export interface FileBytes {
   readonly length: number;
@@ -26,7 +37,7 @@ export interface Item {
 
 /** A deeper tree must be corrupt: even with two keys per page, it would not fit in a file. */
 const depthMax = 64;
-const metaPageUsedBytes = 80;
+const metaPageUsedBytes = pageHeader.size + metaBody.size;
 /** Page sizes at which the second meta page is looked for, if the first one is damaged. */
 const pageSizes = Array.from({ length: 15 }, (_, i) => 1024 * 2 ** i);
 
@@ -57,10 +68,10 @@ export class EtcdFile {
   *items(bucket: string): Generator<Item> {
     const root = this.#buckets.get(bucket);
     if (root === undefined) return;
-    if (root.length < bucketBytes) throw new EtcdFileError(`its bucket ${bucket} is cut off`);
-    const page = Number(root.readBigUInt64LE(0));
+    if (root.length < bucketHeader.size) throw new EtcdFileError(`its bucket ${bucket} is cut off`);
+    const page = Number(root.readBigUInt64LE(bucketHeader.root));
     let last: Buffer | undefined;
-    for (const item of this.#walk(page === 0 ? root.subarray(bucketBytes) : this.#readPage(page), 0)) {
+    for (const item of this.#walk(page === 0 ? root.subarray(bucketHeader.size) : this.#readPage(page), 0)) {
       if (last !== undefined && compareBytes(last, item.key) >= 0)
         throw new EtcdFileError(`keys of its bucket ${bucket} do not ascend`);
       last = item.key;
@@ -70,16 +81,16 @@ export class EtcdFile {
 
   *#walk(page: Buffer, depth: number): Generator<Item> {
     if (depth > depthMax) throw new EtcdFileError('its pages form a cycle');
-    if (page.length < pageHeaderBytes) throw new EtcdFileError('a page is cut off');
-    const [flags, count] = [page.readUInt16LE(8), page.readUInt16LE(10)];
-    if (pageHeaderBytes + count * elementBytes > page.length) throw new EtcdFileError('a page has too many elements');
+    if (page.length < pageHeader.size) throw new EtcdFileError('a page is cut off');
+    const [flags, count] = [page.readUInt16LE(pageHeader.flags), page.readUInt16LE(pageHeader.count)];
+    if (pageHeader.size + count * elementBytes > page.length) throw new EtcdFileError('a page has too many elements');
     if (flags === pageFlags.leaf) {
-      for (let i = 0; i < count; i++) yield decodeElement(page, pageHeaderBytes + i * elementBytes);
+      for (let i = 0; i < count; i++) yield decodeElement(page, pageHeader.size + i * elementBytes);
       return;
     }
     if (flags !== pageFlags.branch) throw new EtcdFileError(`a page is of the unknown kind ${flags}`);
     for (let i = 0; i < count; i++) {
-      const child = Number(page.readBigUInt64LE(pageHeaderBytes + i * elementBytes + 8));
+      const child = Number(page.readBigUInt64LE(pageHeader.size + i * elementBytes + branchElement.child));
       yield* this.#walk(this.#readPage(child), depth + 1);
     }
   }
@@ -89,10 +100,10 @@ export class EtcdFile {
     const { pageBytes } = this.#meta;
     const offset = id * pageBytes;
     if (offset + pageBytes > this.#file.length) throw new EtcdFileError(`it ends before its page ${id}`);
-    const pages = 1 + this.#file.read(offset, pageHeaderBytes).readUInt32LE(12);
+    const pages = 1 + this.#file.read(offset, pageHeader.size).readUInt32LE(pageHeader.overflowPages);
     if (offset + pages * pageBytes > this.#file.length) throw new EtcdFileError(`it ends within its page ${id}`);
     const page = Buffer.from(this.#file.read(offset, pages * pageBytes));
-    if (Number(page.readBigUInt64LE(0)) !== id) throw new EtcdFileError(`wrong ID in page ${id}`);
+    if (Number(page.readBigUInt64LE(pageHeader.id)) !== id) throw new EtcdFileError(`wrong ID in page ${id}`);
     return page;
   }
 }
@@ -109,10 +120,10 @@ function findMeta(file: FileBytes): Meta | undefined {
 }
 
 function decodeElement(page: Buffer, offset: number): Item {
-  const keyOffset = offset + page.readUInt32LE(offset + 4);
-  const valueOffset = keyOffset + page.readUInt32LE(offset + 8);
-  const end = valueOffset + page.readUInt32LE(offset + 12);
+  const keyOffset = offset + page.readUInt32LE(offset + leafElement.position);
+  const valueOffset = keyOffset + page.readUInt32LE(offset + leafElement.keyLength);
+  const end = valueOffset + page.readUInt32LE(offset + leafElement.valueLength);
   if (end > page.length) throw new EtcdFileError('a key or value reaches beyond its page');
-  const isBucket = (page.readUInt32LE(offset) & bucketFlag) !== 0;
+  const isBucket = (page.readUInt32LE(offset + leafElement.flags) & bucketFlag) !== 0;
   return { isBucket, key: page.subarray(keyOffset, valueOffset), value: page.subarray(valueOffset, end) };
 }

@@ -2,11 +2,12 @@
  * Encodes and decodes etcd's revision keys and its `mvccpb.KeyValue` and `leasepb.Lease` messages. Decoders return undefined for malformed
  * input, and skip unknown fields.
  */
+import { defineLayout } from '../../base/binary/layout.ts';
 import { emptyBytes } from '../../base/bytes.ts';
 import type { KeyValue } from '../../store/commands/outcome.ts';
 import { writeUint64 } from '../../store/schema/fields.ts';
 
-/** A key of the bucket `key`: revision u64 · `_` · sub u64, big-endian, and a `t` if it is a deletion. */
+/** A key of the bucket `key`. */
 export interface RevisionKey {
   readonly revision: number;
   readonly sub: number;
@@ -25,22 +26,24 @@ export interface StoredLease {
 
 const separator = 0x5f;
 const tombstoneMarker = 0x74;
-/** The length of a revision key, without the marker of a deletion. */
-export const revisionKeyBytes = 17;
+/** Big-endian. In a deletion, `tombstoneMarker` follows. */
+const revisionKey = defineLayout({ revision: 8, separator: 1, sub: 8 });
+export const revisionKeyBytes = revisionKey.size;
 
 export function encodeRevisionKey({ revision, sub, isDeletion }: RevisionKey): Buffer {
   const key = Buffer.allocUnsafe(isDeletion ? revisionKeyBytes + 1 : revisionKeyBytes);
-  writeUint64(key, revision, 0);
-  key[8] = separator;
-  writeUint64(key, sub, 9);
+  writeUint64(key, revision, revisionKey.revision);
+  key[revisionKey.separator] = separator;
+  writeUint64(key, sub, revisionKey.sub);
   if (isDeletion) key[revisionKeyBytes] = tombstoneMarker;
   return key;
 }
 
 export function readRevisionKey(key: Buffer): RevisionKey | undefined {
   const isDeletion = key.length === revisionKeyBytes + 1 && key[revisionKeyBytes] === tombstoneMarker;
-  if ((key.length !== revisionKeyBytes && !isDeletion) || key[8] !== separator) return undefined;
-  const [revision, sub] = [key.readBigUInt64BE(0), key.readBigUInt64BE(9)].map(Number) as [number, number];
+  if ((key.length !== revisionKeyBytes && !isDeletion) || key[revisionKey.separator] !== separator) return undefined;
+  const revision = Number(key.readBigUInt64BE(revisionKey.revision));
+  const sub = Number(key.readBigUInt64BE(revisionKey.sub));
   return Number.isSafeInteger(revision) && sub < 2 ** 32 ? { revision, sub, isDeletion } : undefined;
 }
 

@@ -4,15 +4,17 @@
  */
 import { assert } from '../../base/assert.ts';
 import {
-  bucketBytes,
+  branchElement,
   bucketFlag,
+  bucketHeader,
   elementBytes,
   emptyPage,
   encodeMetaPage,
   freelistPage,
+  leafElement,
   pageBytes,
   pageFlags,
-  pageHeaderBytes,
+  pageHeader,
 } from './pages.ts';
 
 interface PageItem {
@@ -27,14 +29,14 @@ interface PageItem {
 /** Ends a page before the item that would overfill it. All pages but the last have at least two items, using overflow pages if needed. */
 class PageSplitter {
   #items = 0;
-  #bytes = pageHeaderBytes;
+  #bytes = pageHeader.size;
 
   /** Adds an item, and returns whether it starts a new page. */
   add(itemBytes: number): boolean {
     const isFull = this.#items >= 2 && this.#bytes + elementBytes + itemBytes > pageBytes;
     if (isFull) {
       this.#items = 0;
-      this.#bytes = pageHeaderBytes;
+      this.#bytes = pageHeader.size;
     }
     this.#items += 1;
     this.#bytes += elementBytes + itemBytes;
@@ -217,30 +219,30 @@ export class FileLayout {
 }
 
 function bucketValue(root: number): Buffer {
-  const value = Buffer.alloc(root === 0 ? bucketBytes + pageHeaderBytes : bucketBytes);
-  value.writeBigUInt64LE(BigInt(root), 0);
-  if (root === 0) value.writeUInt16LE(pageFlags.leaf, bucketBytes + 8);
+  const value = Buffer.alloc(root === 0 ? bucketHeader.size + pageHeader.size : bucketHeader.size);
+  value.writeBigUInt64LE(BigInt(root), bucketHeader.root);
+  if (root === 0) value.writeUInt16LE(pageFlags.leaf, bucketHeader.size + pageHeader.flags);
   return value;
 }
 
 /** Encodes a page into the zero-filled buffer `page`. */
 function encodePage(id: number, flags: number, items: readonly PageItem[], page: Buffer): Buffer {
-  page.writeBigUInt64LE(BigInt(id), 0);
-  page.writeUInt16LE(flags, 8);
-  page.writeUInt16LE(items.length, 10);
-  page.writeUInt32LE(page.length / pageBytes - 1, 12);
-  let offset = pageHeaderBytes + items.length * elementBytes;
+  page.writeBigUInt64LE(BigInt(id), pageHeader.id);
+  page.writeUInt16LE(flags, pageHeader.flags);
+  page.writeUInt16LE(items.length, pageHeader.count);
+  page.writeUInt32LE(page.length / pageBytes - 1, pageHeader.overflowPages);
+  let offset = pageHeader.size + items.length * elementBytes;
   items.forEach(({ key, value, isBucket = false, child }, i) => {
-    const element = pageHeaderBytes + i * elementBytes;
+    const element = pageHeader.size + i * elementBytes;
     if (child === undefined) {
-      page.writeUInt32LE(isBucket ? bucketFlag : 0, element);
-      page.writeUInt32LE(offset - element, element + 4);
-      page.writeUInt32LE(key.length, element + 8);
-      page.writeUInt32LE(value?.length ?? 0, element + 12);
+      page.writeUInt32LE(isBucket ? bucketFlag : 0, element + leafElement.flags);
+      page.writeUInt32LE(offset - element, element + leafElement.position);
+      page.writeUInt32LE(key.length, element + leafElement.keyLength);
+      page.writeUInt32LE(value?.length ?? 0, element + leafElement.valueLength);
     } else {
-      page.writeUInt32LE(offset - element, element);
-      page.writeUInt32LE(key.length, element + 4);
-      page.writeBigUInt64LE(BigInt(child), element + 8);
+      page.writeUInt32LE(offset - element, element + branchElement.position);
+      page.writeUInt32LE(key.length, element + branchElement.keyLength);
+      page.writeBigUInt64LE(BigInt(child), element + branchElement.child);
     }
     page.set(key, offset);
     if (value !== undefined) page.set(value, offset + key.length);

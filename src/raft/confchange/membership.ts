@@ -2,17 +2,16 @@
  * Encodes the member list as the payload of a configuration entry.
  * Invariants (docs/internals/invariants.md): R10 (quorums use the latest configuration), D1 (replicas have identical state).
  *
- * Layout, little-endian: format u8 · voters (u16 count, u64 each) · learners (same) · members (u16 count; each has id u64, name, u8 count
- * of peer URLs, the URLs). A string is a u16 length and UTF-8. Lists are sorted by ID, so the encoding is canonical.
- *
- * Format 1 ends there, and is used for a cluster's initial membership. Format 2 is used after a change, and continues: change number u48 ·
- * learners to promote automatically (encoded like voters) · origin: member u64, boot u48, seq u48.
+ * Fields are little-endian, in the order of `encodeMembership`. Lists are sorted by ID, so the encoding is canonical.
+ * Format 1 is used for a cluster's initial membership. Format 2 is used after a change, and appends `LatestChange`.
  */
 import { assert } from '../../base/assert.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import { dataFormatOfEntry, membershipDataFormat, oldestDataFormat } from '../../base/data-format.ts';
 import { type Entry, type MemberId, NO_MEMBER } from '../entry.ts';
 
+/** The width of each kind of field. A list starts with its count, and a UTF-8 text with its length. */
+const width = { format: 1, memberCount: 2, id: 8, textLength: 2, urlCount: 1, counter: 6 } as const;
 const initialFormat = 1;
 const changedFormat = 2;
 /** Limits on the number of members, the length of a name or URL, and the number of URLs per member. */
@@ -62,14 +61,29 @@ export interface Membership {
 /** Encodes a membership. Equal memberships have equal encodings. */
 export function encodeMembership(membership: Membership): Uint8Array {
   const { configuration, members, change } = membership;
-  const parts: Buffer[] = [Buffer.of(change === undefined ? initialFormat : changedFormat)];
-  parts.push(encodeIds(configuration.voters), encodeIds(configuration.learners), uint(members.length, 2));
+  const parts: Buffer[] = [uint(change === undefined ? initialFormat : changedFormat, width.format)];
+  parts.push(
+    encodeIds(configuration.voters),
+    encodeIds(configuration.learners),
+    uint(members.length, width.memberCount),
+  );
   for (const { id, name, peerUrls } of members) {
-    parts.push(u64(id), encodeMemberText(name), Buffer.of(peerUrls.length), ...peerUrls.map(encodeMemberText));
+    parts.push(
+      u64(id),
+      encodeMemberText(name),
+      uint(peerUrls.length, width.urlCount),
+      ...peerUrls.map(encodeMemberText),
+    );
   }
   if (change !== undefined) {
     const { number, autoPromote, origin } = change;
-    parts.push(uint(number, 6), encodeIds(autoPromote), u64(origin.member), uint(origin.boot, 6), uint(origin.seq, 6));
+    parts.push(
+      uint(number, width.counter),
+      encodeIds(autoPromote),
+      u64(origin.member),
+      uint(origin.boot, width.counter),
+      uint(origin.seq, width.counter),
+    );
   }
   const bytes = Buffer.concat(parts);
   assert(decodeMembership(bytes) !== undefined, 'R10: an encoded membership must be decodable');
@@ -79,14 +93,14 @@ export function encodeMembership(membership: Membership): Uint8Array {
 /** Reads a membership; undefined for bytes that `encodeMembership` cannot have written. */
 export function decodeMembership(payload: Uint8Array): Membership | undefined {
   const reader = new Reader(payload);
-  const format = reader.uint(1);
+  const format = reader.uint(width.format);
   if (format !== initialFormat && format !== changedFormat) return undefined;
-  const voters = reader.list(2, () => reader.id());
-  const learners = reader.list(2, () => reader.id());
-  const members = reader.list(2, () => ({
+  const voters = reader.list(width.memberCount, () => reader.id());
+  const learners = reader.list(width.memberCount, () => reader.id());
+  const members = reader.list(width.memberCount, () => ({
     id: reader.id(),
     name: reader.text(),
-    peerUrls: reader.list(1, () => reader.text()),
+    peerUrls: reader.list(width.urlCount, () => reader.text()),
   }));
   const change = format === initialFormat ? undefined : readChange(reader);
   if (!reader.isComplete) return undefined;
@@ -123,9 +137,13 @@ export function dataFormatOfEntries(entries: readonly Entry[]): number {
 }
 
 function readChange(reader: Reader): LatestChange {
-  const number = reader.uint(6);
-  const autoPromote = reader.list(2, () => reader.id());
-  return { number, autoPromote, origin: { member: reader.id(), boot: reader.uint(6), seq: reader.uint(6) } };
+  const number = reader.uint(width.counter);
+  const autoPromote = reader.list(width.memberCount, () => reader.id());
+  return {
+    number,
+    autoPromote,
+    origin: { member: reader.id(), boot: reader.uint(width.counter), seq: reader.uint(width.counter) },
+  };
 }
 
 /** Whether the configuration is valid: it has voters, ids ascend, and no member is both voter and learner. */
@@ -146,18 +164,18 @@ function uint(value: number, size: number): Buffer {
 }
 
 function encodeIds(ids: readonly MemberId[]): Buffer {
-  return Buffer.concat([uint(ids.length, 2), ...ids.map(u64)]);
+  return Buffer.concat([uint(ids.length, width.memberCount), ...ids.map(u64)]);
 }
 
 function u64(value: bigint): Buffer {
-  const bytes = Buffer.alloc(8);
+  const bytes = Buffer.alloc(width.id);
   bytes.writeBigUInt64LE(value);
   return bytes;
 }
 
 export function encodeMemberText(value: string): Buffer {
   const bytes = Buffer.from(value, 'utf8');
-  return Buffer.concat([uint(bytes.length, 2), bytes]);
+  return Buffer.concat([uint(bytes.length, width.textLength), bytes]);
 }
 
 /** Reads little-endian fields. After the first missing one, all fields read as empty and `isComplete` is false. */
@@ -179,11 +197,11 @@ class Reader {
   }
 
   id(): bigint {
-    return this.#take(8) ? this.#bytes.readBigUInt64LE(this.#offset - 8) : 0n;
+    return this.#take(width.id) ? this.#bytes.readBigUInt64LE(this.#offset - width.id) : 0n;
   }
 
   text(): string {
-    const size = this.uint(2);
+    const size = this.uint(width.textLength);
     if (size > memberTextBytesMax) this.#failed = true;
     if (!this.#take(size)) return '';
     const bytes = this.#bytes.subarray(this.#offset - size, this.#offset);

@@ -13,7 +13,7 @@ import { visitInSteps } from '../../base/load-steps.ts';
 import type { LeaseAttachments } from '../leases.ts';
 import type { History } from '../mvcc/history.ts';
 import { isValidSuccessor, type KeyIndex } from '../mvcc/key-index.ts';
-import { FLAG, flagsAt, haveSameKey, keyLengthAt, valueLengthAt } from '../mvcc/memory/block.ts';
+import { FLAG, flagsAt, haveSameKey, headerWords, keyLengthAt, valueLengthAt } from '../mvcc/memory/block.ts';
 import { deletionBytes, type VersionAddress, wordOffset } from '../mvcc/memory/blocks.ts';
 import type { KeySlot } from '../mvcc/memory/key-version.ts';
 import { isBefore, type Position } from '../mvcc/revision.ts';
@@ -160,8 +160,7 @@ export class KeyLoader {
       const liveBytes = (flags & FLAG.deletion) === 0 ? versionQuotaBytes + keyLength + valueLengthAt(words, word) : 0;
       this.liveBytes += previous === 0 ? liveBytes : liveBytes - this.#lastLiveBytes;
       this.#lastLiveBytes = liveBytes;
-      // A version's first word is its key's slot.
-      words[word] = first + last;
+      words[word + headerWords.slot] = first + last;
       newest[last] = address;
       batch.lastFlags = flags;
       bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;

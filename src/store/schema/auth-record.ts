@@ -9,12 +9,15 @@
  * Bodies are msgpack tuples, and names are UTF-8.
  */
 
+import { defineLayout } from '../../base/binary/layout.ts';
 import { type Access, accessTypes } from '../commands/auth-change.ts';
 import { int, pack, type Tuple, text } from '../commands/msgpack.ts';
 import { decodeTuple, type TupleReader } from '../commands/tuple-reader.ts';
 import { type RawRecord, rawRecord } from './fields.ts';
 
 export const AUTH_FAMILY = 5;
+/** The name follows. */
+const authKey = defineLayout({ family: 1, subtype: 1 });
 const SUBTYPE = { settings: 0, user: 1, role: 2 } as const;
 
 export interface AuthSettings {
@@ -74,13 +77,18 @@ export function authRecord(record: AuthRecord): RawRecord {
 }
 
 function encodeRecord(subtype: number, name: string, body: Tuple): RawRecord {
-  return rawRecord(Buffer.concat([Uint8Array.of(AUTH_FAMILY, subtype), Buffer.from(name, 'utf8')]), pack(body));
+  const key = Buffer.concat([Buffer.alloc(authKey.size), Buffer.from(name, 'utf8')]);
+  key[authKey.family] = AUTH_FAMILY;
+  key[authKey.subtype] = subtype;
+  return rawRecord(key, pack(body));
 }
 
 /** Decodes the key and body in `bytes[0, end)`. Returns undefined if they are malformed. Does not retain `bytes`. */
 export function decodeAuthRecord(bytes: Buffer, keyLength: number, end: number): AuthRecord | undefined {
-  const name = bytes.toString('utf8', 2, keyLength);
-  return decodeTuple(Buffer.from(bytes.subarray(keyLength, end)), (fields) => readBody(bytes[1], name, fields));
+  const name = bytes.toString('utf8', authKey.size, keyLength);
+  return decodeTuple(Buffer.from(bytes.subarray(keyLength, end)), (fields) =>
+    readBody(bytes[authKey.subtype], name, fields),
+  );
 }
 
 function readBody(subtype: number | undefined, name: string, fields: TupleReader): AuthRecord | undefined {

@@ -3,14 +3,11 @@
  * is only read. An unknown format is not corruption, and such a backend must be left unmodified.
  * Invariants (docs/internals/invariants.md): S7 (data is kept until durably replaced), D5 (formats are declared before use).
  *
- *     format 3   00 | format u16 · index · term · revision · compacted · stamps · digest 4×u32 ·
- *                   | sweep revision · sweep sub u32 · swept 4×u32 · configuration
- *     format 2   00 | format u16 · index · term · revision · 0 · stamps · digest 4×u32 · configuration
- *
- * `BackendMeta` below explains the fields. All other records are the same in both formats. Format 2 did not support compaction.
+ * All other records are the same in both formats. Format 2 did not support compaction.
  *
  * The message for an unknown format calls the backend an "image".
  */
+import { defineLayout } from '../../base/binary/layout.ts';
 import { unknownFormatMessage } from '../../base/data-format.ts';
 import type { Index } from '../../raft/entry.ts';
 import type { BackendBatch } from '../backend.ts';
@@ -22,8 +19,22 @@ export const BACKEND_FORMAT = 3;
 /** The previous format, which can be read. */
 export const LEGACY_BACKEND_FORMAT = 2;
 
-const LEGACY_HEADER_BYTES = 1 + 2 + 40 + 16;
-const HEADER_BYTES = LEGACY_HEADER_BYTES + 12 + 16;
+/** The configuration follows. In format 2, it follows at `legacyEnd`, and `compactRevision` is 0. */
+const metaHeader = defineLayout({
+  family: 1,
+  format: 2,
+  formatEnd: 0,
+  appliedIndex: 8,
+  appliedTerm: 8,
+  revision: 8,
+  compactRevision: 8,
+  stamps: 8,
+  digest: 16,
+  legacyEnd: 0,
+  sweepRevision: 8,
+  sweepSub: 4,
+  swept: 16,
+});
 const emptySum = '0'.repeat(32);
 
 export interface BackendMeta {
@@ -61,43 +72,43 @@ export interface UnknownRecord {
 }
 
 export function metaRecord(meta: BackendMeta): RawRecord {
-  const bytes = Buffer.allocUnsafe(HEADER_BYTES + meta.configuration.length + CRC_BYTES);
-  bytes[0] = 0;
-  bytes.writeUInt16BE(BACKEND_FORMAT, 1);
-  writeUint64(bytes, meta.appliedIndex, 3);
-  writeUint64(bytes, meta.appliedTerm, 11);
-  writeUint64(bytes, meta.revision, 19);
-  bytes.writeBigInt64BE(BigInt(meta.compactRevision), 27);
-  writeUint64(bytes, meta.stamps, 35);
-  bytes.write(meta.digest, 43, 'hex');
+  const bytes = Buffer.allocUnsafe(metaHeader.size + meta.configuration.length + CRC_BYTES);
+  bytes[metaHeader.family] = 0;
+  bytes.writeUInt16BE(BACKEND_FORMAT, metaHeader.format);
+  writeUint64(bytes, meta.appliedIndex, metaHeader.appliedIndex);
+  writeUint64(bytes, meta.appliedTerm, metaHeader.appliedTerm);
+  writeUint64(bytes, meta.revision, metaHeader.revision);
+  bytes.writeBigInt64BE(BigInt(meta.compactRevision), metaHeader.compactRevision);
+  writeUint64(bytes, meta.stamps, metaHeader.stamps);
+  bytes.write(meta.digest, metaHeader.digest, 'hex');
   // Revision 0 does not exist, so it stands for no sweep.
-  writeUint64(bytes, meta.sweep?.revision ?? 0, 59);
-  bytes.writeUInt32BE(meta.sweep?.sub ?? 0, 67);
-  bytes.write(meta.swept, 71, 'hex');
-  bytes.set(meta.configuration, HEADER_BYTES);
-  return { bytes, keyLength: 1 };
+  writeUint64(bytes, meta.sweep?.revision ?? 0, metaHeader.sweepRevision);
+  bytes.writeUInt32BE(meta.sweep?.sub ?? 0, metaHeader.sweepSub);
+  bytes.write(meta.swept, metaHeader.swept, 'hex');
+  bytes.set(meta.configuration, metaHeader.size);
+  return { bytes, keyLength: META_KEY.length };
 }
 
 /** Decodes the key and body in `bytes[0, end)`, whose checksum has been verified. Returns an error message if they are invalid. */
 export function decodeMeta(bytes: Buffer, end: number): MetaRecord | UnknownRecord | string {
-  if (end < 3) return 'a meta record of the wrong size';
-  const format = bytes.readUInt16BE(1);
+  if (end < metaHeader.formatEnd) return 'a meta record of the wrong size';
+  const format = bytes.readUInt16BE(metaHeader.format);
   const isLegacy = format === LEGACY_BACKEND_FORMAT;
   if (format !== BACKEND_FORMAT && !isLegacy)
     return { type: 'unknown', message: unknownFormatMessage('image format', format, BACKEND_FORMAT) };
-  const headerBytes = isLegacy ? LEGACY_HEADER_BYTES : HEADER_BYTES;
+  const headerBytes = isLegacy ? metaHeader.legacyEnd : metaHeader.size;
   if (end < headerBytes) return 'a meta record of the wrong size';
-  const sweepRevision = isLegacy ? 0 : readUint64(bytes, 59);
+  const sweepRevision = isLegacy ? 0 : readUint64(bytes, metaHeader.sweepRevision);
   const meta: BackendMeta = {
-    appliedIndex: readUint64(bytes, 3),
-    appliedTerm: readUint64(bytes, 11),
-    revision: readUint64(bytes, 19),
-    stamps: readUint64(bytes, 35),
-    digest: bytes.toString('hex', 43, 59),
+    appliedIndex: readUint64(bytes, metaHeader.appliedIndex),
+    appliedTerm: readUint64(bytes, metaHeader.appliedTerm),
+    revision: readUint64(bytes, metaHeader.revision),
+    stamps: readUint64(bytes, metaHeader.stamps),
+    digest: bytes.toString('hex', metaHeader.digest, metaHeader.legacyEnd),
     configuration: Uint8Array.from(bytes.subarray(headerBytes, end)),
-    compactRevision: isLegacy ? -1 : Number(bytes.readBigInt64BE(27)),
-    sweep: sweepRevision === 0 ? undefined : { revision: sweepRevision, sub: bytes.readUInt32BE(67) },
-    swept: isLegacy ? emptySum : bytes.toString('hex', 71, HEADER_BYTES),
+    compactRevision: isLegacy ? -1 : Number(bytes.readBigInt64BE(metaHeader.compactRevision)),
+    sweep: sweepRevision === 0 ? undefined : { revision: sweepRevision, sub: bytes.readUInt32BE(metaHeader.sweepSub) },
+    swept: isLegacy ? emptySum : bytes.toString('hex', metaHeader.swept, metaHeader.size),
   };
   return { type: 'meta', format, meta };
 }

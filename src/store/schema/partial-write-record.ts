@@ -17,5 +17,7 @@ export function encodePartialWrite(from: Uint8Array): BackendRecord {
 /** Returns the key stored in the marker, or undefined if the record is corrupt. */
 export function decodePartialWrite(record: BackendRecord): Uint8Array | undefined {
   const verified = new RecordChecker().verify(record);
-  return verified === undefined ? undefined : Uint8Array.from(verified.bytes.subarray(1, -CRC_BYTES));
+  return verified === undefined
+    ? undefined
+    : Uint8Array.from(verified.bytes.subarray(partialWriteKey.length, -CRC_BYTES));
 }

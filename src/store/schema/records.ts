@@ -1,27 +1,15 @@
 /**
- * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort, and have 64 bits
- * unless noted. Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
+ * The backend schema. The first byte of a key is the record's family (type). Integers are big-endian, so that keys sort.
+ * Every value ends with a CRC-32 of the key and body; adding it is called sealing. The layouts must not change; the tests
  * contain golden copies. Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D1 (replicas have identical state),
  * D3 (replay is idempotent).
  *
- *     meta     00                     | see `meta-record.ts`
- *     leases   01 page u32            | slot bitmap u32 · (id · stamp · granted ms · remaining ms) per lease, in slot order
- *     version  02 revision · sub u32  | create · version · lease · key length u32 · key · value
- *                                     |   (a tombstone has version 0, and its `DeleteCause` (`store/mvcc/delete-cause.ts`) in `create`)
- *     member   03 id                  | msgpack of [name, client urls]
- *     alarms   04                     | (member · etcd's AlarmType u8) per active alarm, ascending
- *     auth     05 …                   | see `store/schema/auth-record.ts`
- *     partial  06                     | see `partial-write-record.ts`
- *     scalar   07 id u8               | the value, see `Scalars` (`store/scalars.ts`)
- *
- * `granted ms` is a lease's TTL, and `remaining ms` is the time that it had left at its last checkpoint, or 0 without one. `create` is the
- * create revision. A slot is a lease's row in the lessor's table. A stamp is a serial number that detects stale lease commands (see
- * `StampedLease` in `store/commands/command.ts`). The digest is the hash of the whole state, which members compare (see `RecordSum` in
- * `record-sum.ts`).
+ * The meta, version, alarm, auth and partial-write records are declared in the `*-record.ts` files of this folder.
  */
 
 import { type BufferView, copyWords, wordCopyBytesMax } from '../../base/binary/buffer-view.ts';
 import { crc32Range } from '../../base/binary/crc.ts';
+import { defineLayout } from '../../base/binary/layout.ts';
 import { unknownFormatMessage } from '../../base/data-format.ts';
 import { leasesMax } from '../../base/limits.ts';
 import type { MemberId } from '../../raft/entry.ts';
@@ -34,28 +22,25 @@ import { AUTH_FAMILY, type AuthRecord, decodeAuthRecord } from './auth-record.ts
 import { CRC_BYTES, type RawRecord, rawRecord, readUint64, setUint64, writeUint64, writeWord } from './fields.ts';
 import { decodeMeta, type MetaRecord, type UnknownRecord } from './meta-record.ts';
 import type { VerifiedRecord } from './record-checker.ts';
-import {
-  readVersion,
-  VERSION_FAMILY,
-  VERSION_HEADER_BYTES,
-  VERSION_KEY_BYTES,
-  type VersionRecord,
-} from './version-record.ts';
+import { readVersion, VERSION_FAMILY, VERSION_KEY_BYTES, type VersionRecord, versionHeader } from './version-record.ts';
 
 const FAMILY = { meta: 0, lease: 1, version: VERSION_FAMILY, member: 3, alarms: 4, scalar: 7 } as const;
 /** Present only while a batch is partly written. */
 export const PARTIAL_WRITE_FAMILY = 6;
-/** Size of a scalar record without its checksum. */
-const SCALAR_BYTES = 10;
+const scalarLayout = defineLayout({ family: 1, id: 1, keyEnd: 0, value: 8 });
+/** The body is a msgpack tuple of the member's name and client URLs. */
+const memberKey = defineLayout({ family: 1, id: 8 });
+/** The key of the meta record, and that of the alarms, is only the family. */
+const FAMILY_BYTES = 1;
 /**
  * Leases are stored in pages because, with one record each, loading a million takes 8 to 10 CPU seconds. A larger page would make changing
  * a single lease more expensive.
  */
 export const LEASES_PER_PAGE = 32;
-/** Sizes of a page's key, of its key plus slot bitmap, and of one lease. */
-export const LEASE_PAGE_KEY_BYTES = 5;
-export const LEASE_PAGE_HEADER_BYTES = LEASE_PAGE_KEY_BYTES + 4;
-export const LEASE_BYTES = 32;
+/** The leases follow in slot order. */
+export const leasePageHeader = defineLayout({ family: 1, page: 4, keyEnd: 0, slots: 4 });
+/** `remainingMs` is the time that the lease had left at its last checkpoint, or 0 without one. */
+export const leaseLayout = defineLayout({ idHigh: 4, idLow: 4, stamp: 8, grantedMs: 8, remainingMs: 8 });
 /**
  * A flag added to the granted TTL of a key-bound lease, one that is removed with its last key. It exceeds every TTL, and the sum is a safe
  * integer.
@@ -76,7 +61,6 @@ export interface LeasePage {
   readonly firstSlot: number;
   /** Bit i is set if slot `firstSlot + i` holds a lease. Never 0. */
   readonly slots: number;
-  /** The leases take `LEASE_BYTES` each, starting at `LEASE_PAGE_HEADER_BYTES`. */
   readonly bytes: Buffer;
 }
 
@@ -116,15 +100,15 @@ export function hashedLength(record: RawRecord): number {
 
 /** Writes the key and slot bitmap of a lease page at `at`. */
 export function writeLeasePageHeader(bytes: Buffer, at: number, page: number, slots: number): void {
-  bytes[at] = FAMILY.lease;
-  bytes.writeUInt32BE(page, at + 1);
-  bytes.writeUInt32BE(slots >>> 0, at + LEASE_PAGE_KEY_BYTES);
+  bytes[at + leasePageHeader.family] = FAMILY.lease;
+  bytes.writeUInt32BE(page, at + leasePageHeader.page);
+  bytes.writeUInt32BE(slots >>> 0, at + leasePageHeader.slots);
 }
 
 export function leasePageKey(page: number): Uint8Array {
-  const key = Buffer.allocUnsafe(LEASE_PAGE_KEY_BYTES);
-  key[0] = FAMILY.lease;
-  key.writeUInt32BE(page, 1);
+  const key = Buffer.allocUnsafe(leasePageHeader.keyEnd);
+  key[leasePageHeader.family] = FAMILY.lease;
+  key.writeUInt32BE(page, leasePageHeader.page);
   return key;
 }
 
@@ -138,11 +122,11 @@ export function writeLease(
   grantedMs: number,
   remainingMs: number,
 ): void {
-  writeWord(bytes, hi, at);
-  writeWord(bytes, lo, at + 4);
-  writeUint64(bytes, stamp, at + 8);
-  writeUint64(bytes, grantedMs, at + 16);
-  writeUint64(bytes, remainingMs, at + 24);
+  writeWord(bytes, hi, at + leaseLayout.idHigh);
+  writeWord(bytes, lo, at + leaseLayout.idLow);
+  writeUint64(bytes, stamp, at + leaseLayout.stamp);
+  writeUint64(bytes, grantedMs, at + leaseLayout.grantedMs);
+  writeUint64(bytes, remainingMs, at + leaseLayout.remainingMs);
 }
 
 export function countLeases({ slots }: LeasePage): number {
@@ -154,35 +138,35 @@ export function countLeases({ slots }: LeasePage): number {
 /** Returns the backend key of the first change of `revision`. */
 export function revisionStartKey(revision: number): Uint8Array {
   const key = Buffer.alloc(VERSION_KEY_BYTES);
-  key[0] = FAMILY.version;
-  writeUint64(key, revision, 1);
+  key[versionHeader.family] = FAMILY.version;
+  writeUint64(key, revision, versionHeader.modRevision);
   return key;
 }
 
 export function versionRecordBytes({ keyLength, valueLength }: KeyVersion): number {
-  return VERSION_HEADER_BYTES + keyLength + valueLength + CRC_BYTES;
+  return versionHeader.size + keyLength + valueLength + CRC_BYTES;
 }
 
 export function writeVersionRecord({ bytes, view }: BufferView, at: number, version: KeyVersion): void {
   const { block, keyLength, valueLength } = version;
-  view.setUint8(at, FAMILY.version);
-  setUint64(view, at + 1, version.modRevision);
-  view.setUint32(at + 9, version.sub);
-  setUint64(view, at + 13, version.createRevision || version.cause);
-  setUint64(view, at + 21, version.version);
-  view.setInt32(at + 29, version.leaseHigh);
-  view.setInt32(at + 33, version.leaseLow);
-  view.setUint32(at + 37, keyLength);
-  const to = at + VERSION_HEADER_BYTES;
+  view.setUint8(at + versionHeader.family, FAMILY.version);
+  setUint64(view, at + versionHeader.modRevision, version.modRevision);
+  view.setUint32(at + versionHeader.sub, version.sub);
+  setUint64(view, at + versionHeader.createRevision, version.createRevision || version.cause);
+  setUint64(view, at + versionHeader.version, version.version);
+  view.setInt32(at + versionHeader.leaseHigh, version.leaseHigh);
+  view.setInt32(at + versionHeader.leaseLow, version.leaseLow);
+  view.setUint32(at + versionHeader.keyLength, keyLength);
+  const to = at + versionHeader.size;
   // A short value follows its key in the block.
   if (keyLength + valueLength > wordCopyBytesMax) version.copyValue(bytes, version.copyKey(bytes, to));
   else copyWords(block.view, keyStartAt(block, version.at), keyLength + valueLength, view, to);
 }
 
 export function memberRecord(member: MemberRecord): RawRecord {
-  const key = Buffer.alloc(9);
-  key[0] = FAMILY.member;
-  key.writeBigUInt64BE(member.id, 1);
+  const key = Buffer.alloc(memberKey.size);
+  key[memberKey.family] = FAMILY.member;
+  key.writeBigUInt64BE(member.id, memberKey.id);
   return rawRecord(key, encodeAttributes(member.name, member.clientUrls));
 }
 
@@ -191,11 +175,11 @@ export function alarmsRecord(raised: readonly RaisedAlarm[]): RawRecord {
 }
 
 export function scalarRecord(id: number, value: number): RawRecord {
-  const bytes = Buffer.alloc(SCALAR_BYTES + CRC_BYTES);
-  bytes[0] = FAMILY.scalar;
-  bytes[1] = id;
-  writeUint64(bytes, value, 2);
-  return { bytes, keyLength: 2 };
+  const bytes = Buffer.alloc(scalarLayout.size + CRC_BYTES);
+  bytes[scalarLayout.family] = FAMILY.scalar;
+  bytes[scalarLayout.id] = id;
+  writeUint64(bytes, value, scalarLayout.value);
+  return { bytes, keyLength: scalarLayout.keyEnd };
 }
 
 /** Decodes a record, or returns an error message if it is invalid. Versions and lease pages refer to the input's memory. */
@@ -206,21 +190,22 @@ export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRec
   const end = bytes.length - CRC_BYTES;
   switch (bytes[0]) {
     case FAMILY.meta:
-      return keyLength === 1 ? decodeMeta(bytes, end) : 'a meta record of the wrong size';
+      return keyLength === FAMILY_BYTES ? decodeMeta(bytes, end) : 'a meta record of the wrong size';
     case FAMILY.lease: {
-      if (keyLength !== LEASE_PAGE_KEY_BYTES || end <= LEASE_PAGE_HEADER_BYTES) return 'a lease page of the wrong size';
-      const firstSlot = bytes.readUInt32BE(1) * LEASES_PER_PAGE;
-      const page: LeasePage = { type: 'lease', firstSlot, slots: bytes.readInt32BE(LEASE_PAGE_KEY_BYTES), bytes };
-      if (end !== LEASE_PAGE_HEADER_BYTES + countLeases(page) * LEASE_BYTES) return 'a lease page of the wrong size';
+      if (keyLength !== leasePageHeader.keyEnd || end <= leasePageHeader.size) return 'a lease page of the wrong size';
+      const firstSlot = bytes.readUInt32BE(leasePageHeader.page) * LEASES_PER_PAGE;
+      const page: LeasePage = { type: 'lease', firstSlot, slots: bytes.readInt32BE(leasePageHeader.slots), bytes };
+      if (end !== leasePageHeader.size + countLeases(page) * leaseLayout.size) return 'a lease page of the wrong size';
       return firstSlot < leasesMax ? page : 'a lease page beyond all slots';
     }
     case FAMILY.member: {
-      const attributes = keyLength === 9 ? decodeAttributes(bytes.subarray(9, end)) : undefined;
+      const attributes =
+        keyLength === memberKey.size ? decodeAttributes(bytes.subarray(memberKey.size, end)) : undefined;
       if (attributes === undefined) return 'a member record that cannot be read';
-      return { type: 'member', id: bytes.readBigUInt64BE(1), ...attributes };
+      return { type: 'member', id: bytes.readBigUInt64BE(memberKey.id), ...attributes };
     }
     case FAMILY.alarms: {
-      const raised = keyLength === 1 ? decodeAlarms(bytes.subarray(1, end)) : undefined;
+      const raised = keyLength === FAMILY_BYTES ? decodeAlarms(bytes.subarray(FAMILY_BYTES, end)) : undefined;
       return raised === undefined ? 'an alarm record that cannot be read' : { type: 'alarms', raised };
     }
     case AUTH_FAMILY:
@@ -228,8 +213,8 @@ export function decodeRecord(record: VerifiedRecord): DecodedRecord | UnknownRec
     case PARTIAL_WRITE_FAMILY:
       return 'a write that did not end';
     case FAMILY.scalar:
-      if (keyLength !== 2 || end !== SCALAR_BYTES) return 'a number of the wrong size';
-      return { type: 'scalar', id: bytes[1] as number, value: readUint64(bytes, 2) };
+      if (keyLength !== scalarLayout.keyEnd || end !== scalarLayout.size) return 'a number of the wrong size';
+      return { type: 'scalar', id: bytes[scalarLayout.id] as number, value: readUint64(bytes, scalarLayout.value) };
     default:
       return {
         type: 'unknown',

@@ -4,6 +4,7 @@
  * Invariants (docs/internals/invariants.md): D1 (replicas have identical state).
  */
 
+import { defineLayout } from '../../base/binary/layout.ts';
 import { BACKEND_FORMAT, type BackendMeta, LEGACY_BACKEND_FORMAT } from './meta-record.ts';
 import { RecordSum } from './record-sum.ts';
 
@@ -16,21 +17,32 @@ export type StateCounters = Pick<
   'revision' | 'compactRevision' | 'stamps' | 'sweep' | 'swept' | 'configuration'
 >;
 
+/** The numbers are doubles. The configuration follows, in the legacy format at `legacyEnd`. */
+const hashedCounters = defineLayout({
+  revision: 8,
+  compactRevision: 8,
+  stamps: 8,
+  legacyEnd: 0,
+  sweepRevision: 8,
+  sweepSub: 8,
+  swept: 16,
+});
+
 /** Returns 32 hexadecimal digits. `format` selects the formula; the legacy format does not cover compaction or sweeps. */
 export function stateDigest(sums: readonly RecordSum[], counters: StateCounters, format = BACKEND_FORMAT): string {
   const total = new RecordSum();
   for (const sum of sums) total.addSum(sum);
   const { revision, compactRevision, stamps, sweep, swept, configuration } = counters;
   const isLegacy = format === LEGACY_BACKEND_FORMAT;
-  const headerBytes = isLegacy ? 24 : 56;
+  const headerBytes = isLegacy ? hashedCounters.legacyEnd : hashedCounters.size;
   const bytes = Buffer.alloc(headerBytes + configuration.length);
-  bytes.writeDoubleBE(revision, 0);
-  bytes.writeDoubleBE(isLegacy ? 0 : compactRevision, 8);
-  bytes.writeDoubleBE(stamps, 16);
+  bytes.writeDoubleBE(revision, hashedCounters.revision);
+  bytes.writeDoubleBE(isLegacy ? 0 : compactRevision, hashedCounters.compactRevision);
+  bytes.writeDoubleBE(stamps, hashedCounters.stamps);
   if (!isLegacy) {
-    bytes.writeDoubleBE(sweep?.revision ?? 0, 24);
-    bytes.writeDoubleBE(sweep?.sub ?? 0, 32);
-    bytes.write(swept, 40, 'hex');
+    bytes.writeDoubleBE(sweep?.revision ?? 0, hashedCounters.sweepRevision);
+    bytes.writeDoubleBE(sweep?.sub ?? 0, hashedCounters.sweepSub);
+    bytes.write(swept, hashedCounters.swept, 'hex');
   }
   bytes.set(configuration, headerBytes);
   total.add(bytes, 0, bytes.length);

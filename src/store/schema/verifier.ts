@@ -18,9 +18,9 @@ import {
   countLeases,
   type DecodedRecord,
   decodeRecord,
-  LEASE_BYTES,
-  LEASE_PAGE_HEADER_BYTES,
   type LeasePage,
+  leaseLayout,
+  leasePageHeader,
 } from './records.ts';
 import { stateDigest } from './state-digest.ts';
 import { addPackToSum } from './version-pack.ts';
@@ -87,9 +87,9 @@ export class BackendVerifier {
   }
 
   #addLeases(page: LeasePage): void {
-    const end = LEASE_PAGE_HEADER_BYTES + countLeases(page) * LEASE_BYTES;
-    for (let at = LEASE_PAGE_HEADER_BYTES; at < end; at += LEASE_BYTES)
-      this.sums.lease.add(page.bytes, at, at + LEASE_BYTES);
+    const end = leasePageHeader.size + countLeases(page) * leaseLayout.size;
+    for (let at = leasePageHeader.size; at < end; at += leaseLayout.size)
+      this.sums.lease.add(page.bytes, at, at + leaseLayout.size);
   }
 
   #corruption({ key }: BackendRecord, message: string): BackendCorruption {

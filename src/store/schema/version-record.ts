@@ -1,18 +1,27 @@
-/** Decodes the backend record of a key version. Views of the key and value are created on demand. See `records.ts` for the layout. */
+/** Decodes the backend record of a key version. Views of the key and value are created on demand. */
 
 import type { BufferView } from '../../base/binary/buffer-view.ts';
 import { int64From } from '../../base/binary/int64.ts';
+import { defineLayout } from '../../base/binary/layout.ts';
 import { type LeaseId, NO_LEASE } from '../commands/command.ts';
 import type { VersionContent } from '../mvcc/memory/key-version.ts';
 import { CRC_BYTES, getUint64 } from './fields.ts';
 import type { VerifiedRecord } from './record-checker.ts';
 
 export const VERSION_FAMILY = 2;
-/** The size of the backend key, and of everything that precedes the user key. */
-export const VERSION_KEY_BYTES = 13;
-export const VERSION_HEADER_BYTES = VERSION_KEY_BYTES + 28;
-/** Byte offsets of the fields. */
-export const FIELD = { modRevision: 1, sub: 9, createRevision: 13, version: 21, lease: 29, keyLength: 37 } as const;
+/** The backend's key ends at `keyEnd`. The user's key and value follow the header. */
+export const versionHeader = defineLayout({
+  family: 1,
+  modRevision: 8,
+  sub: 4,
+  keyEnd: 0,
+  createRevision: 8,
+  version: 8,
+  leaseHigh: 4,
+  leaseLow: 4,
+  keyLength: 4,
+});
+export const VERSION_KEY_BYTES = versionHeader.keyEnd;
 
 /** `key` and `value` are valid only until the next record is read. */
 export class VersionRecord implements VersionContent {
@@ -33,15 +42,15 @@ export class VersionRecord implements VersionContent {
   /** The record is `buffer.bytes[start, end)`, without its checksum. */
   constructor(buffer: BufferView, start: number, end: number) {
     const { view } = buffer;
-    this.modRevision = getUint64(view, start + FIELD.modRevision);
-    this.sub = view.getUint32(start + FIELD.sub);
-    this.createRevision = getUint64(view, start + FIELD.createRevision);
-    this.version = getUint64(view, start + FIELD.version);
-    this.leaseHigh = view.getInt32(start + FIELD.lease);
-    this.leaseLow = view.getInt32(start + FIELD.lease + 4);
+    this.modRevision = getUint64(view, start + versionHeader.modRevision);
+    this.sub = view.getUint32(start + versionHeader.sub);
+    this.createRevision = getUint64(view, start + versionHeader.createRevision);
+    this.version = getUint64(view, start + versionHeader.version);
+    this.leaseHigh = view.getInt32(start + versionHeader.leaseHigh);
+    this.leaseLow = view.getInt32(start + versionHeader.leaseLow);
     this.buffer = buffer;
-    this.keyStart = start + VERSION_HEADER_BYTES;
-    this.keyLength = view.getUint32(start + FIELD.keyLength);
+    this.keyStart = start + versionHeader.size;
+    this.keyLength = view.getUint32(start + versionHeader.keyLength);
     this.valueLength = end - this.keyStart - this.keyLength;
   }
 
@@ -67,10 +76,10 @@ export function readVersion({ buffer, start, end, keyLength }: VerifiedRecord): 
 
 /** Whether the bytes in [start, end) are a version's record without its checksum. */
 export function isVersionAt(view: DataView, start: number, end: number): boolean {
-  const contentBytes = end - start - VERSION_HEADER_BYTES;
+  const contentBytes = end - start - versionHeader.size;
   return (
     contentBytes >= 0 &&
     view.getUint8(start) === VERSION_FAMILY &&
-    view.getUint32(start + FIELD.keyLength) <= contentBytes
+    view.getUint32(start + versionHeader.keyLength) <= contentBytes
   );
 }

@@ -1,8 +1,10 @@
 /** Reads the records of LevelDB's logs and of its manifest (LevelDB doc/log_format.md). */
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { maskedCrc32c } from './crc32c.ts';
 
 const blockBytes = 32 * 1024;
-const fragmentHeaderBytes = 7;
+/** `crc` covers `kind` and the data that follows. */
+const fragmentHeader = defineLayout({ crc: 4, length: 2, kind: 1 });
 /** A record is one full fragment, or a first fragment, any number of middle ones, and a last one. */
 const kinds = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
@@ -17,17 +19,20 @@ export function* readLogRecords(
 ): Generator<Buffer> {
   let fragments: Buffer[] = [];
   let completeBytes = 0;
-  for (let offset = 0; offset + fragmentHeaderBytes <= file.length; offset = skipPadding(offset)) {
-    const kind = file[offset + 6] as number;
-    const end = offset + fragmentHeaderBytes + file.readUInt16LE(offset + 4);
+  for (let offset = 0; offset + fragmentHeader.size <= file.length; offset = skipPadding(offset)) {
+    const kind = file[offset + fragmentHeader.kind] as number;
+    const end = offset + fragmentHeader.size + file.readUInt16LE(offset + fragmentHeader.length);
     const isKnown = kind >= kinds.full && kind <= kinds.last;
     if (!isKnown && checks !== 'nothing' && file.subarray(offset).some((byte) => byte !== 0))
       throw new Error(`the fragment at byte ${offset} has the unknown type ${kind}`);
     if (!isKnown || end > file.length) break;
-    if (checks !== 'nothing' && maskedCrc32c(file, offset + 6, end) !== file.readUInt32LE(offset))
+    if (
+      checks !== 'nothing' &&
+      maskedCrc32c(file, offset + fragmentHeader.kind, end) !== file.readUInt32LE(offset + fragmentHeader.crc)
+    )
       throw new Error(`the checksum at byte ${offset} does not match`);
     if (kind === kinds.full || kind === kinds.first) fragments = [];
-    fragments.push(file.subarray(offset + fragmentHeaderBytes, end));
+    fragments.push(file.subarray(offset + fragmentHeader.size, end));
     offset = end;
     if (kind === kinds.first || kind === kinds.middle) continue;
     completeBytes = end;
@@ -40,5 +45,5 @@ export function* readLogRecords(
 /** A fragment's header never spans two blocks. */
 function skipPadding(offset: number): number {
   const leftInBlock = blockBytes - (offset % blockBytes);
-  return leftInBlock < fragmentHeaderBytes ? offset + leftInBlock : offset;
+  return leftInBlock < fragmentHeader.size ? offset + leftInBlock : offset;
 }

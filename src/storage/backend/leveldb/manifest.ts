@@ -1,12 +1,16 @@
 /** Reads the list of tables from LevelDB's manifest (LevelDB doc/impl.md). */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { PauseCounter } from '../../../base/steps.ts';
 import { readLogRecords } from './log-records.ts';
 import { VarintReader } from './varint-reader.ts';
 
-/** LevelDB ends each key with a tag: the kind of its entry and a sequence number. */
-export const keyTagBytes = 8;
+/** LevelDB ends each key with this tag. */
+export const keyTag = defineLayout({ kind: 1, sequence: 7 });
+/** Only this many low bytes of a sequence number are read, so that it is a safe integer. */
+export const sequenceBytes = 6;
 
 /** The manifest grows with every table that LevelDB writes, so parsing yields to the event loop after this many bytes. */
 const editBytesPerStep = 4 * 1024;
@@ -65,8 +69,8 @@ function applyEdit(edit: Buffer, manifest: Manifest, names: ReadonlySet<string> 
     } else if (tag === tags.newTable) {
       const name = tableName(reader.varint());
       const sizeBytes = reader.varint();
-      const lowest = reader.bytes(reader.varint())?.subarray(0, -keyTagBytes);
-      const highest = reader.bytes(reader.varint())?.subarray(0, -keyTagBytes);
+      const lowest = reader.bytes(reader.varint())?.subarray(0, -keyTag.size);
+      const highest = reader.bytes(reader.varint())?.subarray(0, -keyTag.size);
       if (sizeBytes === undefined || lowest === undefined || highest === undefined) return;
       if (names === undefined || names.has(name)) tables.set(name, { sizeBytes, lowest, highest });
     } else {

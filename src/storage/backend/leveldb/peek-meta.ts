@@ -2,15 +2,17 @@
  * Reads a backend's meta record (format, applied index, membership) without opening LevelDB, which would rewrite files. It parses LevelDB's
  * logs and the first entry of its tables, and skips anything unreadable. See LevelDB doc/log_format.md and table_format.md.
  */
+
 import { open, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { valueCost } from '../../../base/steps.ts';
 import type { MetaRecord, UnknownRecord } from '../../../store/schema/meta-record.ts';
 import { RecordChecker } from '../../../store/schema/record-checker.ts';
 import { decodeRecord } from '../../../store/schema/records.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { readLogRecords } from './log-records.ts';
-import { keyTagBytes, tablesInUse } from './manifest.ts';
+import { keyTag, sequenceBytes, tablesInUse } from './manifest.ts';
 import { VarintReader } from './varint-reader.ts';
 
 /** A version of the meta record, or its deletion; the highest sequence number wins. */
@@ -21,7 +23,7 @@ interface MetaVersion {
 
 /** LevelDB's code for a deletion. */
 const deletionKind = 0;
-const batchHeaderBytes = 12;
+const batchHeader = defineLayout({ sequence: 8, count: 4 });
 /** A prefix of this size contains a table's first entry, unless the member list is unusually large. */
 const prefixBytes = 64 * 1024;
 const metaKey = Uint8Array.of(0);
@@ -56,13 +58,12 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
       await file.read(bytes, 0, bytes.length, 0);
       const reader = new VarintReader(bytes);
       const [shared, keyBytes, valueBytes] = [reader.varint(), reader.varint(), reader.varint()];
-      // The key is followed by the entry's kind and sequence number.
-      if (shared !== 0 || keyBytes !== metaKey.length + keyTagBytes || valueBytes === undefined) return [];
+      if (shared !== 0 || keyBytes !== metaKey.length + keyTag.size || valueBytes === undefined) return [];
       const key = reader.bytes(keyBytes);
       const value = reader.bytes(valueBytes);
       if (key === undefined || key[0] !== 0) return [];
-      const sequence = key.readUIntLE(metaKey.length + 1, 6);
-      if (key[metaKey.length] === deletionKind) return [{ sequence, value: undefined }];
+      const sequence = key.readUIntLE(metaKey.length + keyTag.sequence, sequenceBytes);
+      if (key[metaKey.length + keyTag.kind] === deletionKind) return [{ sequence, value: undefined }];
       if (value !== undefined) return [{ sequence, value }];
     }
     return [];
@@ -75,9 +76,9 @@ async function findInTable(path: string): Promise<MetaVersion[]> {
 function* findInLog(file: Buffer): Generator<number, MetaVersion[]> {
   const versions: MetaVersion[] = [];
   for (const batch of readLogRecords(file)) {
-    if (batch.length < batchHeaderBytes) return versions;
-    let sequence = batch.readUIntLE(0, 6);
-    const reader = new VarintReader(batch, batchHeaderBytes);
+    if (batch.length < batchHeader.size) return versions;
+    let sequence = batch.readUIntLE(batchHeader.sequence, sequenceBytes);
+    const reader = new VarintReader(batch, batchHeader.size);
     for (; !reader.isAtEnd; sequence++) {
       const kind = reader.bytes(1)?.[0];
       const key = reader.bytes(reader.varint());

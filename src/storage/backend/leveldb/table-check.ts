@@ -6,19 +6,20 @@
  *
  * LevelDB verifies its logs and its manifest itself.
  */
+
 import { join } from 'node:path';
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { PauseCounter } from '../../../base/steps.ts';
 import { FileReader } from '../../fs/file-reader.ts';
 import { runInSlices } from '../../time-slice.ts';
 import { maskedCrc32c } from './crc32c.ts';
-import { footerBytes, parseIndexBlock } from './table.ts';
+import { parseIndexBlock, tableFooter } from './table.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
 
-const magicBytes = 8;
 const magicLow = 0x8b80fb57;
 const magicHigh = 0xdb477524;
-/** Size of a block's trailer: its type (0: uncompressed, the only one we write) and the masked CRC of block and type. */
-const trailerBytes = 5;
+/** We write only type 0, uncompressed. `crc` covers the block and its type. */
+const blockTrailer = defineLayout({ type: 1, crc: 4 });
 /** The bytes to check between two points at which the caller may yield to the event loop. */
 const stepBytes = 32 * 1024;
 
@@ -45,7 +46,8 @@ export async function findTableDamage({ directory, names }: TableFiles): Promise
  */
 export function* checkTableInSteps(file: Buffer): Generator<undefined, string | undefined> {
   if (!hasTableMagic(file)) return undefined;
-  const footer = new VarintReader(file, file.length - footerBytes, file.length - magicBytes);
+  const start = file.length - tableFooter.size;
+  const footer = new VarintReader(file, start + tableFooter.handles, start + tableFooter.magicLow);
   const metaIndex = footer.blockHandle();
   const index = footer.blockHandle();
   if (metaIndex === undefined || index === undefined || !footer.isRestZero()) return 'its footer cannot be read';
@@ -65,17 +67,20 @@ export function* checkTableInSteps(file: Buffer): Generator<undefined, string | 
 }
 
 export function hasTableMagic(file: Buffer): boolean {
-  const offset = file.length - magicBytes;
+  const offset = file.length - tableFooter.size;
   return (
-    file.length >= footerBytes && file.readUInt32LE(offset) === magicLow && file.readUInt32LE(offset + 4) === magicHigh
+    offset >= 0 &&
+    file.readUInt32LE(offset + tableFooter.magicLow) === magicLow &&
+    file.readUInt32LE(offset + tableFooter.magicHigh) === magicHigh
   );
 }
 
 function checkBlock(file: Buffer, { offset, size }: BlockHandle): string | undefined {
   const end = offset + size;
-  if (end + trailerBytes > file.length - footerBytes) return `a block at byte ${offset} reaches beyond the file`;
-  if (file[end] !== 0) return `the block at byte ${offset} has an unsupported type`;
-  return maskedCrc32c(file, offset, end + 1) === file.readUInt32LE(end + 1)
+  if (end + blockTrailer.size > file.length - tableFooter.size)
+    return `a block at byte ${offset} reaches beyond the file`;
+  if (file[end + blockTrailer.type] !== 0) return `the block at byte ${offset} has an unsupported type`;
+  return maskedCrc32c(file, offset, end + blockTrailer.crc) === file.readUInt32LE(end + blockTrailer.crc)
     ? undefined
     : `the checksum of the block at byte ${offset} does not match`;
 }

@@ -2,22 +2,26 @@
 
 import { BufferView, copyWords } from '../../../base/binary/buffer-view.ts';
 import { compareViews } from '../../../base/binary/key-order.ts';
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { ContiguousRecord } from '../../../store/schema/contiguous-record.ts';
-import { keyTagBytes } from './manifest.ts';
+import { keyTag, sequenceBytes } from './manifest.ts';
 import { type BlockHandle, VarintReader } from './varint-reader.ts';
 
-export const footerBytes = 48;
+/** `handles` locates the meta index and the index, and is padded with zeros. */
+export const tableFooter = defineLayout({ handles: 40, magicLow: 4, magicHigh: 4 });
+/** The size of a restart point, and of their count. */
+const restartBytes = 4;
 
 export class MalformedTableError extends Error {}
 
 /**
  * Returns the blocks that an index block points to. Its entries are (shared key length, unshared key length, value length, key suffix,
- * value). The restart points follow, 4 bytes each, and then their count.
+ * value). The restart points follow, and then their count.
  */
 export function parseIndexBlock(file: Buffer, { offset, size }: BlockHandle): BlockHandle[] | undefined {
-  if (size < 4) return undefined;
+  if (size < restartBytes) return undefined;
   const end = offset + size;
-  const restarts = end - 4 - 4 * file.readUInt32LE(end - 4);
+  const restarts = end - restartBytes - restartBytes * file.readUInt32LE(end - restartBytes);
   if (restarts < offset) return undefined;
   const blocks: BlockHandle[] = [];
   const reader = new VarintReader(file, offset, restarts);
@@ -52,22 +56,22 @@ export class TableCursor {
   constructor(file: Buffer) {
     this.file = file;
     this.#fileView = new BufferView(file);
-    const footer = new VarintReader(file, file.length - footerBytes);
+    const footer = new VarintReader(file, file.length - tableFooter.size);
     // The footer's second handle points to the index block.
     const index = footer.blockHandle() && footer.blockHandle();
-    const isInside = ({ offset, size }: BlockHandle): boolean => size >= 4 && offset + size <= file.length;
+    const isInside = ({ offset, size }: BlockHandle): boolean => size >= restartBytes && offset + size <= file.length;
     const blocks = index !== undefined && isInside(index) ? parseIndexBlock(file, index) : undefined;
     if (blocks === undefined || !blocks.every(isInside)) throw new MalformedTableError('no index');
     this.#blocks = blocks.values();
   }
 
   get isDeletion(): boolean {
-    return this.key.bytes[this.keyLength] === 0;
+    return this.key.bytes[this.keyLength + keyTag.kind] === 0;
   }
 
   /** Later writes have higher sequence numbers. */
   get sequence(): number {
-    return this.key.bytes.readUIntLE(this.keyLength + 1, 6);
+    return this.key.bytes.readUIntLE(this.keyLength + keyTag.sequence, sequenceBytes);
   }
 
   /**
@@ -93,11 +97,11 @@ export class TableCursor {
     const valueLength = this.#varint();
     const from = this.#offset - shared;
     const isInside = from >= 0 && from + length + valueLength <= this.#blockEntriesEnd;
-    if (!isInside || shared > this.keyLength + keyTagBytes || length < keyTagBytes)
+    if (!isInside || shared > this.keyLength + keyTag.size || length < keyTag.size)
       throw new MalformedTableError('an entry of the wrong size');
     if (length > this.key.bytes.length) this.key = new BufferView(Buffer.concat([this.key.bytes], 2 * length));
     copyWords(this.#fileView.view, this.#offset, length - shared, this.key.view, shared);
-    this.keyLength = length - keyTagBytes;
+    this.keyLength = length - keyTag.size;
     this.#valueStart = from + length;
     this.#offset = this.#valueStart + valueLength;
     return true;
@@ -106,9 +110,9 @@ export class TableCursor {
   #nextBlock(): boolean {
     const next = this.#blocks.next();
     if (next.done === true) return false;
-    const end = next.value.offset + next.value.size - 4;
+    const end = next.value.offset + next.value.size - restartBytes;
     this.#offset = next.value.offset;
-    this.#blockEntriesEnd = end - 4 * this.file.readUInt32LE(end);
+    this.#blockEntriesEnd = end - restartBytes * this.file.readUInt32LE(end);
     return true;
   }
 

@@ -3,30 +3,29 @@
  * each. The records sort after the versions that LevelDB holds itself, and are not part of snapshots. A golden test freezes their
  * layouts. Each ends in a CRC-32, like those of `store/schema/records.ts`.
  * Invariants (docs/internals/invariants.md): S2 (corrupt data is never used), D3 (replay is idempotent).
- *
- *     record  key                        | value
- *     swept   02 ff first · n u32        | (revision u64 · sub u32) per version; n numbers the file's `swept` records from 0
- *     file    02 ff first · ffffffff     | number u64 · length u64 · live bytes u64 · number of `swept` records u32
- *
- * `first` is a revision and sub-revision. A file holds the versions from its own `first` up to that of the next file.
  */
 
+import { defineLayout } from '../../../base/binary/layout.ts';
 import type { BackendOp, BackendRecord } from '../../../store/backend.ts';
 import { CRC_BYTES, readUint64, writeUint64 } from '../../../store/schema/fields.ts';
 import { RecordChecker } from '../../../store/schema/record-checker.ts';
 import { sealRecord } from '../../../store/schema/records.ts';
-import { VERSION_FAMILY, VERSION_KEY_BYTES } from '../../../store/schema/version-record.ts';
+import { VERSION_FAMILY, VERSION_KEY_BYTES, versionHeader } from '../../../store/schema/version-record.ts';
 import { VersionFileError } from '../errors.ts';
 
 /** The catalog's keys are in [from, to). */
 export const catalogRange = { from: Uint8Array.of(VERSION_FAMILY, 0xff), to: Uint8Array.of(VERSION_FAMILY + 1) };
-/** The size of a version's position: its revision and sub-revision. */
-export const POSITION_BYTES = VERSION_KEY_BYTES - 1;
-const LIST_NUMBER_OFFSET = 2 + POSITION_BYTES;
-const KEY_BYTES = LIST_NUMBER_OFFSET + 4;
+/** A version's key without its family. The body of a `swept` record is a list of these. */
+export const positionLayout = defineLayout({ revision: 8, sub: 4 });
+export const POSITION_BYTES = positionLayout.size;
+/**
+ * `prefix` is `catalogRange.from`. A file holds the versions from its own `first` up to that of the next file.
+ * `n` numbers its `swept` records from 0.
+ */
+const catalogKey = defineLayout({ prefix: 2, first: POSITION_BYTES, n: 4 });
 /** Takes the place of `n` in the key of a `file` record, which therefore sorts after the file's `swept` records. */
 const FILE_RECORD_NUMBER = 0xffff_ffff;
-const FILE_RECORD_BYTES = 28;
+const fileBody = defineLayout({ number: 8, length: 8, liveBytes: 8, sweptListCount: 4 });
 
 export interface VersionFile {
   /** 0 until the file is created. */
@@ -56,7 +55,7 @@ export function parseFileNumber(name: string): number | undefined {
 }
 
 export function isCatalogRecord({ key }: BackendRecord): boolean {
-  return key.length === KEY_BYTES && key[0] === VERSION_FAMILY && key[1] === 0xff;
+  return key.length === catalogKey.size && catalogRange.from.every((byte, i) => key[i] === byte);
 }
 
 /** The keys of one file's records are in [from, to). */
@@ -65,12 +64,12 @@ export function fileKeyRange(file: VersionFile): typeof catalogRange {
 }
 
 export function encodeFileRecord(file: VersionFile): BackendRecord {
-  const bytes = allocateRecord(file, FILE_RECORD_NUMBER, FILE_RECORD_BYTES + CRC_BYTES);
-  writeUint64(bytes, file.number, KEY_BYTES);
-  writeUint64(bytes, file.length, KEY_BYTES + 8);
-  writeUint64(bytes, file.liveBytes, KEY_BYTES + 16);
-  bytes.writeUInt32BE(file.sweptListCount, KEY_BYTES + 24);
-  return sealRecord({ bytes, keyLength: KEY_BYTES });
+  const bytes = allocateRecord(file, FILE_RECORD_NUMBER, fileBody.size + CRC_BYTES);
+  writeUint64(bytes, file.number, catalogKey.size + fileBody.number);
+  writeUint64(bytes, file.length, catalogKey.size + fileBody.length);
+  writeUint64(bytes, file.liveBytes, catalogKey.size + fileBody.liveBytes);
+  bytes.writeUInt32BE(file.sweptListCount, catalogKey.size + fileBody.sweptListCount);
+  return sealRecord({ bytes, keyLength: catalogKey.size });
 }
 
 /**
@@ -88,14 +87,14 @@ export class SweptList {
   add(key: Uint8Array): void {
     if (this.#length === this.#bytes.length)
       this.#bytes = Buffer.concat([this.#bytes], 2 * this.#length + POSITION_BYTES);
-    for (let i = 1; i < VERSION_KEY_BYTES; i++) this.#bytes[this.#length++] = key[i] as number;
+    for (let i = versionHeader.modRevision; i < VERSION_KEY_BYTES; i++) this.#bytes[this.#length++] = key[i] as number;
   }
 }
 
 export function encodeSweptRecord(file: VersionFile, n: number, positions: Uint8Array): BackendRecord {
   const bytes = allocateRecord(file, n, positions.length + CRC_BYTES);
-  bytes.set(positions, KEY_BYTES);
-  return sealRecord({ bytes, keyLength: KEY_BYTES });
+  bytes.set(positions, catalogKey.size);
+  return sealRecord({ bytes, keyLength: catalogKey.size });
 }
 
 export function* removalOps(file: VersionFile): Generator<BackendOp> {
@@ -105,10 +104,10 @@ export function* removalOps(file: VersionFile): Generator<BackendOp> {
 
 /** Allocates a record key followed by `extraBytes` zeros. */
 function allocateRecord({ firstKey }: VersionFile, n: number, extraBytes: number): Buffer<ArrayBuffer> {
-  const bytes = Buffer.allocUnsafe(KEY_BYTES + extraBytes).fill(0);
-  bytes.set(firstKey, 1);
+  const bytes = Buffer.allocUnsafe(catalogKey.size + extraBytes).fill(0);
+  bytes.set(firstKey.subarray(versionHeader.modRevision), catalogKey.first);
   bytes.set(catalogRange.from);
-  bytes.writeUInt32BE(n, LIST_NUMBER_OFFSET);
+  bytes.writeUInt32BE(n, catalogKey.n);
   return bytes;
 }
 
@@ -120,21 +119,25 @@ export class CatalogReader {
   add(record: BackendRecord): CatalogEntry | undefined {
     const bytes = isCatalogRecord(record) ? this.#checker.verify(record)?.bytes : undefined;
     if (bytes === undefined) throw catalogError(record);
-    const n = bytes.readUInt32BE(LIST_NUMBER_OFFSET);
-    const body = bytes.subarray(KEY_BYTES, -CRC_BYTES);
+    const n = bytes.readUInt32BE(catalogKey.n);
+    const body = bytes.subarray(catalogKey.size, -CRC_BYTES);
     const swept = this.#swept;
     if (n === swept.length && body.length % POSITION_BYTES === 0) {
       swept.push(new Uint8Array(body));
       return undefined;
     }
-    if (n !== FILE_RECORD_NUMBER || body.length !== FILE_RECORD_BYTES || body.readUInt32BE(24) !== swept.length)
+    if (
+      n !== FILE_RECORD_NUMBER ||
+      body.length !== fileBody.size ||
+      body.readUInt32BE(fileBody.sweptListCount) !== swept.length
+    )
       throw catalogError(record);
     this.#swept = [];
     const file = {
-      number: readUint64(body, 0),
-      firstKey: Uint8Array.of(VERSION_FAMILY, ...bytes.subarray(2, LIST_NUMBER_OFFSET)),
-      length: readUint64(body, 8),
-      liveBytes: readUint64(body, 16),
+      number: readUint64(body, fileBody.number),
+      firstKey: Uint8Array.of(VERSION_FAMILY, ...bytes.subarray(catalogKey.first, catalogKey.n)),
+      length: readUint64(body, fileBody.length),
+      liveBytes: readUint64(body, fileBody.liveBytes),
       sweptListCount: swept.length,
     };
     return { file, swept };

@@ -13,12 +13,20 @@ import { valueCost } from '../../../base/steps.ts';
 import type { BackendRecord, RecordOrPack } from '../../../store/backend.ts';
 import { readUint64, readWord } from '../../../store/schema/fields.ts';
 import type { RecordPack } from '../../../store/schema/record-pack.ts';
+import { versionHeader } from '../../../store/schema/version-record.ts';
 import type { ReadFile } from '../../fs/durable.ts';
 import { describeReadError, isNotFoundError } from '../../fs/errors.ts';
 import { FileReader } from '../../fs/file-reader.ts';
 import { runInSlices, TimeSlice } from '../../time-slice.ts';
 import { VersionFileError } from '../errors.ts';
-import { type CatalogEntry, CatalogReader, fileName, isCatalogRecord, POSITION_BYTES } from './catalog.ts';
+import {
+  type CatalogEntry,
+  CatalogReader,
+  fileName,
+  isCatalogRecord,
+  POSITION_BYTES,
+  positionLayout,
+} from './catalog.ts';
 import { type FileBytes, FileWindow, ShortFileError, wholeFile } from './file-bytes.ts';
 import { RunReader } from './runs.ts';
 
@@ -161,12 +169,13 @@ class LiveVersions {
     return this.#runs.next(this.#swept.size === 0 ? undefined : this.#isSwept, countMax);
   }
 
-  readonly #isSwept = (keyStart: number): boolean => this.#swept.has(positionAt(this.#file.buffer.bytes, keyStart + 1));
+  readonly #isSwept = (keyStart: number): boolean =>
+    this.#swept.has(positionAt(this.#file.buffer.bytes, keyStart + versionHeader.modRevision));
 }
 
 /** Returns a set key for a revision and sub-revision. It is usually a number, because most revisions have one change. */
 function positionAt(bytes: Buffer, offset: number): number | string {
-  const revision = readUint64(bytes, offset);
-  const sub = readWord(bytes, offset + 8);
+  const revision = readUint64(bytes, offset + positionLayout.revision);
+  const sub = readWord(bytes, offset + positionLayout.sub);
   return sub === 0 ? revision : `${revision}.${sub}`;
 }

@@ -5,16 +5,16 @@
  * A version consists of native-endian 32-bit words, and `at` is the word offset at which it starts. This layout is never written to disk.
  * The key slot is the key's index in `KeyTable` (`key-table.ts`).
  *
- *     key slot | mod revision, low | flags u8 · mod revision, high u24
- *     value length u16 · sub u7 · key length u9     if `wide`: only the key length
- *     lease i64                                     if `lease`; in a tombstone, the expired or revoked lease
- *     create revision u64 · version u64             if `counters`; omitted for a first version or a tombstone
- *     value length | sub                            if `wide`
- *     index into `largeValues`                      if `largeValue`; otherwise the value follows the key
+ *     `headerWords`
+ *     `leaseWords`               if `lease`; in a tombstone, the expired or revoked lease
+ *     `counterWords`             if `counters`; omitted for a first version or a tombstone
+ *     `wideWords`                if `wide`
+ *     index into `largeValues`   if `largeValue`; otherwise the value follows the key
  *     key · value
  */
 
 import { compareViews } from '../../../base/binary/key-order.ts';
+import { defineLayout } from '../../../base/binary/layout.ts';
 import { allocStateMemory, allocStatePages, type ByteString, readInt32LE } from '../../../base/bytes.ts';
 
 /** The values of `lease` and `counters` equal the number of words that they add. */
@@ -22,8 +22,14 @@ export const FLAG = { wide: 1, lease: 2, counters: 4, largeValue: 8, deletion: 1
 /** Bits 5 and 6 of the flags hold a tombstone's `DeleteCause` (`store/mvcc/delete-cause.ts`). */
 export const CAUSE_SHIFT = 5;
 export const CAUSE_MAX = 3;
-/** Size of the fixed part of a version's header. */
-export const HEADER_WORDS = 4;
+/** `lengths` is a `narrowWord`, or only the key length if the version is wide. */
+export const headerWords = defineLayout({ slot: 1, revisionLow: 1, flagsAndRevisionHigh: 1, lengths: 1 });
+export const leaseWords = defineLayout({ low: 1, high: 1 });
+export const counterWords = defineLayout({ createLow: 1, createHigh: 1, versionLow: 1, versionHigh: 1 });
+export const wideWords = defineLayout({ valueLength: 1, sub: 1 });
+export const HEADER_WORDS = headerWords.size;
+export const FLAGS_SHIFT = 24;
+export const REVISION_HIGH_MASK = 0xff_ffff;
 /** Versions start at even word offsets. Offset 0 is reserved to mean "no version". */
 export const FIRST_WORD = 2;
 
@@ -63,7 +69,7 @@ export function allocBlockMemory(byteCount: number): SharedArrayBuffer {
 
 /** Returns the word offset, within a version, of its index into `largeValues`. */
 export function largeValueWord(flags: number): number {
-  return wideWord(flags) + 2 * (flags & FLAG.wide);
+  return wideWord(flags) + wideWords.size * (flags & FLAG.wide);
 }
 
 /** Returns the word offset of the two extra words of a wide version. */
@@ -93,7 +99,7 @@ export function narrowValueLength(word: number): number {
 }
 
 export function flagsAt(words: Uint32Array, at: number): number {
-  return (words[at + 2] as number) >>> 24;
+  return (words[at + headerWords.flagsAndRevisionHigh] as number) >>> FLAGS_SHIFT;
 }
 
 export function isFreedAt(words: Uint32Array, at: number): boolean {
@@ -101,25 +107,26 @@ export function isFreedAt(words: Uint32Array, at: number): boolean {
 }
 
 export function markFreedAt(words: Uint32Array, at: number): void {
-  words[at + 2] = (words[at + 2] as number) | (FLAG.freed << 24);
+  words[at + headerWords.flagsAndRevisionHigh] =
+    (words[at + headerWords.flagsAndRevisionHigh] as number) | (FLAG.freed << FLAGS_SHIFT);
 }
 
 export function keyLengthAt(words: Uint32Array, at: number): number {
-  const word = words[at + 3] as number;
+  const word = words[at + headerWords.lengths] as number;
   return (flagsAt(words, at) & FLAG.wide) === 0 ? narrowKeyLength(word) : word;
 }
 
 export function valueLengthAt(words: Uint32Array, at: number): number {
   const flags = flagsAt(words, at);
   return (flags & FLAG.wide) === 0
-    ? narrowValueLength(words[at + 3] as number)
-    : (words[at + wideWord(flags)] as number);
+    ? narrowValueLength(words[at + headerWords.lengths] as number)
+    : (words[at + wideWord(flags) + wideWords.valueLength] as number);
 }
 
 export function subAt(words: Uint32Array, at: number): number {
   const flags = flagsAt(words, at);
-  if ((flags & FLAG.wide) !== 0) return words[at + wideWord(flags) + 1] as number;
-  return ((words[at + 3] as number) >>> KEY_BITS) & ((1 << SUB_BITS) - 1);
+  if ((flags & FLAG.wide) !== 0) return words[at + wideWord(flags) + wideWords.sub] as number;
+  return ((words[at + headerWords.lengths] as number) >>> KEY_BITS) & ((1 << SUB_BITS) - 1);
 }
 
 /** Returns the byte offset of the key of the version at word `at`. */

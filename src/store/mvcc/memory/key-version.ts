@@ -13,13 +13,17 @@ import {
   CAUSE_SHIFT,
   copyBytes,
   copyFromBlock,
+  counterWords,
   FLAG,
   flagsAt,
   HEADER_WORDS,
+  headerWords,
   keyLengthAt,
   keyStartAt,
   largeValueWord,
+  leaseWords,
   loopBytesMax,
+  REVISION_HIGH_MASK,
   subAt,
   valueLengthAt,
 } from './block.ts';
@@ -60,12 +64,12 @@ export class KeyVersion {
 
   /** The key's slot, valid while the store has this version. */
   get slot(): KeySlot {
-    return this.#word(0) | 0;
+    return this.#word(headerWords.slot) | 0;
   }
 
   get modRevision(): number {
-    const high = this.#word(2) & 0xff_ffff;
-    return high === 0 ? this.#word(1) : high * TWO_POW_32 + this.#word(1);
+    const high = this.#word(headerWords.flagsAndRevisionHigh) & REVISION_HIGH_MASK;
+    return high === 0 ? this.#word(headerWords.revisionLow) : high * TWO_POW_32 + this.#word(headerWords.revisionLow);
   }
 
   get sub(): number {
@@ -74,13 +78,13 @@ export class KeyVersion {
 
   get createRevision(): number {
     const flags = this.#flags();
-    if ((flags & FLAG.counters) !== 0) return this.#uint64(this.#countersAt(flags));
+    if ((flags & FLAG.counters) !== 0) return this.#uint64(this.#countersAt(flags) + counterWords.createLow);
     return (flags & FLAG.deletion) === 0 ? this.modRevision : 0;
   }
 
   get version(): number {
     const flags = this.#flags();
-    if ((flags & FLAG.counters) !== 0) return this.#uint64(this.#countersAt(flags) + 2);
+    if ((flags & FLAG.counters) !== 0) return this.#uint64(this.#countersAt(flags) + counterWords.versionLow);
     return (flags & FLAG.deletion) === 0 ? 1 : 0;
   }
 
@@ -106,16 +110,16 @@ export class KeyVersion {
   }
 
   #storedLease(): LeaseId {
-    return int64From(this.#leaseHalf(1), this.#leaseHalf(0));
+    return int64From(this.#leaseHalf(leaseWords.high), this.#leaseHalf(leaseWords.low));
   }
 
   /** The signed halves of the stored lease id. Unlike `lease`, they are also set for tombstones. */
   get leaseHigh(): number {
-    return this.#leaseHalf(1);
+    return this.#leaseHalf(leaseWords.high);
   }
 
   get leaseLow(): number {
-    return this.#leaseHalf(0);
+    return this.#leaseHalf(leaseWords.low);
   }
 
   get keyLength(): number {
@@ -189,8 +193,7 @@ export class KeyVersion {
     return (this.#flags() & FLAG.largeValue) === 0 ? this.#keyStart() + this.keyLength : 0;
   }
 
-  /** The lower half comes first. */
-  #leaseHalf(half: 0 | 1): number {
+  #leaseHalf(half: number): number {
     return (this.#flags() & FLAG.lease) === 0 ? 0 : this.#word(HEADER_WORDS + half) | 0;
   }
 

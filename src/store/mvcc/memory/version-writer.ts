@@ -12,13 +12,18 @@ import {
   Block,
   CAUSE_SHIFT,
   copyBytes,
+  counterWords,
   FIRST_WORD,
   FLAG,
+  FLAGS_SHIFT,
   HEADER_WORDS,
+  headerWords,
   isWide,
   largeValueWord,
+  leaseWords,
   loopBytesMax,
   narrowWord,
+  wideWords,
 } from './block.ts';
 import { type KeySlot, KeyVersion, type VersionContent } from './key-version.ts';
 
@@ -48,10 +53,10 @@ export function writeVersion(block: Block, slot: KeySlot, content: VersionConten
   const { key, value, lease } = content;
   const flags = computeFlags(content, key.length, value.length, lease !== NO_LEASE);
   let next = writeHeader(block, flags, content, key.length, value.length);
-  words[at] = slot;
+  words[at + headerWords.slot] = slot;
   if ((flags & FLAG.lease) !== 0) {
-    words[at + HEADER_WORDS] = low32(lease);
-    words[at + HEADER_WORDS + 1] = high32(lease);
+    words[at + HEADER_WORDS + leaseWords.low] = low32(lease);
+    words[at + HEADER_WORDS + leaseWords.high] = high32(lease);
   }
   if ((flags & FLAG.largeValue) !== 0) {
     words[next++] = block.largeValues.length;
@@ -77,11 +82,11 @@ export function writeRecord(block: Block, slot: KeySlot, record: VersionRecord):
   const { buffer, keyStart, keyLength, valueLength } = record;
   const flags = recordFlags(record);
   if ((flags & FLAG.largeValue) !== 0) return writeVersion(block, slot, record);
-  words[at] = slot;
+  words[at + headerWords.slot] = slot;
   const to = 4 * writeHeader(block, flags, record, keyLength, valueLength);
   if ((flags & FLAG.lease) !== 0) {
-    words[at + HEADER_WORDS] = record.leaseLow;
-    words[at + HEADER_WORDS + 1] = record.leaseHigh;
+    words[at + HEADER_WORDS + leaseWords.low] = record.leaseLow;
+    words[at + HEADER_WORDS + leaseWords.high] = record.leaseHigh;
   }
   const length = keyLength + valueLength;
   if (length <= wordCopyBytesMax) copyWords(buffer.view, keyStart, length, block.view, to);
@@ -105,19 +110,21 @@ function writeHeader(
 ): number {
   const { words, end: at } = block;
   const { modRevision, sub } = fields;
-  words[at + 1] = modRevision;
-  words[at + 2] = ((flags << 24) | Math.floor(modRevision / TWO_POW_32)) >>> 0;
-  words[at + 3] = (flags & FLAG.wide) === 0 ? narrowWord(keyLength, valueLength, sub) : keyLength;
+  words[at + headerWords.revisionLow] = modRevision;
+  words[at + headerWords.flagsAndRevisionHigh] = ((flags << FLAGS_SHIFT) | Math.floor(modRevision / TWO_POW_32)) >>> 0;
+  words[at + headerWords.lengths] = (flags & FLAG.wide) === 0 ? narrowWord(keyLength, valueLength, sub) : keyLength;
   let next = at + HEADER_WORDS + (flags & FLAG.lease);
   if ((flags & FLAG.counters) !== 0) {
-    words[next++] = fields.createRevision;
-    words[next++] = Math.floor(fields.createRevision / TWO_POW_32);
-    words[next++] = fields.version;
-    words[next++] = Math.floor(fields.version / TWO_POW_32);
+    words[next + counterWords.createLow] = fields.createRevision;
+    words[next + counterWords.createHigh] = Math.floor(fields.createRevision / TWO_POW_32);
+    words[next + counterWords.versionLow] = fields.version;
+    words[next + counterWords.versionHigh] = Math.floor(fields.version / TWO_POW_32);
+    next += counterWords.size;
   }
   if ((flags & FLAG.wide) !== 0) {
-    words[next++] = valueLength;
-    words[next++] = sub;
+    words[next + wideWords.valueLength] = valueLength;
+    words[next + wideWords.sub] = sub;
+    next += wideWords.size;
   }
   const size = sizeInWords(flags, keyLength, valueLength);
   block.end = at + size;

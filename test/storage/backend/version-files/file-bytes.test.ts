@@ -14,7 +14,7 @@ import { VersionFileError } from '../../../../src/storage/backend/errors.ts';
 import { type FileBytes, FileWindow, wholeFile } from '../../../../src/storage/backend/version-files/file-bytes.ts';
 import { RunReader, RunWriter } from '../../../../src/storage/backend/version-files/runs.ts';
 import { unpackRecords } from '../../../../src/store/schema/version-pack.ts';
-import { FIELD, VERSION_FAMILY } from '../../../../src/store/schema/version-record.ts';
+import { VERSION_FAMILY, versionHeader } from '../../../../src/store/schema/version-record.ts';
 import { MachineDriver, put } from '../../../state/support/commands.ts';
 import { scratchDirectory } from '../../scratch.ts';
 import { backendRecords } from '../../test-member.ts';
@@ -37,7 +37,8 @@ function generateFile(prng: Prng, valueSizes: readonly number[]): Buffer {
 /** A line for each record, and one for damage. Every third revision is swept. */
 function dumpFile(file: FileBytes, verifiesChecksums: boolean): string[] {
   const reader = new RunReader('file', file, verifiesChecksums);
-  const isSwept = (keyStart: number): boolean => file.buffer.view.getUint32(keyStart + FIELD.modRevision + 4) % 3 === 0;
+  const isSwept = (keyStart: number): boolean =>
+    file.buffer.view.getUint32(keyStart + versionHeader.modRevision + 4) % 3 === 0;
   const lines: string[] = [];
   try {
     for (let pack = reader.next(isSwept); pack !== undefined; pack = reader.next(isSwept)) {
