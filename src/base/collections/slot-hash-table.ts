@@ -6,8 +6,10 @@
  * A slot is the small integer that identifies a key. The keys themselves are stored by `KeyTable` (`store/mvcc/memory/key-table.ts`), which
  * implements `KeyMatcher`. Invariants (docs/internals/invariants.md): S5 (growth stops before space runs out).
  */
+
 import { assert } from '../assert.ts';
 import { allocStateMemory, readInt32LE } from '../bytes.ts';
+import { itemsPerStep, itemsPerWorkUnit, visitInSteps } from '../load-steps.ts';
 import { Int32Column } from './columns.ts';
 import { Int32ArrayPool } from './int32-array-pool.ts';
 
@@ -75,8 +77,21 @@ export class SlotHashTable {
     if (segment.size * 4 > segment.cells.length * 3) this.#grow(segment, (hash >>> SEGMENT_SHIFT) % segment.stride);
   }
 
-  /** Preallocates an empty table for `count` slots, in steps. Nothing may be added until it finishes. */
-  *reserve(count: number): Generator<void, void> {
+  /** Hashes the loaded key in `bytes[start, start + length)` for `finishRestore`. `view` covers the same memory. */
+  restore(slot: number, bytes: Uint8Array, start: number, length: number, view: DataView): void {
+    this.#hashes.set(slot, hashKey(bytes, start, length, this.#seed, view));
+  }
+
+  /** Adds the restored slots, which are those below `count`, to an empty table. Yields work units. */
+  *finishRestore(count: number): Generator<number, void> {
+    yield* this.reserve(count);
+    yield* visitInSteps(0, count, (from, to) => {
+      for (let slot = from; slot < to; slot++) this.add(slot, this.#hashes.get(slot));
+    });
+  }
+
+  /** Preallocates an empty table for `count` slots. Yields work units. Nothing may be added until it finishes. */
+  *reserve(count: number): Generator<number, void> {
     let stride = 1;
     while (stride * reservedSlots < count && stride < segmentsMax) stride *= 2;
     if (stride === 1) return;
@@ -86,7 +101,7 @@ export class SlotHashTable {
       // Touch each page now, so that one step of filling the table does not take hundreds of page faults.
       for (let at = 0; at < cellsMax; at += cellsPerPage) cells[at] = 0;
       directory.push({ cells, size: 0, stride });
-      if (directory.length % segmentsPerStep === 0) yield;
+      if (directory.length % segmentsPerStep === 0) yield itemsPerStep / itemsPerWorkUnit;
     }
     this.#directory = directory;
   }
@@ -147,11 +162,6 @@ export class SlotHashTable {
 
   hash(key: Uint8Array): number {
     return hashKey(key, 0, key.length, this.#seed);
-  }
-
-  /** Hashes the key in `bytes[start, start + length)`. `view` must cover the same memory. */
-  hashRange(bytes: Uint8Array, start: number, length: number, view: DataView): number {
-    return hashKey(bytes, start, length, this.#seed, view);
   }
 }
 

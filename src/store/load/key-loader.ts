@@ -19,7 +19,7 @@ import type { KeySlot } from '../mvcc/memory/key-version.ts';
 import { isBefore, type Position } from '../mvcc/revision.ts';
 import { versionQuotaBytes } from '../quota.ts';
 import { KeyBatch } from './key-batch.ts';
-import { addressAt, KeyMerge } from './key-merge.ts';
+import { KeyMerge } from './key-merge.ts';
 import type { LoadedVersions } from './loaded-versions.ts';
 import { runBytes, type VersionRun } from './version-run.ts';
 
@@ -45,8 +45,6 @@ export class KeyLoader {
   readonly #lessor: LeaseAttachments;
   /** Number of versions not yet assigned to a key. */
   #remaining: number;
-  /** Index of the next version in the merge's current range. */
-  #at = 0;
   /** Keys that are not in the index yet. The last one may have more versions. */
   readonly #batch = new KeyBatch(keysPerStepMax);
   #changesPerItem = coldChangesPerItem;
@@ -68,13 +66,13 @@ export class KeyLoader {
       blocks.releasedBytes += runBytes(run);
       if (!(yield* this.#addToHistory(run, start))) return false;
     }
-    const merge = new KeyMerge(blocks);
-    for (const run of runs) merge.add(run);
+    const merge = new KeyMerge(blocks, runs);
     while (this.#remaining > 0) {
       const work = this.#step(merge, start.revision);
       if (work === undefined) return false;
       yield work;
     }
+    yield* this.#index.finishRestore();
     return true;
   }
 
@@ -112,16 +110,8 @@ export class KeyLoader {
 
   /** Assigns some versions to keys and indexes the finished keys. Returns the work done, or undefined on an inconsistency. */
   #step(merge: KeyMerge, firstRevision: number): number | undefined {
-    let bytes = 0;
-    while (bytes < stepBytes && this.#remaining > 0) {
-      if (this.#at === merge.to) {
-        merge.next(keysPerStepMax);
-        this.#at = merge.from;
-      }
-      const added = this.#addVersions(merge, firstRevision, stepBytes - bytes);
-      if (added === undefined) return undefined;
-      bytes += added;
-    }
+    const bytes = this.#addVersions(merge, firstRevision);
+    if (bytes === undefined) return undefined;
     const batch = this.#batch;
     assert(batch.count <= keysPerStepMax, 'K2: the keys of a step must fit in one batch');
     if (this.#remaining === 0) batch.endKey();
@@ -132,18 +122,16 @@ export class KeyLoader {
   }
 
   /** Assigns the next merged versions to their keys. Returns the cost, in key bytes, or undefined if a version is inconsistent. */
-  #addVersions(merge: KeyMerge, firstRevision: number, bytesMax: number): number | undefined {
-    const { list, to } = merge;
+  #addVersions(merge: KeyMerge, firstRevision: number): number | undefined {
     const { keys } = this.#index;
     const { blocks } = keys;
     const batch = this.#batch;
     const { first, newest } = batch;
     let last = batch.count - 1;
-    let at = this.#at;
     let bytes = 0;
     let tombstoneBytes = 0;
-    for (; at < to && bytes < bytesMax; at++) {
-      const address = addressAt(list, at);
+    for (; this.#remaining > 0 && bytes < stepBytes; this.#remaining--) {
+      const address = merge.next();
       const { words } = blocks.blockAt(address);
       const word = wordOffset(address);
       const flags = flagsAt(words, word);
@@ -166,8 +154,6 @@ export class KeyLoader {
       bytes += keyBytesPerWorkUnit / versionsPerWorkUnit + keyLength;
     }
     keys.reserveDeletionBytes(tombstoneBytes);
-    this.#remaining -= at - this.#at;
-    this.#at = at;
     return bytes;
   }
 

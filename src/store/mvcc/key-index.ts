@@ -129,7 +129,7 @@ export class KeyIndex {
     this.keys.restore(first, newest, count);
     for (let slot = first; slot < first + count; slot++) {
       const { block, at, keyLength } = this.keys.newest(slot);
-      this.#lookup.add(slot, this.#lookup.hashRange(block.bytes, keyStartAt(block, at), keyLength, block.view));
+      this.#lookup.restore(slot, block.bytes, keyStartAt(block, at), keyLength, block.view);
     }
     let next = first;
     for (const slot of dead) {
@@ -138,6 +138,11 @@ export class KeyIndex {
       this.#dead.append(slot, next);
     }
     this.#live.append(next, first + count);
+  }
+
+  /** Fills the hash table after the last `restore`. Lookups work only afterwards. Yields work units. */
+  finishRestore(): Generator<number, void> {
+    return this.#lookup.finishRestore(this.keys.slotCount);
   }
 
   /** Removes the oldest `count` versions of a key; a dead key disappears with its last one. */
