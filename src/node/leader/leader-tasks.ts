@@ -10,7 +10,6 @@
  * ReadIndex request. A *turn* is one iteration of the Raft loop. A *slot* is a lease's row in the table, and a *stamp* its version number.
  */
 
-import { append } from '../../base/collections/append.ts';
 import { NO_SLOT } from '../../base/collections/id-table.ts';
 import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Revocation } from '../../lessor/apply.ts';
@@ -237,7 +236,7 @@ export class LeaderTasks {
 
   /** Receives a query for the primary, from our own clients. */
   submitQuery(member: MemberId, boot: number, query: PeerQuery): void {
-    append(this.#inbox, new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
+    this.#inbox.push(new ReceivedQuery(member, boot, query, this.#clock.leaseMs));
   }
 
   /**
@@ -250,7 +249,7 @@ export class LeaderTasks {
       for (const query of queries) {
         const received = new ReceivedQuery(from, boot, query, this.#clock.leaseMs);
         received.readIndex = readIndex;
-        if (readIndex === undefined) append(this.#inbox, received);
+        if (readIndex === undefined) this.#inbox.push(received);
         else this.#passToPrimary(received);
       }
       return;

@@ -4,7 +4,6 @@
  * Invariants (docs/internals/invariants.md): V3 (every call ends).
  */
 
-import { append } from '../../base/collections/append.ts';
 import { AscendingMap } from '../../base/collections/ascending-map.ts';
 import { waitingRequestsMax } from '../../base/limits.ts';
 import type { LeaseResponse } from '../../lessor/primary/primary.ts';
@@ -70,7 +69,7 @@ export class LeaseQueries {
     query.deadlineMs = deadlineMs;
     query.sinceMs = nowMs;
     this.#pending.add(query.seq, query);
-    append(this.#unsent, query);
+    this.#unsent.push(query);
   }
 
   /** Returns all unsent queries in arrival order, and marks them as sent to the leader of `term`. */

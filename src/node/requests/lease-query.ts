@@ -3,7 +3,6 @@
  * allocates only one object.
  */
 
-import { append } from '../../base/collections/append.ts';
 import { type ActiveTime, TIME_ZERO } from '../../lessor/primary/time.ts';
 import type { Term } from '../../raft/entry.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
@@ -53,7 +52,7 @@ export class LeaseQueryBatch {
   }
 
   add(query: ClientLeaseQuery): void {
-    append(this.#queries, query);
+    this.#queries.push(query);
   }
 
   take(): readonly ClientLeaseQuery[] {

@@ -5,7 +5,6 @@
  */
 import { assert } from '../../base/assert.ts';
 import type { ByteString } from '../../base/bytes.ts';
-import { ShardedMap } from '../../base/collections/sharded-map.ts';
 import type { Interval } from '../../store/mvcc/key-index.ts';
 
 /** One distinct range, and the watchers registered for it. */
@@ -22,7 +21,7 @@ interface RangeNode<T> {
 }
 
 export class RangeIndex<T> {
-  readonly #exact = new ShardedMap<Set<T>>();
+  readonly #exact = new Map<ByteString, Set<T>>();
   #root: RangeNode<T> | undefined;
 
   /** Adds a watcher under a range; repeated calls with the same range have no effect. */
