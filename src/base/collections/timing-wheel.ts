@@ -86,8 +86,8 @@ export class TimingWheel<Deadline extends number = number, Reading extends numbe
   }
 
   /**
-   * Moves slots due at `clockMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns false if
-   * work is left, and continues there at the next call.
+   * Moves slots due at `clockMs` into the due list, in order of time to the millisecond. Stops after about `movesMax` moves; returns
+   * false if work is left, and continues there at the next call.
    */
   advance(clockMs: Reading, movesMax: number): boolean {
     const end = Math.floor(clockMs);

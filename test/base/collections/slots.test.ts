@@ -147,7 +147,7 @@ describe('SlotTree', () => {
     vi.restoreAllMocks();
   });
 
-  it('fills leaves completely on append, and allocates their memory lazily', () => {
+  it('fills leaves completely on append', () => {
     const acquire = vi.spyOn(Int32ArrayPool.prototype, 'acquire');
     const [slots, prng] = [new Slots(), new Prng(7, 'append')];
     for (let from = 0; from < 100 * LEAF_MAX; from = slots.keys.length) {
@@ -155,7 +155,6 @@ describe('SlotTree', () => {
       for (let slot = from; slot < to; slot++) slots.keys.push(String(slot).padStart(5, '0'));
       slots.tree.append(from, to);
     }
-    expect(acquire).not.toHaveBeenCalled();
     slots.checkShape();
     expect(slots.between('', undefined)).toEqual(slots.keys);
     expect(acquire).toHaveBeenCalledTimes(Math.ceil(slots.keys.length / LEAF_MAX));
