@@ -20,7 +20,6 @@ import type { Caller } from '../store/commands/caller.ts';
 import type { Command, LeaseId } from '../store/commands/command.ts';
 import type { Outcome } from '../store/commands/outcome.ts';
 import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
-import type { Waiter } from '../transport/rpc/waiter.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { HostClock } from './host-clock.ts';
 import type { LeaseCallers } from './lease/callers.ts';
@@ -125,10 +124,6 @@ export interface Member {
    * nothing to wait for. It never fails and guarantees nothing, but lets a serializable read see a write that another member acknowledged.
    */
   localBarrier(): Promise<void> | undefined;
-  /** Callback forms of `propose`, `barrier` and `timeToLive`. The waiter is called asynchronously, outside the node's turn. */
-  proposeFor(waiter: Waiter<Outcome>, command: Command, ctx: RequestContext): void;
-  barrierFor(waiter: Waiter<void>, ctx: RequestContext): void;
-  timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId, ctx: RequestContext): void;
   /**
    * Resolves when the sweep, which deletes compacted versions in the background, has finished the compaction at `revision` in this member's
    * memory and backend. May throw `UnavailableError`, in which case the compaction has still taken effect.

@@ -1,20 +1,14 @@
 /**
  * Building blocks for RPC handlers: adapters that decode the request and encode the response, and `write`, which proposes a command to the
  * Raft log and returns its result.
- *
- * The adapters build on each other: `unary` on `encodedUnary`, and that on `callbackUnary`. The response to a write returns as follows:
- * 1. The member applies the command, and passes its outcome to `onApplied` in `writeFor`.
- * 2. `onApplied` throws if the command was rejected. Otherwise it calls the handler's `toResponse`, which encodes the response.
- * 3. `ChainedWaiter` passes the response or error to the RPC's `reply`, which leads through the interceptors to the transport.
  */
 
-import { unreachable } from '../base/assert.ts';
 import type { Metrics } from '../ops/metrics/metrics.ts';
 import type { Command } from '../store/commands/command.ts';
-import { isPlainPut, type Outcome, type Result } from '../store/commands/outcome.ts';
+import type { Result } from '../store/commands/outcome.ts';
 import { readScheduler } from '../transport/rpc/read-scheduler.ts';
-import type { Method, Outgoing, Reply, UnaryResponse } from '../transport/rpc/service.ts';
-import { ChainedWaiter, type MaybePromise, settle, toPromise, type Waiter } from '../transport/rpc/waiter.ts';
+import type { Method, Outgoing, UnaryResponse } from '../transport/rpc/service.ts';
+import { type MaybePromise, settle } from '../transport/rpc/waiter.ts';
 import type { Admission } from './admission/admission.ts';
 import type { CallContext } from './call-context.ts';
 import type { ResponseHeaders } from './header.ts';
@@ -60,21 +54,11 @@ export function encodedUnary<Request>(
   request: WireType<Request>,
   handler: (message: Request, ctx: CallContext, requestBytes: number) => Promise<UnaryResponse>,
 ): Method {
-  return callbackUnary(request, (message, ctx, reply, requestBytes) =>
-    settle(reply, handler(message, ctx, requestBytes)),
-  );
-}
-
-/** Like `encodedUnary`, but without promises, for the busiest methods. `handler` may throw only before it has passed `reply` on. */
-export function callbackUnary<Request>(
-  request: WireType<Request>,
-  handler: (message: Request, ctx: CallContext, reply: Reply, requestBytes: number) => void,
-): Method {
   return {
     kind: 'unary',
     call: (bytes, ctx, reply) => {
       if (ctx.isBacklogged) throw rpcError('tooManyRequests');
-      handler(request.decode(bytes), ctx, reply, bytes.length);
+      settle(reply, handler(request.decode(bytes), ctx, bytes.length));
     },
   };
 }
@@ -104,9 +88,6 @@ export function accountResponse(response: Uint8Array | LargeResponse, ctx: CallC
   return response;
 }
 
-/** A txn result with more responses than this counts as large without further inspection. */
-const inspectedResponsesMax = 512;
-
 export interface ResultAtRevision<T> {
   readonly result: T;
   /** The store's revision when the read began, or after the write. */
@@ -115,65 +96,21 @@ export interface ResultAtRevision<T> {
 
 export type WriteResult<Type extends Result['type']> = ResultAtRevision<Extract<Result, { type: Type }>>;
 
-/** Proposes a command and resolves with its result, which must be of `type`. Rejects if the state machine rejects the command. */
-export function write<Type extends Result['type']>(
+/**
+ * Proposes a command and resolves with its result, which must be of `type`. Rejects if the state machine rejects the
+ * command, or if `requestBytes` exceeds the limit for log entries (etcd: MaxRequestBytes).
+ */
+export async function write<Type extends Result['type']>(
   member: Member,
   command: Command,
   type: Type,
   ctx: CallContext,
   requestBytes: number,
 ): Promise<WriteResult<Type>> {
-  return toPromise((waiter) => writeFor(waiter, member, command, type, ctx, requestBytes, (written) => written));
-}
-
-/**
- * The callback form of `write`: the waiter receives what `toResponse` returns for the result. Throws if `requestBytes` exceeds the limit
- * for log entries (etcd: MaxRequestBytes), which is lower than the transport's limit.
- */
-export function writeFor<Type extends Result['type'], Response>(
-  waiter: Waiter<Response>,
-  member: Member,
-  command: Command,
-  type: Type,
-  ctx: CallContext,
-  requestBytes: number,
-  toResponse: (written: WriteResult<Type>, ctx: CallContext) => MaybePromise<Response>,
-): void {
   if (requestBytes > member.options.maxRequestBytes) throw rpcError('requestTooLarge');
-  const onApplied = (outcome: Outcome): MaybePromise<Response> => {
-    if (!outcome.ok) throw rejectionError(outcome.reason);
-    const { result, revision } = outcome;
-    if (result.type !== type) throw new Error(`expected a ${type} result, got ${result.type}`);
-    const written = { result, revision } as WriteResult<Type>;
-    // A read is rejected if its client has many unread responses, but this command has taken effect and must get its response. A large
-    // response only waits for `ReadScheduler`, which limits the bytes encoded per event loop iteration.
-    if (mayBeLarge(result)) return readScheduler.submit(ctx.peer, () => toResponse(written, ctx));
-    return toResponse(written, ctx);
-  };
-  // Continues in `LocalMember.proposeFor` (server/local-member.ts).
-  member.proposeFor(new ChainedWaiter(waiter, onApplied), command, ctx);
-}
-
-/** Whether the response may contain stored keys and values, or many nested responses. */
-function mayBeLarge(result: Result): boolean {
-  if (result.type === 'grant' || isPlainPut(result)) return false;
-  let inspected = 0;
-  const visit = (each: Result): boolean => {
-    switch (each.type) {
-      case 'put':
-        return !isPlainPut(each);
-      case 'deleteRange':
-        return each.deleted > 0;
-      case 'range':
-        return each.count > 0;
-      case 'txn':
-        return each.responses.some((inner) => ++inspected > inspectedResponsesMax || visit(inner));
-      case 'grant':
-      case 'done':
-        return false;
-      default:
-        return unreachable(each);
-    }
-  };
-  return visit(result);
+  const outcome = await member.propose(command, ctx);
+  if (!outcome.ok) throw rejectionError(outcome.reason);
+  const { result, revision } = outcome;
+  if (result.type !== type) throw new Error(`expected a ${type} result, got ${result.type}`);
+  return { result, revision } as WriteResult<Type>;
 }

@@ -22,7 +22,12 @@ import type { Problem } from '../node/health/health.ts';
 import type { LeaseHistory } from '../node/lease-history.ts';
 import type { Node } from '../node/node.ts';
 import { LeaseQueryBatch } from '../node/requests/lease-query.ts';
-import type { BarrierResponse, ClientLeaseResponse, UnavailableReason } from '../node/requests/response.ts';
+import type {
+  BarrierResponse,
+  ClientLeaseResponse,
+  ProposalResponse,
+  UnavailableReason,
+} from '../node/requests/response.ts';
 import { TcpAckProbe } from '../ops/tcp-ack-probe.ts';
 import { decodeMembership } from '../raft/confchange/membership.ts';
 import { type MemberId, NO_MEMBER } from '../raft/entry.ts';
@@ -30,8 +35,6 @@ import type { WatchHub } from '../state/watch/hub.ts';
 import type { Command, LeaseId } from '../store/commands/command.ts';
 import type { Outcome } from '../store/commands/outcome.ts';
 import type { RaisedAlarm } from '../store/schema/alarm-record.ts';
-import { toPromise, type Waiter } from '../transport/rpc/waiter.ts';
-import { AfterTurn } from './after-turn.ts';
 import { LargeWriteThrottle } from './large-write-throttle.ts';
 import type { BackendMaintenance } from './maintenance/backend.ts';
 
@@ -70,7 +73,6 @@ export class LocalMember implements Member {
   readonly #node: Node;
   readonly #config: LocalMemberOptions;
   readonly #largeWrites: LargeWriteThrottle;
-  readonly #afterTurn = new AfterTurn();
   readonly #suspendListeners: (() => void)[] = [];
 
   constructor(node: Node, options: LocalMemberOptions) {
@@ -157,32 +159,16 @@ export class LocalMember implements Member {
     }));
   }
 
-  propose(command: Command, context: RequestContext): Promise<Outcome> {
-    return toPromise((waiter) => this.proposeFor(waiter, command, context));
-  }
-
-  /** Each `…For` method reports to callbacks (`waiter`) instead of allocating a promise. */
-  proposeFor(waiter: Waiter<Outcome>, command: Command, context: RequestContext): void {
+  async propose(command: Command, context: RequestContext): Promise<Outcome> {
     const waiting = this.#largeWrites.wait(command, this.#timeoutMs(context), context);
-    if (waiting === undefined) this.#propose(waiter, command, context, 0);
-    else
-      void waiting.then((waited) => {
-        if (waited === 'timedOut') waiter.failed(this.#recordFailedProposal(waited));
-        else this.#propose(waiter, command, context, waited);
-      });
-  }
-
-  #propose(waiter: Waiter<Outcome>, command: Command, context: RequestContext, waitedMs: number): void {
-    this.#node.enqueue({
-      type: 'propose',
-      command,
-      caller: context.caller,
-      timeoutMs: this.#timeoutMs(context, waitedMs),
-      reply: (response) => {
-        if (response.type === 'outcome') this.#afterTurn.resolve(waiter, response.outcome);
-        else this.#afterTurn.reject(waiter, this.#recordFailedProposal(response.reason));
-      },
+    const waitedMs = waiting === undefined ? 0 : await waiting;
+    if (waitedMs === 'timedOut') throw this.#recordFailedProposal(waitedMs);
+    const timeoutMs = this.#timeoutMs(context, waitedMs);
+    const response = await new Promise<ProposalResponse>((reply) => {
+      this.#node.enqueue({ type: 'propose', command, caller: context.caller, timeoutMs, reply });
     });
+    if (response.type !== 'outcome') throw this.#recordFailedProposal(response.reason);
+    return response.outcome;
   }
 
   #recordFailedProposal(reason: UnavailableReason): UnavailableError {
@@ -190,16 +176,11 @@ export class LocalMember implements Member {
     return new UnavailableError(reason);
   }
 
-  barrier(context: RequestContext): Promise<void> {
-    return toPromise((waiter) => this.barrierFor(waiter, context));
-  }
-
-  barrierFor(waiter: Waiter<void>, context: RequestContext): void {
-    const reply = (response: BarrierResponse): void => {
-      if (response.type === 'reached') this.#afterTurn.resolve(waiter, undefined);
-      else this.#afterTurn.reject(waiter, new UnavailableError(response.reason));
-    };
-    this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(context), reply });
+  async barrier(context: RequestContext): Promise<void> {
+    const response = await new Promise<BarrierResponse>((reply) => {
+      this.#node.enqueue({ type: 'barrier', timeoutMs: this.#timeoutMs(context), reply });
+    });
+    if (response.type !== 'reached') throw new UnavailableError(response.reason);
   }
 
   localBarrier(): Promise<void> | undefined {
@@ -246,12 +227,9 @@ export class LocalMember implements Member {
   }
 
   timeToLive(id: LeaseId, context: RequestContext): Promise<ClientLeaseResponse> {
-    return toPromise((waiter) => this.timeToLiveFor(waiter, id, context));
-  }
-
-  timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId, context: RequestContext): void {
-    const reply = (response: ClientLeaseResponse): void => this.#afterTurn.resolve(waiter, response);
-    this.#node.enqueue({ type: 'leaseQuery', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(context), reply });
+    return new Promise((reply) => {
+      this.#node.enqueue({ type: 'leaseQuery', kind: 'timeToLive', id, timeoutMs: this.#timeoutMs(context), reply });
+    });
   }
 
   findNextToExpire(countMax: number): Steps<readonly LeaseId[]> {

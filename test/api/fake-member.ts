@@ -31,7 +31,6 @@ import type { Caller } from '../../src/store/commands/caller.ts';
 import { encodeCommand, packCommands } from '../../src/store/commands/codec.ts';
 import type { Command, LeaseId } from '../../src/store/commands/command.ts';
 import type { Outcome } from '../../src/store/commands/outcome.ts';
-import { settle, type Waiter } from '../../src/transport/rpc/waiter.ts';
 
 export const memberId = 0xddd6_7b31_2462_fd7bn;
 export const clusterId = 12_101_053_776_118_486_841n;
@@ -146,20 +145,8 @@ export class FakeMember implements Member {
     if (this.failWith !== undefined) throw new UnavailableError(this.failWith);
   }
 
-  proposeFor(waiter: Waiter<Outcome>, command: Command, ctx: RequestContext): void {
-    settle(waiter, this.propose(command, ctx));
-  }
-
   localBarrier(): undefined {
     return undefined;
-  }
-
-  barrierFor(waiter: Waiter<void>): void {
-    settle(waiter, this.barrier());
-  }
-
-  timeToLiveFor(waiter: Waiter<ClientLeaseResponse>, id: LeaseId): void {
-    settle(waiter, this.timeToLive(id));
   }
 
   async whenFullyApplied(): Promise<void> {

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts';
 import { deliver } from '../../transport/rpc/framed-messages.ts';
 import { type BidiStream, callUnary, type Incoming, type Outgoing, type Unary } from '../../transport/rpc/service.ts';
 import type { RpcError } from '../../transport/rpc/status.ts';
-import { ChainedWaiter } from '../../transport/rpc/waiter.ts';
+import { settle } from '../../transport/rpc/waiter.ts';
 import { type AccessLevel, accessLevels } from '../access-levels.ts';
 import { admitUnary } from '../admission/interceptor.ts';
 import type { Logins } from '../auth/logins.ts';
@@ -56,7 +56,11 @@ function guardUnary(call: Unary, guard: MethodGuard): Unary {
     else reply.failed(usesCodeUnknown && isAuthError(error) ? unknownError(rpcError(error)) : rpcError(error));
   };
   const afterBarrier = admitUnary(
-    (request, ctx, reply) => member.barrierFor(new ChainedWaiter(reply, () => callUnary(checked, request, ctx)), ctx),
+    (request, ctx, reply) =>
+      settle(
+        reply,
+        member.barrier(ctx).then(() => callUnary(checked, request, ctx)),
+      ),
     guard.admission,
   );
   return (request, ctx, reply) => {

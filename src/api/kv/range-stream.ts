@@ -18,7 +18,7 @@ import { toRange } from '../wire/convert.ts';
 import { encodeRangeStreamResponse } from '../wire/encode/large-kv-responses.ts';
 import { rpcError } from '../wire/errors.ts';
 import type { RangeRequest } from '../wire/messages.ts';
-import { readRange, waitUntilReadable } from './read.ts';
+import { readRange, whenReadable } from './read.ts';
 import { checkRange } from './validate.ts';
 
 const initialKeyCount = 10;
@@ -36,8 +36,7 @@ export async function streamRange(
     throw rpcError('sortedStream');
   if (range.minModRevision || range.maxModRevision || range.minCreateRevision || range.maxCreateRevision)
     throw rpcError('filteredStream');
-  await waitUntilReadable(member, ctx, message.serializable);
-  const { result, revision } = await readRange(api, ctx, range);
+  const { result, revision } = await whenReadable(member, ctx, message.serializable, () => readRange(api, ctx, range));
   // Stop counting as a large read before sending. The client may wait for its other reads before it consumes this stream, and those would
   // deadlock if they were queued behind the stream.
   ctx.ticket?.release('succeeded');

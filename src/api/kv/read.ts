@@ -8,8 +8,7 @@ import type { RangeResult, TxnOpResult } from '../../store/commands/outcome.ts';
 import type { Rejection } from '../../store/mvcc/kv-store.ts';
 import type { OpenRead } from '../../store/mvcc/open-read.ts';
 import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
-import type { Reply, UnaryResponse } from '../../transport/rpc/service.ts';
-import { ChainedWaiter, type MaybePromise } from '../../transport/rpc/waiter.ts';
+import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member, MemberState } from '../member.ts';
 import type { Api, ResultAtRevision } from '../method.ts';
@@ -18,36 +17,20 @@ import { rejectionError, rpcError, throwIfDenied } from '../wire/errors.ts';
 /** A read that takes more steps counts as large. `Admission` limits how many large reads run at once. */
 const smallReadStepsMax = 4;
 
-/** Resolves when the read may run. */
-export async function waitUntilReadable(member: Member, ctx: CallContext, serializable: boolean): Promise<void> {
-  await (serializable ? member.localBarrier() : member.barrier(ctx));
-  await readScheduler.acquire(ctx.peer);
-  checkCanRespond(member, ctx);
-}
-
-/** The callback form of `waitUntilReadable`: runs `read` when it is allowed, and replies with its result. */
-export function runWhenReadable(
+/** Calls `read` after the barrier, when the scheduler has time for it. */
+export async function whenReadable<T>(
   member: Member,
   ctx: CallContext,
   serializable: boolean,
-  reply: Reply,
-  read: () => MaybePromise<UnaryResponse>,
-): void {
-  const checkedRead = (): MaybePromise<UnaryResponse> => {
-    checkCanRespond(member, ctx);
+  read: () => MaybePromise<T>,
+): Promise<T> {
+  await (serializable ? member.localBarrier() : member.barrier(ctx));
+  return readScheduler.submit(ctx.peer, () => {
+    if (ctx.isBacklogged) throw rpcError('tooManyRequests');
+    // The member may have stopped serving its state while this caller waited.
+    if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
     return read();
-  };
-  const waiter = new ChainedWaiter(reply, () => readScheduler.submit(ctx.peer, checkedRead));
-  const local = serializable ? member.localBarrier() : undefined;
-  if (local !== undefined) void local.then(() => waiter.done(undefined));
-  else if (serializable) waiter.done(undefined);
-  else member.barrierFor(waiter, ctx);
-}
-
-function checkCanRespond(member: Member, ctx: CallContext): void {
-  if (ctx.isBacklogged) throw rpcError('tooManyRequests');
-  // The member may have stopped serving its state while this caller waited.
-  if (member.suspendReason !== undefined) throw rpcError(member.suspendReason);
+  });
 }
 
 /** Checks the caller's permission and reads a range, both against the same state. */

@@ -8,15 +8,22 @@
 import { extrasDataFormat } from '../../base/data-format.ts';
 import type { Steps } from '../../base/steps.ts';
 import { preEncodeTxn } from '../../store/commands/codec.ts';
-import { type NewLease, type Range, type Txn, withLeases } from '../../store/commands/command.ts';
-import type { TxnOpResult, TxnResult } from '../../store/commands/outcome.ts';
+import {
+  type DeleteRange,
+  type NewLease,
+  type Put,
+  type Range,
+  type Txn,
+  withLeases,
+} from '../../store/commands/command.ts';
+import { isPlainPut, type TxnOpResult, type TxnResult } from '../../store/commands/outcome.ts';
 import { toRangeResult } from '../../store/mvcc/reads.ts';
 import { isSmallResult } from '../../store/mvcc/results.ts';
 import { isReadOnly } from '../../store/mvcc/txn.ts';
 import { largeTxnBytes, precomputeGrowth } from '../../store/quota.ts';
 import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import { hasCallEnded, type UnaryResponse } from '../../transport/rpc/service.ts';
-import { type MaybePromise, settle, toPromise } from '../../transport/rpc/waiter.ts';
+import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { ServiceMethods } from '../access-levels.ts';
 import type { CallContext } from '../call-context.ts';
 import { toLeaseCaller } from '../lease/callers.ts';
@@ -24,13 +31,11 @@ import type { Member, MemberState } from '../member.ts';
 import {
   type Api,
   accountResponse,
-  callbackUnary,
   encodedUnary,
   type ResultAtRevision,
   serverStream,
   unary,
   write,
-  writeFor,
 } from '../method.ts';
 import { wireType } from '../wire/codec.ts';
 import { convertTxn, toDeleteRange, toFlatTxn, toPut, toRange } from '../wire/convert.ts';
@@ -42,7 +47,7 @@ import { toBigInt, toNumber } from '../wire/int64.ts';
 import { type Message, type TxnRequest, wire } from '../wire/messages.ts';
 import { decodeNestedTxns, type FlatTxnRequest, flatTxnRequest, isFullyDecoded } from '../wire/txn-decode.ts';
 import { streamRange } from './range-stream.ts';
-import { readInSteps, readRange, runWhenReadable, waitUntilReadable } from './read.ts';
+import { readInSteps, readRange, whenReadable } from './read.ts';
 import { checkDeleteRange, checkPut, checkRange, checkSimpleTxn, checkTxn, isSimpleTxn } from './validate.ts';
 
 /**
@@ -71,6 +76,16 @@ export function kvService(api: Api): ServiceMethods {
     const response = buildLargeResponse(header, result, revision) ?? encodeKvResponse(header, result, revision);
     return accountResponse(response, ctx);
   };
+  const runWrite = async (
+    command: Put | DeleteRange | Txn,
+    ctx: CallContext,
+    requestBytes: number,
+  ): Promise<UnaryResponse> => {
+    const written = await write(member, command, command.type, ctx, requestBytes);
+    // A read is rejected if its client has many unread responses, but a command that took effect must get its response.
+    if (mayBeLarge(written.result)) return readScheduler.submit(ctx.peer, () => respond(written, ctx));
+    return respond(written, ctx);
+  };
   const readSingleKey = (range: Range, ctx: CallContext): MaybePromise<UnaryResponse> => {
     const { state } = member;
     throwIfDenied(state.authorizer.checkRead(ctx.caller, range));
@@ -93,27 +108,29 @@ export function kvService(api: Api): ServiceMethods {
     ctx: CallContext,
     requestBytes: number,
   ): Promise<UnaryResponse> => {
-    const { txn, readOnly, serializable } = await parsed;
+    // A short txn is proposed synchronously, so that a put that follows it on the connection does not overtake it.
+    const { txn, readOnly, serializable } = parsed instanceof Promise ? await parsed : parsed;
     if (readOnly) {
       // Admission control counted the txn as a write, because it was not decoded yet. Free its place in the write queue.
       ctx.ticket?.release('unused');
-      await waitUntilReadable(member, ctx, serializable);
-      const read = await readInSteps<TxnResult>(api, ctx, (state) => {
-        throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
-        return state.openTxn(txn);
-      });
+      const read = await whenReadable(member, ctx, serializable, () =>
+        readInSteps<TxnResult>(api, ctx, (state) => {
+          throwIfDenied(state.authorizer.checkTxn(ctx.caller, txn));
+          return state.openTxn(txn);
+        }),
+      );
       return respond(read, ctx);
     }
     const leasedTxn = leases.length === 0 ? txn : withLeases(txn, leases);
     const command =
       requestBytes < largeTxnBytes ? leasedTxn : await runRequestSteps(prepareLargeTxn(leasedTxn, member.state), ctx);
-    return toPromise((reply) => writeFor(reply, member, command, 'txn', ctx, requestBytes, respond));
+    return runWrite(command, ctx, requestBytes);
   };
   return {
-    '/etcdserverpb.KV/Range': callbackUnary(wire.RangeRequest, (message, ctx, reply) => {
+    '/etcdserverpb.KV/Range': encodedUnary(wire.RangeRequest, (message, ctx) => {
       checkRange(message);
       const range = toRange(message);
-      runWhenReadable(member, ctx, message.serializable, reply, () => {
+      return whenReadable(member, ctx, message.serializable, () => {
         if (range.rangeEnd.length === 0) return readSingleKey(range, ctx);
         return readRange(api, ctx, range).then((read) => respond(read, ctx));
       });
@@ -121,20 +138,17 @@ export function kvService(api: Api): ServiceMethods {
     '/etcdserverpb.KV/RangeStream': serverStream(api, (request, outgoing, ctx) =>
       streamRange(api, wire.RangeRequest.decode(request), outgoing, ctx),
     ),
-    '/etcdserverpb.KV/Put': callbackUnary(wire.PutRequest, (message, ctx, reply, requestBytes) => {
+    '/etcdserverpb.KV/Put': encodedUnary(wire.PutRequest, (message, ctx, requestBytes) => {
       checkPut(message);
-      writeFor(reply, member, toPut(message), 'put', ctx, requestBytes, respond);
+      return runWrite(toPut(message), ctx, requestBytes);
     }),
-    '/etcdserverpb.KV/DeleteRange': callbackUnary(wire.DeleteRangeRequest, (message, ctx, reply, requestBytes) => {
+    '/etcdserverpb.KV/DeleteRange': encodedUnary(wire.DeleteRangeRequest, (message, ctx, requestBytes) => {
       checkDeleteRange(message);
-      writeFor(reply, member, toDeleteRange(message), 'deleteRange', ctx, requestBytes, respond);
+      return runWrite(toDeleteRange(message), ctx, requestBytes);
     }),
-    '/etcdserverpb.KV/Txn': callbackUnary(flatTxnRequest, (flat, ctx, reply, requestBytes) => {
-      const parsed = parseTxn(flat, ctx);
-      const isShortWrite = !(parsed instanceof Promise) && !parsed.readOnly && requestBytes < largeTxnBytes;
-      if (isShortWrite) writeFor(reply, member, parsed.txn, 'txn', ctx, requestBytes, respond);
-      else settle(reply, runTxn(parsed, [], ctx, requestBytes));
-    }),
+    '/etcdserverpb.KV/Txn': encodedUnary(flatTxnRequest, (flat, ctx, requestBytes) =>
+      runTxn(parseTxn(flat, ctx), [], ctx, requestBytes),
+    ),
     '/leasehold.v1.KV/Txn': encodedUnary(leasedTxnRequest, async ({ txn, leases, shortcut }, ctx, requestBytes) => {
       if (leases.length > member.options.maxTxnOps) throw rpcError('tooManyOps');
       const newLeases = leases.map(({ id, ttlMs }) => ({
@@ -203,4 +217,26 @@ function* prepareLargeTxn(txn: Txn, state: MemberState): Steps<Txn> {
 function isSerializable(message: TxnRequest): boolean {
   const ops = [...message.success, ...message.failure];
   return ops.length > 0 && ops.every((op) => op.requestRange?.serializable === true);
+}
+
+/** A txn result with more responses than this counts as large without further inspection. */
+const inspectedResponsesMax = 512;
+
+/** Whether the response may contain stored keys and values, or many nested responses. */
+function mayBeLarge(result: TxnOpResult): boolean {
+  if (isPlainPut(result)) return false;
+  let inspected = 0;
+  const visit = (each: TxnOpResult): boolean => {
+    switch (each.type) {
+      case 'put':
+        return !isPlainPut(each);
+      case 'deleteRange':
+        return each.deleted > 0;
+      case 'range':
+        return each.count > 0;
+      case 'txn':
+        return each.responses.some((inner) => ++inspected > inspectedResponsesMax || visit(inner));
+    }
+  };
+  return visit(result);
 }

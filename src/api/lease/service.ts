@@ -2,26 +2,13 @@
  * etcd's Lease service, and leasehold's own Grant, KeepAlive and Freeze. TTLs are whole seconds in etcd's messages, and milliseconds in
  * leasehold's and internally.
  *
- * Grants, revokes and freezes are commands in the Raft log: `write`, or its callback form `writeFor`, passes one to the node through
- * `LocalMember.proposeFor` (server/local-member.ts), and continues once this member has applied it. Keep-alives and TTL queries go to the
- * primary lessor on the leader instead.
+ * Grants, revokes and freezes are commands in the Raft log. Keep-alives and TTL queries go to the primary lessor.
  */
 
 import { freezeMsMax } from '../../lessor/freeze.ts';
 import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
-import type { UnaryResponse } from '../../transport/rpc/service.ts';
 import type { ServiceMethods } from '../access-levels.ts';
-import type { CallContext } from '../call-context.ts';
-import {
-  type Api,
-  accountResponse,
-  callbackUnary,
-  encodedUnary,
-  unary,
-  type WriteResult,
-  write,
-  writeFor,
-} from '../method.ts';
+import { type Api, accountResponse, encodedUnary, unary, write } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
 import { encodeGrantResponse } from '../wire/encode/responses.ts';
@@ -39,27 +26,24 @@ const freezeReasonLengthMax = 500;
 export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMethods {
   const { member, headers, admission, metrics } = api;
   const { options } = member;
-  const onGranted = ({ result, revision }: WriteResult<'grant'>, ctx: CallContext): UnaryResponse => {
-    const ttlSeconds = wholeSeconds(result.ttlMs);
-    metrics.leaseGranted(ttlSeconds);
-    // Only for diagnostics: Lease/Explain reports which client uses a lease.
-    member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
-    return encodeGrantResponse(headers.field(revision).bytes, result.id, ttlSeconds);
-  };
   return {
-    '/etcdserverpb.Lease/LeaseGrant': callbackUnary(wire.LeaseGrantRequest, (message, ctx, reply, bytes) => {
+    '/etcdserverpb.Lease/LeaseGrant': encodedUnary(wire.LeaseGrantRequest, async (message, ctx, bytes) => {
       // An excessive TTL is rejected at apply time, so that alarm errors take precedence, as in etcd.
       const ttlMs = Math.max(toNumber(message.TTL), options.minTtlSeconds) * 1000;
       const id = toBigInt(message.ID) || options.newLeaseId();
-      writeFor(reply, member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes, onGranted);
+      const { result, revision } = await write(member, { type: 'grant', id, ttlMs }, 'grant', ctx, bytes);
+      const ttlSeconds = wholeSeconds(result.ttlMs);
+      metrics.leaseGranted(ttlSeconds);
+      // Only for diagnostics: Lease/Explain reports which client uses a lease.
+      member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
+      return encodeGrantResponse(headers.field(revision).bytes, result.id, ttlSeconds);
     }),
-    '/etcdserverpb.Lease/LeaseRevoke': callbackUnary(wire.LeaseRevokeRequest, (message, ctx, reply, bytes) => {
+    '/etcdserverpb.Lease/LeaseRevoke': encodedUnary(wire.LeaseRevokeRequest, async (message, ctx, bytes) => {
       const id = toBigInt(message.ID);
-      writeFor(reply, member, { type: 'revoke', id }, 'done', ctx, bytes, ({ revision }) => {
-        member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx, 'revoke'));
-        metrics.leaseRevoked();
-        return headers.field(revision).bytes;
-      });
+      const { revision } = await write(member, { type: 'revoke', id }, 'done', ctx, bytes);
+      member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx, 'revoke'));
+      metrics.leaseRevoked();
+      return headers.field(revision).bytes;
     }),
     '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveMethod(api, etcdKeepAliveFormat, keepAlivesPerStream),
     '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(api),

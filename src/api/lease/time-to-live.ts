@@ -9,10 +9,10 @@ import type { LeaseId } from '../../store/commands/command.ts';
 import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { Method, UnaryResponse } from '../../transport/rpc/service.ts';
-import { ChainedWaiter, type MaybePromise, settle } from '../../transport/rpc/waiter.ts';
+import type { MaybePromise } from '../../transport/rpc/waiter.ts';
 import type { CallContext } from '../call-context.ts';
 import type { Member } from '../member.ts';
-import { type Api, accountResponse, callbackUnary } from '../method.ts';
+import { type Api, accountResponse, encodedUnary } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
 import { encodeTimeToLiveResponse } from '../wire/encode/responses.ts';
@@ -48,24 +48,15 @@ export function timeToLiveMethod({ member, headers, admission }: Api): Method {
       .runSteps(appendReadableKeys(encode(id, ttl), member, id, ctx), ctx.peer)
       .then((all) => accountResponse(all, ctx));
   };
-  const respondAfterBarrier = async (
-    id: LeaseId,
-    ttlReply: MaybePromise<ClientLeaseResponse>,
-    ctx: CallContext,
-  ): Promise<UnaryResponse> => {
-    await member.barrier(ctx);
-    return respondWithKeys(id, unwrapTtl(await ttlReply), ctx);
-  };
-  return callbackUnary(wire.LeaseTimeToLiveRequest, ({ ID, keys }, ctx, reply) => {
+  return encodedUnary(wire.LeaseTimeToLiveRequest, async ({ ID, keys }, ctx) => {
     const id = toBigInt(ID);
     const term = member.leadingTerm;
-    const respond = (ttlReply: ClientLeaseResponse): MaybePromise<UnaryResponse> => {
-      const ttl = unwrapTtl(ttlReply);
-      if (!keys) return encode(id, ttl);
-      return term === member.leadingTerm ? respondWithKeys(id, ttl, ctx) : respondAfterBarrier(id, ttlReply, ctx);
-    };
-    if (keys && term === undefined) settle(reply, respondAfterBarrier(id, member.timeToLive(id, ctx), ctx));
-    else member.timeToLiveFor(new ChainedWaiter(reply, respond), id, ctx);
+    const reply = member.timeToLive(id, ctx);
+    if (keys && term === undefined) await member.barrier(ctx);
+    const ttl = unwrapTtl(await reply);
+    if (!keys) return encode(id, ttl);
+    if (term !== undefined && term !== member.leadingTerm) await member.barrier(ctx);
+    return respondWithKeys(id, ttl, ctx);
   });
 }
 
