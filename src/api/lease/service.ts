@@ -11,7 +11,6 @@ import type { ServiceMethods } from '../access-levels.ts';
 import { type Api, accountResponse, encodedUnary, unary, write } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { encodeLeasesResponse } from '../wire/encode/lease-lists.ts';
-import { encodeGrantResponse } from '../wire/encode/responses.ts';
 import { rpcError, throwIfDenied } from '../wire/errors.ts';
 import { toBigInt, toInt64, toNumber } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
@@ -27,7 +26,7 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
   const { member, headers, admission, metrics } = api;
   const { options } = member;
   return {
-    '/etcdserverpb.Lease/LeaseGrant': encodedUnary(wire.LeaseGrantRequest, async (message, ctx, bytes) => {
+    '/etcdserverpb.Lease/LeaseGrant': unary('LeaseGrant', async (message, ctx, bytes) => {
       // An excessive TTL is rejected at apply time, so that alarm errors take precedence, as in etcd.
       const ttlMs = Math.max(toNumber(message.TTL), options.minTtlSeconds) * 1000;
       const id = toBigInt(message.ID) || options.newLeaseId();
@@ -36,14 +35,14 @@ export function leaseService(api: Api, keepAlivesPerStream?: number): ServiceMet
       metrics.leaseGranted(ttlSeconds);
       // Only for diagnostics: Lease/Explain reports which client uses a lease.
       member.leaseCallers.recordGrant(result.id, toLeaseCaller(ctx, 'grant'), member.clock.nowMs());
-      return encodeGrantResponse(headers.field(revision).bytes, result.id, ttlSeconds);
+      return { header: headers.at(revision), ID: toInt64(result.id), TTL: ttlSeconds };
     }),
-    '/etcdserverpb.Lease/LeaseRevoke': encodedUnary(wire.LeaseRevokeRequest, async (message, ctx, bytes) => {
+    '/etcdserverpb.Lease/LeaseRevoke': unary('LeaseRevoke', async (message, ctx, bytes) => {
       const id = toBigInt(message.ID);
       const { revision } = await write(member, { type: 'revoke', id }, 'done', ctx, bytes);
       member.leaseCallers.recordRevoke(id, toLeaseCaller(ctx, 'revoke'));
       metrics.leaseRevoked();
-      return headers.field(revision).bytes;
+      return { header: headers.at(revision) };
     }),
     '/etcdserverpb.Lease/LeaseKeepAlive': keepAliveMethod(api, etcdKeepAliveFormat, keepAlivesPerStream),
     '/etcdserverpb.Lease/LeaseTimeToLive': timeToLiveMethod(api),

@@ -6,7 +6,6 @@
 import { keysPerStep, type Steps } from '../../base/steps.ts';
 import type { ClientLeaseResponse } from '../../node/requests/response.ts';
 import type { LeaseId } from '../../store/commands/command.ts';
-import type { KeyVersion } from '../../store/mvcc/memory/key-version.ts';
 import { readScheduler } from '../../transport/rpc/read-scheduler.ts';
 import type { Method, UnaryResponse } from '../../transport/rpc/service.ts';
 import type { MaybePromise } from '../../transport/rpc/waiter.ts';
@@ -15,29 +14,27 @@ import type { Member } from '../member.ts';
 import { type Api, accountResponse, encodedUnary } from '../method.ts';
 import { wholeSeconds } from '../wire/convert.ts';
 import { appendLeaseKeys } from '../wire/encode/lease-lists.ts';
-import { encodeTimeToLiveResponse } from '../wire/encode/responses.ts';
 import { throwIfDenied, unavailableError } from '../wire/errors.ts';
-import { toBigInt } from '../wire/int64.ts';
+import { toBigInt, toInt64 } from '../wire/int64.ts';
 import { wire } from '../wire/messages.ts';
 
 export type LeaseTtl = { readonly grantedMs: number; readonly remainingMs: number };
 
 export function timeToLiveMethod({ member, headers, admission }: Api): Method {
-  const encode = (id: LeaseId, ttl: LeaseTtl | undefined, key?: KeyVersion): Uint8Array => {
-    const header = headers.field().bytes;
+  const encode = (id: LeaseId, ttl: LeaseTtl | undefined): Uint8Array => {
+    const header = headers.now();
+    const ID = toInt64(id);
     // As in etcd, a lease that does not exist has TTL -1.
-    if (ttl === undefined) return encodeTimeToLiveResponse(header, id, -1, 0);
+    if (ttl === undefined) return wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: -1 });
     // Clients take a negative TTL for the end of the lease, but an overdue lease can be renewed until its expiry is proposed (L2).
     const seconds = Math.max(0, Math.floor(ttl.remainingMs / 1000));
-    return encodeTimeToLiveResponse(header, id, seconds, wholeSeconds(ttl.grantedMs), key);
+    return wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: seconds, grantedTTL: wholeSeconds(ttl.grantedMs) });
   };
   const respondWithKeys = (id: LeaseId, ttl: LeaseTtl | undefined, ctx: CallContext): MaybePromise<UnaryResponse> => {
     if (ttl === undefined) return encode(id, ttl);
     const { state } = member;
     if (!state.isBetweenEntries) return member.whenFullyApplied().then(() => respondWithKeys(id, ttl, ctx));
-    // Most leases have one key, which needs neither sorting nor yielding to other requests.
     const keys = state.lessor.newestKeysOf(id, 2);
-    if (keys.length < 2 && !state.authorizer.enabled) return accountResponse(encode(id, ttl, keys[0]), ctx);
     const isLarge = keys.length > 1 && state.lessor.keyCountAt(state.lessor.slotOf(id)) > keysPerStep;
     // The RPC has a ticket if it has already waited for admission.
     const queued = isLarge && ctx.ticket === undefined ? admission.admitLargeRead(ctx) : undefined;

@@ -6,7 +6,10 @@ import { PauseCounter, runToCompletion, type Steps } from '../../../base/steps.t
 import { isPlainPut, type TxnOpResult, type TxnResult, type VersionRefs } from '../../../store/commands/outcome.ts';
 import { lengthFieldSize, numberField, putCopy, putLength } from './fields.ts';
 import { LargeResponse, type NestedMessage, type Piece } from './large-response.ts';
-import { encodeOpResponse, encodeRevisionHeader, InnerHeaders, type OpResult, opFields } from './responses.ts';
+import { encodeKvResponse, InnerRevisions } from './responses.ts';
+
+/** Field numbers of ResponseOp. */
+const opFields = { range: 1, put: 2, deleteRange: 3, txn: 4 } as const;
 
 /** The number of a txn's inner responses that are built before yielding to other work (one step). */
 const responsesPerStep = 512;
@@ -18,7 +21,9 @@ export function buildLargeResponse(
   revision: number,
 ): LargeResponse | undefined {
   if (isPlainPut(result) || !isLarge(result)) return undefined;
-  return new LargeResponse(result.type === 'txn' ? txnPieces(header, result, revision) : opPieces(header, result));
+  return new LargeResponse(
+    result.type === 'txn' ? txnPieces(header, result, revision) : opPieces(header, result, revision),
+  );
 }
 
 /** Encodes part of a range as a RangeStreamResponse. The last part also has the header, `more` and `count`. */
@@ -47,9 +52,9 @@ function isLarge(result: TxnOpResult): boolean {
   return visit(result);
 }
 
-function opPieces(header: Uint8Array, result: OpResult): readonly Piece[] {
+function opPieces(header: Uint8Array, result: Exclude<TxnOpResult, TxnResult>, revision: number): readonly Piece[] {
   const { found } = result;
-  if (found === undefined) return [encodeOpResponse(header, result)];
+  if (found === undefined) return [encodeKvResponse(header, result, revision)];
   switch (result.type) {
     case 'range':
       return [header, { field: 2, found }, numberField(3, result.more ? 1 : 0), numberField(4, result.count)];
@@ -62,7 +67,8 @@ function opPieces(header: Uint8Array, result: OpResult): readonly Piece[] {
 
 function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): Steps<readonly Piece[]> {
   const pauses = new PauseCounter(responsesPerStep);
-  const headers = new InnerHeaders(result, revision);
+  const revisions = new InnerRevisions(result, revision);
+  const headers = new Map([0, revision - 1, revision].map((each) => [each, encodeRevisionHeader(each)]));
   // All puts that return no previous value have this response.
   const plainPutResponse = messageField(3, messageField(opFields.put, encodeRevisionHeader(revision)));
   return yield* buildTxn(header, result);
@@ -74,10 +80,10 @@ function* txnPieces(header: Uint8Array, result: TxnResult, revision: number): St
     pieces[1] = succeeded ? succeededField : failedField;
     let next = 2;
     for (const each of responses) {
-      const innerHeader = headers.next(each);
+      const innerHeader = headers.get(revisions.next(each)) as Uint8Array;
       if (each.type === 'txn') pieces[next++] = nested(3, [nested(opFields.txn, yield* buildTxn(innerHeader, each))]);
       else if (isPlainPut(each)) pieces[next++] = plainPutResponse;
-      else pieces[next++] = nested(3, [nested(opFields[each.type], opPieces(innerHeader, each))]);
+      else pieces[next++] = nested(3, [nested(opFields[each.type], opPieces(innerHeader, each, revision))]);
       if (pauses.due()) yield;
     }
     return pieces;
@@ -90,6 +96,10 @@ const failedField = numberField(2, 0);
 
 function nested(field: number, pieces: readonly Piece[]): NestedMessage {
   return { field, pieces, size: 0 };
+}
+
+function encodeRevisionHeader(revision: number): Uint8Array {
+  return messageField(1, numberField(3, revision));
 }
 
 function messageField(field: number, message: Uint8Array): Uint8Array {

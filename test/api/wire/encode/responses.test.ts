@@ -1,13 +1,9 @@
-/** Compares the hand-written response encoders with protobufjs. */
+/** Compares responses that are encoded in parts with whole messages that protobufjs encodes. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResponseHeaders } from '../../../../src/api/header.ts';
 import { appendLeaseKeys, encodeLeasesResponse } from '../../../../src/api/wire/encode/lease-lists.ts';
-import {
-  encodeGrantResponse,
-  encodeKvResponse,
-  encodeTimeToLiveResponse,
-} from '../../../../src/api/wire/encode/responses.ts';
+import { encodeKvResponse } from '../../../../src/api/wire/encode/responses.ts';
 import { toInt64 } from '../../../../src/api/wire/int64.ts';
 import { wire } from '../../../../src/api/wire/messages.ts';
 import { runToCompletion } from '../../../../src/base/steps.ts';
@@ -95,14 +91,10 @@ test('responses are encoded exactly as by protobufjs', () => {
       const header = headers.at(5);
       const { bytes } = headers.field(5);
       const ID = toInt64(id);
-      expectSame(encodeGrantResponse(bytes, id, granted), wire.LeaseGrantResponse.encode({ header, ID, TTL: granted }));
+      const withoutKeys = wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted });
       expectSame(
-        runToCompletion(appendLeaseKeys(encodeTimeToLiveResponse(bytes, id, ttl, granted), keys.map(keyOf))),
+        runToCompletion(appendLeaseKeys(withoutKeys, keys.map(keyOf))),
         wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys }),
-      );
-      expectSame(
-        encodeTimeToLiveResponse(bytes, id, ttl, granted, keys.map(keyOf)[0]),
-        wire.LeaseTimeToLiveResponse.encode({ header, ID, TTL: ttl, grantedTTL: granted, keys: keys.slice(0, 1) }),
       );
       expectSame(
         runToCompletion(encodeLeasesResponse(bytes, [id, 1n])),
